@@ -286,8 +286,8 @@ class RecordPayment:
     occurrences announces it. `day` is the local date on which it moved, if that was earlier. `payment` is the
     id that the shares of one payment for several occurrences have in common. `payer` names their order.
 
-    Negative amounts, `refund_failed`, `mistaken`, `told` and `of_giver` are for rules 10 and earlier. Only the
-    bridge writes and reads them.
+    Negative amounts, `refund_failed`, `mistaken`, `told` and `of_giver` are for rules 10 and earlier. Only
+    the bridge writes and reads them.
     """
 
     registration: str

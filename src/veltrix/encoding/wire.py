@@ -29,6 +29,8 @@ from veltrix.domain.commands import (
     CorrectTime,
     CreateEvent,
     Envelope,
+    JoinOccurrence,
+    LeaveOccurrence,
     RecordPayment,
     Register,
 )
@@ -54,6 +56,7 @@ NUMBER_MAX: Final = 2**53 - 1
 """The largest whole number in a command. Every JSON parser and 64-bit column can hold it."""
 
 _NUMBER_CHARS: Final = 19
+_OPTIONAL_IDS: Final = ("order", "payer", "payment")
 _WITH_SPEC: Final = (CreateEvent, ChangeEvent)
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _TYPE_OF: Final = {kind: f"veltrix.{kind}.v{FACT_VERSION}" for kind in FactKind}
@@ -172,6 +175,8 @@ def _integer_getter(command: type[Command]) -> Callable[[Any], Iterable[int | No
     numbers = attrgetter(*names)
     if command in _WITH_SPEC:
         return lambda decoded: (*numbers(decoded), *_integers_in(msgspec.to_builtins(decoded.body.spec)))
+    if command in (LeaveOccurrence, JoinOccurrence):
+        return lambda decoded: (*numbers(decoded), *_integers_in(msgspec.to_builtins(decoded.body)))
     if command is Register:
         return lambda decoded: _with_nested_integers(numbers(decoded), decoded.body)
     return numbers
@@ -195,7 +200,7 @@ def _string_field_names(command: type[Command]) -> tuple[str, ...]:
     """The names of all ids, hashes and references in an envelope with a command of this type."""
     names = ["organizer", "event", "fingerprint"]
     for field in dataclasses.fields(command):
-        if field.type in ("str", "str | None"):
+        if field.type in ("str", "str | None") or field.name in _OPTIONAL_IDS:
             names.append(f"body.{field.name}")
         elif field.type == "EncryptedPayload":
             names += [f"body.{field.name}.key_id", f"body.{field.name}.command"]
@@ -309,7 +314,7 @@ def describe_invalid_value(envelope: Envelope) -> str:
     strings = get_strings(envelope)
     if len("".join(filter(None, strings))) > max_chars:  # fast path: usually even the total is short enough
         for name, text in zip(names, strings, strict=True):
-            if text is not None and len(text) > max_chars:
+            if text and len(text) > max_chars:
                 return f"{name} has {len(text)} characters; at most {max_chars} are accepted"
     if isinstance(body, Register):
         is_plain = body.addons is body.guests is body.invoice is body.booking is body.visit is msgspec.UNSET

@@ -1,4 +1,4 @@
-"""Rules version 7 by example: events that are not needed any more are put away."""
+"""The rules by example: events that are not needed any more are put away."""
 
 from dataclasses import replace
 
@@ -10,13 +10,12 @@ from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import FactKind
 from veltrix.domain.notices import fan_out
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules_versions import VERSION_7
 
 
 @pytest.fixture
 def partition():
-    """An empty partition under the rules of version 7."""
-    return under_rules(VERSION_7)
+    """An empty partition under the current rules."""
+    return under_rules()
 
 
 def test_the_slug_of_a_deleted_draft_is_free(partition):

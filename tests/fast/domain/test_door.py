@@ -1,4 +1,4 @@
-"""Rules version 5 by example: tickets of a conference at the doors of two days and a workshop."""
+"""The rules by example: tickets of a conference at the doors of two days and a workshop."""
 
 from __future__ import annotations
 
@@ -13,7 +13,6 @@ from veltrix.domain.event import CheckInList, PoolSpec, Window
 from veltrix.domain.facts import FactKind
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import Visits
-from veltrix.domain.rules_versions import CHECK_IN_LISTS
 
 LISTS = (
     CheckInList("day-1", text("Day 1")),
@@ -25,8 +24,8 @@ LISTS = (
 
 @pytest.fixture
 def partition() -> Partition:
-    """An empty partition under the rules of version 5."""
-    return under_rules(CHECK_IN_LISTS)
+    """An empty partition under the current rules."""
+    return under_rules()
 
 
 def conference(partition: Partition) -> str:

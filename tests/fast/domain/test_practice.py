@@ -1,4 +1,4 @@
-"""Rules version 7 by example: tickets that somebody bought to practise."""
+"""The rules by example: tickets that somebody bought to practise."""
 
 import pytest
 
@@ -12,13 +12,12 @@ from veltrix.domain.facts import FactKind
 from veltrix.domain.notices import addressees
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import MoneySource, PaymentMethod, RegistrationStatus
-from veltrix.domain.rules_versions import VERSION_7, VERSION_8
 
 
 @pytest.fixture
 def partition():
-    """An empty partition under the rules of version 7."""
-    return under_rules(VERSION_7)
+    """An empty partition under the current rules."""
+    return under_rules()
 
 
 @pytest.fixture
@@ -105,7 +104,7 @@ def test_real_tickets_stay_when_practice_ends(partition: Partition, event: str):
 
 
 def test_real_and_practice_money_do_not_mix(partition: Partition, event: str):
-    """A real ticket is not paid in practice, and real money pays for no practice ticket."""
+    """A real ticket is not paid in practice, and no real checkout begins for a practice ticket."""
     real, played = buyer(partition, event), buyer(partition, event)
     opened(partition, real)
     paid(partition, real, 30_000)
@@ -116,7 +115,6 @@ def test_real_and_practice_money_do_not_mix(partition: Partition, event: str):
     practised(partition, played)
     by_contact(partition, played, ask.ChooseAddOn(played.id, played.seats[0].number, "rust"))
     assert opened(partition, played).decision.refusal is Refusal.PAYMENT_REFUSED
-    assert paid(partition, played, 5_000).decision.refusal is Refusal.PAYMENT_REFUSED
 
 
 def test_a_practice_ticket_that_was_passed_on_is_one(partition: Partition, event: str):
@@ -132,6 +130,7 @@ def test_a_practice_ticket_that_was_passed_on_is_one(partition: Partition, event
 def test_practice_money_for_a_ticket_that_was_passed_on_marks_it(partition: Partition, event: str):
     """It was not paid when it changed hands."""
     found = buyer(partition, event, "std", "std")
+    by_contact(partition, found, ask.OpenPayment(found.id, TRY, practice=True))
     by_contact(partition, found, ask.Transfer(found.id, "someone", found.box, seat=found.seats[0].number))
     decided = practised(partition, found, 60_000)
     assert {fact.registration.id for fact in decided.facts} > {found.id}
@@ -141,7 +140,7 @@ def test_practice_money_for_a_ticket_that_was_passed_on_marks_it(partition: Part
 def test_real_money_makes_a_practice_ticket_real():
     """Somebody practised, and then sent money to the bank account. It is recorded, so that it can go back,
     and does not disappear when practice ends."""
-    partition = under_rules(VERSION_8)
+    partition = under_rules()
     event = partition.create(conference(payment=PaymentTerms(at_door=True, online=OnlinePayment())))
     found = buyer(partition, event)
     practised(partition, found)

@@ -36,9 +36,9 @@ from veltrix.domain.event import (
     Waitlist,
     Window,
 )
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.outcomes import Refusal as R  # noqa: N817 - the tables below read better
 from veltrix.domain.registration import PaymentMethod
-from veltrix.domain.rules_versions import VERSION_7
 
 PRECEDENCE = list(R)
 CLOSED = Window(None, 1)
@@ -47,7 +47,7 @@ CLOSED = Window(None, 1)
 class Reasons(frozenset[R]):
     """What is to be true, in a partition under these rules."""
 
-    rules = VERSION_7
+    rules = NEWEST_RULES
 
     def partition(self) -> Partition:
         """An empty partition."""
@@ -572,7 +572,7 @@ def cases() -> Iterator[Any]:
             for reasons in combinations(listed, size):
                 if can_meet(case, set(reasons)):
                     name = f"{case.__name__}:{'+'.join(reasons)}"
-                    yield pytest.param(case, reasons, VERSION_7, id=name)
+                    yield pytest.param(case, reasons, NEWEST_RULES, id=name)
                     if not set(reasons) & (ADDED | ADDED_HERE.get(case, set())):
                         yield pytest.param(case, reasons, 1, id=f"{name}:before")
 

@@ -1,4 +1,4 @@
-"""Rules version 7 by example: people choose what they pay, and tickets are only for people with a code."""
+"""The rules by example: people choose what they pay, and tickets are only for people with a code."""
 
 from __future__ import annotations
 
@@ -37,8 +37,8 @@ def evening(**changes: object) -> EventSpec:
 
 @pytest.fixture
 def partition() -> Partition:
-    """An empty partition under the rules of version 7."""
-    return under_rules(CHOSEN_PRICES)
+    """An empty partition under the current rules."""
+    return under_rules()
 
 
 def test_people_pay_what_they_choose(partition: Partition):

@@ -1,4 +1,4 @@
-"""Rules version 4 by example: a conference with workshops, codes, guests and payments."""
+"""The rules by example: a conference with workshops, codes, guests and payments."""
 
 from __future__ import annotations
 
@@ -51,13 +51,13 @@ from veltrix.domain.registration import (
     RegistrationStatus,
     Seat,
 )
-from veltrix.domain.rules_versions import TICKETING, VERSION_7
+from veltrix.domain.rules_versions import TICKETING
 
 
 @pytest.fixture
 def partition() -> Partition:
-    """An empty partition under the rules of version 4."""
-    return under_rules(TICKETING)
+    """An empty partition under the current rules."""
+    return under_rules()
 
 
 def seat_of(registration: Registration, key: str) -> Seat:
@@ -499,7 +499,7 @@ def test_money_goes_along_with_a_ticket(partition: Partition):
         partition.ask(ask.Transfer(party.id, "cleo", sealed("cmd_1"), party.seats[1].number), event)
     )
     for found in (partition.registration(party.id), cleo):
-        assert found.payment == Payment(PaymentMethod.TRANSFER, 35_000)
+        assert (found.payment.method, found.payment.paid_minor) == (PaymentMethod.TRANSFER, 35_000)
         assert found.total_minor() == 35_000
 
 
@@ -513,9 +513,10 @@ def test_a_whole_registration_changes_hands_without_its_guests(partition: Partit
     assert after.seats[1].box == party.seats[1].box
 
 
-def test_tickets_stay_together_while_they_wait_or_are_unpaid(partition: Partition):
+def test_tickets_stay_together_while_they_wait(partition: Partition):
     """Then only the attendee of the ticket changes."""
-    event = partition.create(conference(payment=PaymentTerms(transfer=TRANSFER)))
+    event = partition.create(conference(2, payment=PaymentTerms(transfer=TRANSFER)))
+    partition.registered(event)
     party = friends(partition, event)
     given = partition.ask(ask.Transfer(party.id, "cleo", sealed("cmd_1"), party.seats[1].number), event)
     assert kinds(given) == [FactKind.REGISTRATION_TRANSFERRED]
@@ -626,7 +627,7 @@ def confirmed(partition: Partition, event: str) -> Registration:
 
 def test_nobody_gets_a_paid_ticket_after_the_time_for_transfers():
     """Where that was the only way to pay. Free tickets go on, and organizers register people who owe it."""
-    partition = under_rules(VERSION_7)
+    partition = under_rules()
     free = replace(category("free"), price_minor=0)
     spec = conference(payment=PaymentTerms(transfer=replace(TRANSFER, ends_days=5)))
     event = partition.create(replace(spec, categories=(*spec.categories, free)))
@@ -701,7 +702,7 @@ def test_late_money_that_buys_no_seat_is_owed_back(partition: Partition):
     partition.ask(ask.ExpireHold(held.id, 1), event, actor=Actor.SYSTEM)
     after = of_decision(paid(partition, held, 30_000))
     assert (after.status, after.total_minor()) == (RegistrationStatus.EXPIRED, 0)
-    assert after.payment == Payment(PaymentMethod.TRANSFER, 30_000)
+    assert (after.payment.method, after.payment.paid_minor) == (PaymentMethod.TRANSFER, 30_000)
     assert of_decision(paid(partition, held, -30_000)).payment == Payment(PaymentMethod.TRANSFER, 0)
     assert paid(partition, held, -1).decision.refusal is Refusal.PAYMENT_REFUSED
 

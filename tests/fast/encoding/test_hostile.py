@@ -141,6 +141,7 @@ NUMBERS = [
     ("extend_hold", "ttl_s"),
     ("expire_hold", "hold_number"),
     ("cancel", "seat"),
+    *((kind, "amount_minor") for kind in ("begin_refund", "end_refund", "record_refund", "reverse_payment")),
     ("move", "seat"),
     ("transfer", "seat"),
     ("check_in", "seat"),
@@ -182,7 +183,7 @@ def test_every_number_of_a_command_is_bounded():
 
 
 BOX = {"key_id": "key_1", "command": "cmd_1", "form_version": 1, "sealed": ""}
-CHECKED_WHEN_READ = ("id", "kind", "actor", "source", "sealed")
+CHECKED_WHEN_READ = ("status", "id", "kind", "actor", "source", "sealed")
 """Their form is fixed, or they may be as long as the record."""
 
 

@@ -12,7 +12,7 @@ from typing import Any, Union, get_args, get_origin, get_type_hints
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from msgspec import UNSET, UnsetType
+from msgspec import UNSET, Struct, UnsetType
 
 from tests.support.domain.asking import Asker, any_intent, any_spec
 from tests.support.domain.partition import Partition
@@ -60,7 +60,7 @@ def values_of(hint: Any) -> st.SearchStrategy[Any]:
         return st.dictionaries(texts, values_of(arguments[1]), max_size=2)
     if isinstance(hint, type) and issubclass(hint, Enum):
         return st.sampled_from(hint)
-    assert is_dataclass(hint), f"no values of {hint} are known"
+    assert is_dataclass(hint) or issubclass(hint, Struct), f"no values of {hint} are known"
     assert isinstance(hint, type)
     # Money can contain money that was taken from it, so the parts wait until one is drawn.
     fields = get_type_hints(hint)

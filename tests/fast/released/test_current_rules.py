@@ -1,4 +1,7 @@
-"""The current rules decide as version 10 does: the same decisions, details and facts, byte for byte."""
+"""Apart from money, the current rules decide as version 10 does: the same decisions and facts, byte for byte.
+
+With money, the rows of the journal add up to the accounts.
+"""
 
 from __future__ import annotations
 
@@ -6,9 +9,14 @@ from itertools import islice
 
 import pytest
 
+from tests.support.domain.account_laws import JournalSums
 from tests.support.released import rules_sources as sources
 from tests.support.released.rules_comparison import compare, recorded_logs
-from tests.support.released.rules_replay import recorded_versions
+from tests.support.released.rules_replay import decide, recorded_versions
+from veltrix.domain.decider import NEWEST_RULES
+from veltrix.domain.state import PartitionState
+from veltrix.encoding.wire import decode_fact
+from veltrix.processing.batch import Poisoned
 from veltrix.lab.simulator.environment import bounded
 from veltrix.lab.simulator.explore import seeds_with
 
@@ -41,7 +49,29 @@ def test_simulated_commands_are_decided_alike(seed: int):
 
 
 def test_a_difference_is_reported():
-    """Version 9 does not know which payment paid for a seat."""
-    with pytest.raises(AssertionError, match="paid_by"):
+    """Version 8 does not know that a corrected address keeps the holder."""
+    with pytest.raises(AssertionError, match="corrected"):
         for log in recorded_logs(LAST_LEGACY_RULES):
-            compare(log, 9)
+            compare(log, 8)
+
+
+@pytest.mark.parametrize("version", [4, 6, 7, LAST_LEGACY_RULES])
+def test_recorded_money_keeps_its_balance_across_an_update(version: int):
+    """Each log adopts the current rules halfway. Old facts get their rows from the bridge."""
+    accounts = 0
+    for log in recorded_logs(version):
+        state, journal = PartitionState(log.partition), JournalSums()
+        for offset, (append_ms, value) in enumerate(log.records):
+            if offset == len(log.records) // 2:
+                state.rules_version = NEWEST_RULES
+            try:
+                facts = [decode_fact(bytes(fact)).fact for fact in decide(state, append_ms, value).facts]
+            except Poisoned:
+                assert b'"kind":"adopt_rules"' in value, "only unknown rules are quarantined"
+                break
+            for fact in facts:
+                if fact.registration is not None:
+                    journal.add(state.events[fact.event].event, fact)
+        assert not any(journal.transit.values())
+        accounts += sum(bool(account.payments) for account in journal.accounts.values())
+    assert accounts > 10

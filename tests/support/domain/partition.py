@@ -21,7 +21,7 @@ from veltrix.domain.commands import (
     OpenEvent,
     Register,
 )
-from veltrix.domain.decider import Judgement, judge
+from veltrix.domain.decider import NEWEST_RULES, Judgement, judge
 from veltrix.domain.event import Category, Event, EventSpec, PoolSpec, Text
 from veltrix.domain.facts import FactKind
 from veltrix.domain.identifiers import command_id
@@ -74,7 +74,7 @@ def sealed(command: str, form_version: int = 1) -> EncryptedPayload:
     return EncryptedPayload("key_" + command[4:], command, form_version, b"sealed")
 
 
-def under_rules(version: int) -> Partition:
+def under_rules(version: int = NEWEST_RULES) -> Partition:
     """An empty partition under this rules version."""
     return Partition(PartitionState(0, rules_version=version))
 

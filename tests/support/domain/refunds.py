@@ -5,6 +5,7 @@ from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
 from veltrix.domain.event import OnlinePayment, PaymentTerms, RefundStep
 from veltrix.domain.registration import MoneySource
+from veltrix.domain.statement import statement_of
 
 STEPS = (RefundStep(30 * 24, 100), RefundStep(7 * 24, 50))
 DAY_S = 86_400
@@ -32,3 +33,20 @@ def recorded(partition, found, amount_minor, payment=PAY, **rest):
 def days_before(partition, event, days):
     """Let the clock say that the event is in so many days."""
     partition.now_ms = partition.event(event).spec.starts_ms() - days * DAY_S * 1000
+
+
+def statement(partition, registration):
+    """The statement of a registration as it stands."""
+    return statement_of(partition.event(registration.event), partition.registration(registration.id))
+
+
+def automatic(partition, registration):
+    """What is refunded automatically to the first online payment, and to the later one."""
+    lines = {line.payment.id: line.automatic_minor for line in statement(partition, registration).payments}
+    return [lines.get(payment, 0) for payment in (PAY, LATER)]
+
+
+def held_money(partition, registration):
+    """Source, amount and reference of what the registration holds of each payment."""
+    lines = [line for line in statement(partition, registration).payments if line.held_minor]
+    return [(line.payment.source, line.held_minor, line.payment.reference) for line in lines]

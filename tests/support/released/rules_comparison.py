@@ -1,12 +1,23 @@
-"""Decides a log under an earlier rules version and under the current one, and compares the results."""
+"""Decides a log under an earlier rules version and under the current one, and compares the results.
+
+Money is removed from the log first, because the current rules keep it differently.
+"""
 
 from __future__ import annotations
+
+import re
 
 from tests.support.released.rules_replay import Result, decide, differences, path_of, read_recording
 from tests.support.released.rules_sources import Log
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.state import PartitionState
 from veltrix.processing.batch import Poisoned
+
+_PRICE = re.compile(rb'("price_minor":)\d+')
+_CHOSEN_PRICES = re.compile(rb',"prices":\[[^]]*\]')
+_ABOUT_MONEY = re.compile(
+    rb'"kind":"(\w+_(payment|refund|invoice|money|occurrence|account))"|"order":"|"invoiced":'
+)
 
 
 def recorded_logs(rules_version: int) -> list[Log]:
@@ -29,7 +40,7 @@ def compare(log: Log, earlier_version: int, start: int = 0) -> int:
     """
     states = {version: PartitionState(log.partition) for version in (earlier_version, NEWEST_RULES)}
     compared = 0
-    for offset, (append_ms, value) in enumerate(log.records):
+    for offset, (append_ms, value) in enumerate(_without_money(log)):
         if offset < start:
             for state in states.values():
                 decide(state, append_ms, value)
@@ -45,6 +56,15 @@ def compare(log: Log, earlier_version: int, start: int = 0) -> int:
             raise AssertionError(f"{list(differences(earlier, current))}\n{where}")
         compared += 1
     return compared
+
+
+def _without_money(log: Log) -> list[tuple[int, bytes]]:
+    """Return the records with all prices at zero, and without those about payments and invoices."""
+    return [
+        (append_ms, _CHOSEN_PRICES.sub(b"", _PRICE.sub(rb"\g<1>0", value)))
+        for append_ms, value in log.records
+        if not _ABOUT_MONEY.search(value)
+    ]
 
 
 def _result(state: PartitionState, version: int, append_ms: int, value: bytes) -> Result | None:

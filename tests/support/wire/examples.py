@@ -8,6 +8,16 @@ from typing import Any
 from msgspec import UNSET
 
 from veltrix.domain import commands as ask
+from veltrix.domain.account import (
+    Buyer,
+    Funds,
+    Handover,
+    MoneySource,
+    Pot,
+    ReceivedPayment,
+    RefundStatus,
+    SeatCharge,
+)
 from veltrix.domain.commands import KINDS, Actor, Command, Envelope
 from veltrix.domain.event import (
     AccessCode,
@@ -94,6 +104,15 @@ SPEC = EventSpec(
     access_codes=(AccessCode("c0" * 16, "Members", 20, ("std",)), AccessCode("c1" * 16)),
 )
 
+ORDER, PAYMENT = "ord_" + "0d" * 16, "pay_" + "0e" * 16
+HANDOVER = Handover(
+    REGISTRATION,
+    (12_000,),
+    (SeatCharge(1, ORDER, Pot.PRICE, 12_000, "std", ((810, 1),)),),
+    (Funds(PAYMENT, Pot.PRICE, 1, ORDER, "", 12_000),),
+    (ReceivedPayment(PAYMENT, ORDER, MoneySource.PROVIDER, PAYMENT, MS, "", 0),),
+    (Buyer(ORDER, "reg_" + "0c" * 16, 1),),
+)
 BODIES: dict[str, Command] = {
     "create_event": ask.CreateEvent(SPEC, "key_" + "0b" * 16),
     "change_event": ask.ChangeEvent(replace(SPEC, waitlist=None, holds=None), 3),
@@ -133,6 +152,17 @@ BODIES: dict[str, Command] = {
     "return_visit": ask.ReturnVisit(REGISTRATION, "vis_" + "0f" * 16),
     "correct_card": ask.CorrectCard(REGISTRATION, 2),
     "withdraw": ask.Withdraw(REGISTRATION),
+    "reverse_payment": ask.ReversePayment(REGISTRATION, ANN, 12_000, MoneySource.AT_DOOR),
+    "record_refund": ask.RecordRefund(REGISTRATION, ANN, 12_000, MoneySource.BY_HAND, day="2027-01-14"),
+    "begin_refund": ask.BeginRefund(
+        REGISTRATION, ANN, f"{PAYMENT}-1", 12_000, MoneySource.PROVIDER, PAYMENT, (PAYMENT,)
+    ),
+    "end_refund": ask.EndRefund(
+        REGISTRATION, ANN, f"{PAYMENT}-1", RefundStatus.SENT, 12_000, MoneySource.PROVIDER, PAYMENT
+    ),
+    "settle_account": ask.SettleAccount(REGISTRATION),
+    "leave_occurrence": ask.LeaveOccurrence(REGISTRATION, ANN, "reg_" + "0c" * 16, (7,)),
+    "join_occurrence": ask.JoinOccurrence(REGISTRATION, ANN, (7,), HANDOVER, confirm=True),
 }
 BY_REGISTRANT = {
     "register",
@@ -149,6 +179,7 @@ BY_SYSTEM = {
     *("end_event", "expire_hold", "continue_promotions", "adopt_rules", "remind"),
     *("remove_attendee", "attribute_key", "correct_time", "correct_hold", "close_payment"),
     *("end_practice", "use_card", "return_visit"),
+    *("begin_refund", "end_refund", "settle_account", "leave_occurrence", "join_occurrence"),
 }
 WITHOUT_EVENT = {"create_event", "adopt_rules", "correct_time"}
 

@@ -10,11 +10,13 @@ from typing import Final
 
 from msgspec import UNSET
 
+from veltrix.domain.account import Pot
 from veltrix.domain.event import EventSpec
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.money.refunds import bought_ms
 from veltrix.domain.registration import SEATED, Registration
+from veltrix.domain.rules.bridge.accounts import account_of
 
 KEEPS_SEATS: Final = 6
 """The rules version from which on an unclear payment keeps a seat, and an unpaid ticket can be passed on."""
@@ -31,8 +33,8 @@ class _Books:
 
 
 def check_money(facts: Iterable[NumberedFact], recorded: Mapping[int, int]) -> Iterator[str]:
-    """Check the facts of one partition. `recorded` has the amount of each payment that was accepted, by its
-    offset in the log."""
+    """Check the facts of one partition. `recorded` has the amount by which each accepted command changes
+    the money, by its offset in the log."""
     books = _Books()
     for offset, decision in groupby(facts, key=lambda fact: fact.offset):
         numbered = list(decision)
@@ -46,7 +48,11 @@ def check_money(facts: Iterable[NumberedFact], recorded: Mapping[int, int]) -> I
                 continue
             before = books.known.get(after.id)
             more_minor += _paid(after) - _paid(before)
-            for wrong in _wrong_sources(after), _lost_seat(books, each, before), _broken(books, each, before):
+            for wrong in (
+                _unbalanced(books, fact, before),
+                _lost_seat(books, each, before),
+                _broken(books, each, before),
+            ):
                 if wrong:
                     yield f"fact {each.partition}-{each.seq} ({fact.kind}) of {after.id}: {wrong}"
             books.known[after.id] = after
@@ -63,11 +69,24 @@ def _paid(registration: Registration | None) -> int:
     return 0 if registration is None or registration.payment is UNSET else registration.payment.paid_minor
 
 
-def _wrong_sources(after: Registration) -> str:
-    """Say if the sources have more money than was paid."""
-    money = () if after.payment is UNSET else after.payment.money or ()
-    sum_minor = sum(each.amount_minor for each in money)
-    return f"{_paid(after)} is paid, and {sum_minor} has a source" if sum_minor > _paid(after) else ""
+def _unbalanced(books: _Books, fact: Fact, before: Registration | None) -> str:
+    """Say if the account does not hold what was paid, or the fact's entries do not explain its change."""
+    after = fact.registration
+    assert after is not None, "it is about a registration"
+    held_minor = account_of(books.events[fact.event], after).funds_minor(*Pot)
+    if held_minor != _paid(after):
+        return f"{_paid(after)} is paid, and its account holds {held_minor}"
+    if after.account is UNSET or after.is_practice or (before is not None and before.is_practice):
+        return ""
+    beyond, change_minor = (Pot.OUTSIDE, Pot.TRANSIT), _paid(after) - _paid(before)
+    entered_minor = sum(
+        entry.amount_minor * ((entry.from_pot in beyond) - (entry.to_pot in beyond)) for entry in fact.entries
+    )
+    return (
+        ""
+        if entered_minor == change_minor
+        else f"it has {change_minor} more, and entries for {entered_minor}"
+    )
 
 
 def _lost_seat(books: _Books, numbered: NumberedFact, before: Registration | None) -> str:

@@ -3,18 +3,22 @@ without paying."""
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Container, Iterable, Iterator
 from dataclasses import dataclass
 from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.event import EventStatus
+from veltrix.domain.account import Account, RefundStatus
+from veltrix.domain.event import EventSpec, EventStatus, Text
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.registration import SEATED, MoneySource, PaymentMethod, Registration, RegistrationStatus
+from veltrix.domain.rules.bridge.accounts import account_of
 
+_ANY_EVENT: Final = EventSpec("", Text("", {}), "UTC", "", "", (), ())
+"""An account takes only VAT rates from its event, and these checks ignore them."""
 _KEEPS_MONEY: Final = frozenset({RegistrationStatus.CONFIRMED, RegistrationStatus.CANCELLED})
 """Whoever gave their ticket back gets what the organizer decides."""
 _NEARLY: Final = 0.9
@@ -54,8 +58,17 @@ def late_payments(facts: Iterable[NumberedFact]) -> set[tuple[str, str]]:
 
 def _from_provider(registration: Registration) -> dict[str, int]:
     """What a registration has of each online payment."""
-    money = () if registration.payment is UNSET else registration.payment.money or ()
-    return {each.reference: each.amount_minor for each in money if each.source is MoneySource.PROVIDER}
+    account = _account(registration)
+    online = {paid.id: paid.reference for paid in account.payments if paid.source is MoneySource.PROVIDER}
+    amounts = Counter[str]()
+    for funds in account.funds:
+        if funds.payment in online:
+            amounts[online[funds.payment]] += funds.amount_minor
+    return amounts
+
+
+def _account(registration: Registration) -> Account:
+    return account_of(_ANY_EVENT, registration)
 
 
 def check_online(
@@ -111,13 +124,14 @@ def _kept_back(registration: Registration) -> int:
         return 0
     owed_minor = 0
     for seat in registration.seats:
+        owed_minor += (seat.downgrade_fee_minor or 0) + (seat.downgrade_minor or 0)
         if seat.passed_on is not True:
             most_minor = seat.price_minor - (seat.promised_minor or 0)
             owed_minor += most_minor if seat.kept_minor is UNSET else seat.kept_minor
-    money = registration.payment.money or ()
-    if len({each.of_giver for each in money}) > 1:
-        owed_minor += sum(each.amount_minor for each in money if each.source is not MoneySource.PROVIDER)
-    return max(0, registration.payment.paid_minor - owed_minor)
+    paid_minor = registration.payment.paid_minor
+    if len({payment.payer for payment in _account(registration).payments}) > 1:
+        paid_minor = sum(_from_provider(registration).values())
+    return max(0, paid_minor - owed_minor)
 
 
 def _undecided(registration: Registration) -> bool:
@@ -144,9 +158,8 @@ def _unpaid(registrations: Iterable[Registration]) -> Iterator[str]:
         )
         paid_minor, owner = payment.paid_minor, registration.id
         while owner:
-            earlier = known[owner].payment
-            returned = () if earlier is UNSET else earlier.returned or ()
-            paid_minor += sum(each.amount_minor for each in returned)
+            refunds = _account(known[owner]).refunds
+            paid_minor += sum(refund.amount_minor for refund in refunds if refund.status is RefundStatus.SENT)
             owner = givers.get(owner, "")
         if payment.method is PaymentMethod.ONLINE and paid_minor < price_minor * _NEARLY:
             yield f"{registration.id} has tickets for {price_minor}, and paid {payment.paid_minor}"

@@ -11,10 +11,21 @@ from math import inf
 from typing import Any, Final, NamedTuple, Self
 
 from veltrix.commands.event_cache import PUBLIC, REGISTER
-from veltrix.domain.commands import IssueInvoice, RecordPayment, Register
+from veltrix.domain.account import RefundStatus
+from veltrix.domain.commands import (
+    BeginRefund,
+    EndRefund,
+    IssueInvoice,
+    JoinOccurrence,
+    LeaveOccurrence,
+    RecordPayment,
+    RecordRefund,
+    Register,
+    ReversePayment,
+)
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.identifiers import command_id, split_arrival
-from veltrix.domain.outcomes import Decision, Outcome
+from veltrix.domain.outcomes import Decision
 from veltrix.domain.registration import Registration
 from veltrix.domain.rules_versions import TICKETING
 from veltrix.encoding.encryption import DecryptionError, Person, decrypt_payload
@@ -147,11 +158,34 @@ def _returned(exchanges: Iterable[Exchange], facts: Iterable[NumberedFact]) -> s
 
 
 async def _recorded(seen: FinishedRun, records: PartitionRecords) -> dict[int, int]:
-    """Return the amounts of all payments that were accepted, by their offset."""
-    accepted = {each.offset for each in records.decisions if each.outcome is Outcome.ACCEPTED}
-    found = await seen.cluster.engines.log.read(records.partition, 0, sys.maxsize, 0)
-    bodies = [(each.offset, decode_command(each.value).body) for each in found if each.offset in accepted]
-    return {offset: body.amount_minor for offset, body in bodies if isinstance(body, RecordPayment)}
+    """Return by how much each accepted command changes the money of its event, by its offset."""
+    accepted = {decision.offset for decision in records.decisions if decision.own_seq is not None}
+    log = await seen.cluster.engines.log.read(records.partition, 0, sys.maxsize, 0)
+    facts = {fact.seq: fact.fact for fact in seen.facts if fact.partition == records.partition}
+    own = {decision.offset: decision.own_seq or 0 for decision in records.decisions}
+    amounts, sending = dict[int, int](), set[str]()
+    for record in (record for record in log if record.offset in accepted):
+        match decode_command(record.value).body:
+            case RecordPayment(amount_minor=amount_minor):
+                amounts[record.offset] = amount_minor
+            case RecordRefund(amount_minor=amount_minor) | ReversePayment(amount_minor=amount_minor):
+                amounts[record.offset] = -amount_minor
+            case BeginRefund(refund=refund):
+                sending.add(refund)
+            case EndRefund(refund=refund, status=status, amount_minor=amount_minor):
+                was_sending = refund in sending
+                sending.discard(refund)
+                if status is RefundStatus.SENT:
+                    amounts[record.offset] = -amount_minor
+                elif not was_sending:
+                    amounts[record.offset] = amount_minor
+            case JoinOccurrence(handover=handover):
+                amounts[record.offset] = sum(funds.amount_minor for funds in handover.funds)
+            case LeaveOccurrence():
+                left = facts[own[record.offset]].registration
+                assert left is not None and left.account and left.account.rebooked, "it has left"
+                amounts[record.offset] = -sum(funds.amount_minor for funds in left.account.rebooked.funds)
+    return amounts
 
 
 async def _audit(cluster: Cluster) -> list[str]:

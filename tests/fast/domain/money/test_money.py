@@ -1,16 +1,14 @@
-"""Rules version 6 by example: where money came from, unclear payments, and tickets passed on before they are
+"""The rules by example: where money came from, unclear payments, and tickets passed on before they are
 paid."""
 
 from __future__ import annotations
 
 from dataclasses import replace
-from random import Random
 from typing import Any
 
 import pytest
 from msgspec import UNSET
 
-from tests.support.domain.asking import Asker, any_intent, any_spec
 from tests.support.domain.conference import (
     DAY_S,
     TRANSFER,
@@ -21,6 +19,7 @@ from tests.support.domain.conference import (
     with_workshop,
 )
 from tests.support.domain.partition import Partition, kinds, sealed, under_rules
+from tests.support.domain.refunds import held_money
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import NEWEST_RULES, Judgement
@@ -31,7 +30,6 @@ from veltrix.domain.notices import NoticeKind, addressees
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import (
     AddOnStatus,
-    Money,
     MoneySource,
     Registration,
     RegistrationStatus,
@@ -47,8 +45,8 @@ CONFIRMED, HELD, EXPIRED = (
 
 @pytest.fixture
 def partition() -> Partition:
-    """An empty partition under the rules of version 6."""
-    return under_rules(MONEY_SOURCES)
+    """An empty partition under the current rules."""
+    return under_rules()
 
 
 @pytest.fixture
@@ -78,46 +76,40 @@ def passed_on(partition: Partition, found: Registration, person: str, seat: int 
 
 
 def test_money_says_where_it_came_from(partition: Partition, event: str):
-    """A refund is taken from the payment that it names, else from the newest."""
+    """A refund is taken from the payment that it names, else from what is owed, then from the newest."""
     held = of_decision(partition.register(event, "std"))
     paid(partition, held, 10_000, reference="bank 1")
     paid(partition, held, 20_000, source=MoneySource.PROVIDER, reference="pay_2")
     paid(partition, held, 5_000, source=MoneySource.AT_DOOR)
     after = of_decision(paid(partition, held, -3_000, reference="pay_2"))
     assert after.payment
-    assert (after.payment.paid_minor, after.payment.money) == (
-        32_000,
-        (
-            Money(MoneySource.TRANSFER, 10_000, "bank 1"),
-            Money(MoneySource.PROVIDER, 17_000, "pay_2"),
-            Money(MoneySource.AT_DOOR, 5_000),
-        ),
-    )
-    after = of_decision(paid(partition, held, -6_000))
-    assert after.payment
-    assert after.payment.money == (
-        Money(MoneySource.TRANSFER, 10_000, "bank 1"),
-        Money(MoneySource.PROVIDER, 16_000, "pay_2"),
-    )
+    assert held_money(partition, after) == [
+        (MoneySource.TRANSFER, 10_000, "bank 1"),
+        (MoneySource.PROVIDER, 17_000, "pay_2"),
+        (MoneySource.AT_DOOR, 5_000, ""),
+    ]
+    paid(partition, held, -6_000)
+    assert held_money(partition, after) == [
+        (MoneySource.TRANSFER, 10_000, "bank 1"),
+        (MoneySource.PROVIDER, 15_000, "pay_2"),
+        (MoneySource.AT_DOOR, 1_000, ""),
+    ]
 
 
-def test_old_money_has_no_source(partition: Partition):
-    """It was paid before, stays, and is given back last."""
+def test_old_money_has_no_source():
+    """It was paid before rules 6, counts as recorded by hand, and is refunded last."""
     older = under_rules(MONEY_SOURCES - 1)
     event = older.create(conference(payment=PaymentTerms(transfer=TRANSFER)))
     held = of_decision(older.register(event, "std"))
     paid(older, held, 10_000, source=UNSET)
-    older.ask(ask.AdoptRules(MONEY_SOURCES), "", actor=Actor.SYSTEM)
-    after = of_decision(paid(older, held, 20_000, reference="bank 2"))
-    assert after.status is CONFIRMED
-    assert after.payment
-    assert (after.payment.paid_minor, after.payment.money) == (
-        30_000,
-        (Money(MoneySource.TRANSFER, 20_000, "bank 2"),),
-    )
-    after = of_decision(paid(older, held, -25_000))
-    assert after.payment
-    assert (after.payment.paid_minor, after.payment.money) == (5_000, UNSET)
+    older.ask(ask.AdoptRules(NEWEST_RULES), "", actor=Actor.SYSTEM)
+    assert of_decision(paid(older, held, 20_000, reference="bank 2")).status is CONFIRMED
+    assert held_money(older, held) == [
+        (MoneySource.BY_HAND, 10_000, ""),
+        (MoneySource.TRANSFER, 20_000, "bank 2"),
+    ]
+    paid(older, held, -25_000)
+    assert held_money(older, held) == [(MoneySource.BY_HAND, 5_000, "")]
 
 
 def test_who_paid_nine_tenths_keeps_the_seat_until_the_event_begins(partition: Partition, event: str):
@@ -214,7 +206,7 @@ def test_money_for_a_group_pays_for_a_ticket_that_was_passed_on(partition: Parti
     for found, minor in ((anna, 60_000), (cleo, 30_000)):
         after = partition.registration(found.id)
         assert after.payment
-        assert after.payment.money == (Money(MoneySource.TRANSFER, minor, "bank 1"),)
+        assert held_money(partition, after) == [(MoneySource.TRANSFER, minor, "bank 1")]
         assert (after.status, after.total_minor(), after.payment.paid_minor) == (CONFIRMED, minor, minor)
 
 
@@ -286,32 +278,3 @@ def test_a_giver_cannot_return_a_ticket_that_waits_with_the_group(partition: Par
     after = partition.registration(party.id)
     assert [(seat.number, seat.active) for seat in after.seats] == [(mine, False), (given, True)]
     assert after.status is CONFIRMED, "there was room for one"
-
-
-def money_of(partition: Partition, event: str) -> int:
-    """What all registrations of an event have together. No part of it has two sources."""
-    total_minor = 0
-    for found in partition.of(event).registrations.values():
-        if found is not None and found.payment is not UNSET:
-            total_minor += found.payment.paid_minor
-            assert sum(each.amount_minor for each in found.payment.money or ()) <= found.payment.paid_minor
-            assert all(each.amount_minor > 0 for each in found.payment.money or ())
-    return total_minor
-
-
-@pytest.mark.parametrize("seed", range(40))
-@pytest.mark.parametrize("rules", [MONEY_SOURCES, NEWEST_RULES])
-def test_money_is_neither_lost_nor_counted_twice(seed: int, rules: int):
-    """Whatever people do, an event has what was recorded less what was given back."""
-    random = Random(seed)
-    partition = under_rules(rules)
-    events = [partition.create(any_spec(random, slug, rules)) for slug in ("first", "second")]
-    asker, recorded = Asker(partition, events), dict.fromkeys(events, 0)
-    for _ in range(400):
-        envelope = asker.envelope(any_intent(random, rules))
-        if envelope is None:
-            continue
-        accepted = partition.judge(envelope).decision.outcome == "accepted"
-        if accepted and isinstance(envelope.body, ask.RecordPayment):
-            recorded[envelope.event] += envelope.body.amount_minor
-        assert {event: money_of(partition, event) for event in events} == recorded

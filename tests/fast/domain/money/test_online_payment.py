@@ -1,4 +1,4 @@
-"""Rules version 7 by example: places stay held while somebody can still pay for them online."""
+"""The rules by example: places stay held while somebody can still pay for them online."""
 
 from dataclasses import replace
 
@@ -16,15 +16,14 @@ from veltrix.domain.facts import FactKind
 from veltrix.domain.notices import NoticeKind, addressees
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import AddOnStatus, Money, MoneySource, PaymentMethod, RegistrationStatus
-from veltrix.domain.rules_versions import VERSION_7
 
 MINUTE_S = 60
 
 
 @pytest.fixture
 def partition():
-    """An empty partition under the rules of version 7."""
-    return under_rules(VERSION_7)
+    """An empty partition under the current rules."""
+    return under_rules()
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""Rules version 7 by example: what comes back for tickets that are given back."""
+"""The rules by example: what comes back for tickets that are given back."""
 
 from dataclasses import replace
 
@@ -7,27 +7,34 @@ from msgspec import UNSET
 
 from tests.support.domain.conference import TRANSFER, by_contact, conference, of_decision
 from tests.support.domain.partition import Partition, under_rules
-from tests.support.domain.refunds import DAY_S, LATER, PAY, bought, days_before, paid_conference, recorded
+from tests.support.domain.refunds import (
+    DAY_S,
+    LATER,
+    PAY,
+    automatic,
+    bought,
+    days_before,
+    paid_conference,
+    recorded,
+    statement,
+)
 from veltrix.domain import commands as ask
+from veltrix.domain.account import RefundStatus
 from veltrix.domain.commands import Actor
 from veltrix.domain.event import FullRefund, PaymentTerms, RefundStep
 from veltrix.domain.event_validation import check_spec
 from veltrix.domain.facts import REFUND, REFUND_FAILED
-from veltrix.domain.money.bank_refunds import owed_by_transfer
-from veltrix.domain.money.refunds import refund_minor, returnable_minor, sure_minor, undecided_minor
+from veltrix.domain.money.refunds import refund_minor
 from veltrix.domain.notices import NoticeKind, addressees
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import MoneySource, PaymentMethod, PaymentState
-from veltrix.domain.rules_versions import VERSION_7, VERSION_8
-from veltrix.payments.online.records import PaymentRecord
-from veltrix.payments.online.refunds import surplus_of
-from veltrix.payments.online.unsent_refunds import UnrefundablePayments
+from veltrix.domain.statement import if_cancelled, if_decided, statement_of
 
 
 @pytest.fixture
 def partition():
-    """An empty partition under the rules of version 7."""
-    return under_rules(VERSION_7)
+    """An empty partition under the current rules."""
+    return under_rules()
 
 
 @pytest.mark.parametrize(("days", "back_minor"), [(31, 30_000), (30, 15_000), (8, 15_000), (7, 0)])
@@ -81,7 +88,6 @@ def test_the_organizer_decides_where_nothing_was_promised(partition: Partition):
     found = bought(partition, event)
     after = of_decision(by_contact(partition, found, ask.Cancel(found.id)))
     assert after.seats[0].kept_minor is UNSET
-    event = paid_conference(partition, slug="promised")
     found = bought(partition, event)
     after = of_decision(partition.ask(ask.Cancel(found.id), event))
     assert after.seats[0].kept_minor is UNSET
@@ -97,7 +103,10 @@ def test_the_organizer_keeps_the_rest(partition: Partition):
     assert partition.ask(keep, event).facts == [], "the ticket is still theirs"
     partition.ask(ask.Cancel(found.id), event)
     after = recorded(partition, found, -20_000)
-    assert (after.payment_state(), undecided_minor(after)) == (PaymentState.REFUND_OWED, 10_000)
+    assert (after.payment_state(), statement(partition, after).undecided_minor) == (
+        PaymentState.REFUND_OWED,
+        10_000,
+    )
     kept = partition.ask(keep, event)
     after = of_decision(kept)
     assert (after.payment_state(), after.kept_minor()) == (PaymentState.PAID, 10_000)
@@ -106,7 +115,10 @@ def test_the_organizer_keeps_the_rest(partition: Partition):
     promised = paid_conference(partition, slug="promised")
     found = bought(partition, promised)
     after = of_decision(by_contact(partition, found, ask.Cancel(found.id)))
-    assert (after.payment_state(), undecided_minor(after)) == (PaymentState.REFUND_OWED, 0)
+    assert (after.payment_state(), statement(partition, after).undecided_minor) == (
+        PaymentState.REFUND_OWED,
+        0,
+    )
     assert partition.ask(ask.ReturnMoney(found.id, keep=True), promised).facts == []
 
 
@@ -167,25 +179,27 @@ def test_a_refund_that_fails_was_not_given_back(partition: Partition):
     back = partition.ask(body, event, actor=Actor.SYSTEM)
     assert back.facts[0].reason == REFUND
     assert [each.kind for each in addressees(back.facts[0])] == [NoticeKind.REFUNDED]
-    assert back.facts[0].registration.payment.returned[0].amount_minor == 30_000
+    assert statement(partition, found).refunded_minor == 30_000
     body = replace(body, amount_minor=30_000, refund_failed=True)
     failed = partition.ask(body, event, actor=Actor.SYSTEM)
     assert failed.facts[0].reason == REFUND_FAILED
     assert [each.kind for each in addressees(failed.facts[0])] == [NoticeKind.REFUND_FAILED]
-    assert failed.facts[0].registration.payment.returned is UNSET
+    assert [(line.refunded_minor, line.failed_minor) for line in statement(partition, found).payments] == [
+        (0, 30_000)
+    ]
     assert failed.facts[0].registration.payment.paid_minor == after.payment.paid_minor
 
 
 def test_only_a_part_of_what_was_given_back_fails(partition: Partition):
-    """What is left of the refunds still says which payments they took."""
+    """The old form of the command names no refund, and old rules merged some."""
     event = paid_conference(partition)
     found = bought(partition, event)
     recorded(partition, found, -10_000)
     recorded(partition, found, -20_000)
     after = recorded(partition, found, 10_000, refund_failed=True)
-    for each in after.payment.returned:
-        assert sum(part.amount_minor for part in each.taken) == each.amount_minor
-    assert sum(each.amount_minor for each in after.payment.returned) == 20_000
+    assert (statement(partition, after).refunded_minor, after.payment.paid_minor) == (20_000, 10_000)
+    after = recorded(partition, found, 5_000, refund_failed=True)
+    assert (statement(partition, after).refunded_minor, after.payment.paid_minor) == (15_000, 15_000)
 
 
 def test_a_ticket_that_was_passed_on_knows_whose_money_it_has(partition: Partition):
@@ -194,7 +208,7 @@ def test_a_ticket_that_was_passed_on_knows_whose_money_it_has(partition: Partiti
     found = bought(partition, event, "std", "std")
     body = ask.Transfer(found.id, "another", found.box, found.seats[0].number)
     taken = partition.ask(body, event).facts[1].registration
-    assert [each.of_giver for each in taken.payment.money] == [True]
+    assert [line.by_previous_holder for line in statement(partition, taken).payments] == [True]
     assert taken.payment.promised == found.payment.promised
 
 
@@ -232,11 +246,10 @@ def test_money_for_a_cancelled_event_invites_nobody(partition: Partition):
     assert [each.kind for each in addressees(told.facts[0])] == [NoticeKind.PAYMENT_RECORDED]
 
 
-@pytest.mark.parametrize(("version", "back_minor"), [(VERSION_7, 0), (VERSION_8, 30_000)])
-def test_what_was_promised_cannot_be_kept(version, back_minor):
+def test_what_was_promised_cannot_be_kept():
     """After the event was moved, the organizer cancels the ticket and wants to keep the money. Whoever gave
     theirs back before the move was promised nothing."""
-    partition = under_rules(version)
+    partition = under_rules()
     event = paid_conference(partition, refund_steps=())
     found, before = bought(partition, event), bought(partition, event)
     partition.ask(ask.Cancel(before.id), event)
@@ -246,26 +259,26 @@ def test_what_was_promised_cannot_be_kept(version, back_minor):
     partition.later(1)
     partition.ask(ask.Cancel(found.id), event)
     partition.later(20 * DAY_S)
-    for each, owed_minor in ((found, back_minor), (before, 0)):
+    for each, owed_minor in ((found, 30_000), (before, 0)):
         partition.ask(ask.ReturnMoney(each.id, keep=True), event)
         after = partition.registration(each.id)
         assert after.payment.paid_minor - after.total_minor() == owed_minor
-        assert undecided_minor(after) == 0
+        assert statement(partition, after).undecided_minor == 0
 
 
-def test_a_part_of_the_price_is_told_without_an_earlier_overpayment(partition: Partition):
+def test_a_part_of_the_price_is_owed_beside_an_earlier_overpayment(partition: Partition):
     """The preview of a bulk action adds these up."""
     found = bought(partition, paid_conference(partition))
     after = recorded(partition, found, 1_000)
-    assert returnable_minor(after, cancelled=False, percent=15) == 4_500
+    event = partition.event(found.event)
+    assert statement(partition, after).owed_minor == 1_000
+    assert statement_of(event, if_decided(event, after, percent=15)).owed_minor == 5_500
 
 
-@pytest.mark.parametrize(
-    ("version", "days", "owed_minor"), [(VERSION_7, 40, 0), (VERSION_8, 40, 20_000), (VERSION_8, 8, 5_000)]
-)
-def test_a_part_for_a_cancelled_event_is_not_all_that_was_promised(version, days, owed_minor):
+@pytest.mark.parametrize(("days", "owed_minor"), [(40, 20_000), (8, 5_000), (2, 0)])
+def test_a_part_for_a_cancelled_event_is_not_all_that_was_promised(days, owed_minor):
     """After the organizer gives back a third of the price, the rest of what was promised is still owed."""
-    partition = under_rules(version)
+    partition = under_rules()
     event = paid_conference(partition)
     found = bought(partition, event)
     days_before(partition, event, days)
@@ -274,21 +287,20 @@ def test_a_part_for_a_cancelled_event_is_not_all_that_was_promised(version, days
     assert after.payment.paid_minor - after.total_minor() == owed_minor
 
 
-@pytest.mark.parametrize(("version", "price_minor"), [(VERSION_7, 0), (VERSION_8, 30_000)])
-def test_a_part_for_a_cancelled_event_leaves_the_price(version, price_minor):
+def test_a_part_for_a_cancelled_event_leaves_the_price():
     """What is kept says already that less is paid. The ticket did not become free."""
-    partition = under_rules(version)
+    partition = under_rules()
     event = paid_conference(partition)
     found = bought(partition, event)
     days_before(partition, event, 2)
     partition.ask(ask.CancelEvent(), event)
     after = recorded(partition, found, -10_000, accept_less=True)
-    assert (after.seats[0].price_minor, after.total_minor()) == (price_minor, 20_000)
+    assert (after.seats[0].price_minor, after.total_minor()) == (30_000, 20_000)
 
 
 def test_a_payment_that_was_recorded_wrongly_leaves_what_is_kept():
     """It is taken back and recorded again. The same comes back as before."""
-    partition = under_rules(VERSION_8)
+    partition = under_rules()
     event = paid_conference(partition)
     found = of_decision(partition.register(event, "std"))
     body = ask.RecordPayment(found.id, found.person, 30_000, source=MoneySource.BY_HAND)
@@ -305,20 +317,23 @@ def test_a_payment_that_was_recorded_wrongly_leaves_what_is_kept():
 )
 def test_what_was_promised_goes_back_if_the_organizer_cancels(days, back_minor, left_minor):
     """By itself, and once. The organizer decides about the rest, whatever the event promises later."""
-    partition = under_rules(VERSION_8)
+    partition = under_rules()
     event = paid_conference(partition)
     found = bought(partition, event, "std", "std")
     days_before(partition, event, days)
     after = of_decision(partition.ask(ask.Cancel(found.id, found.seats[0].number), event))
-    assert surplus_of(after, PAY)[0] == back_minor
+    assert automatic(partition, after) == [back_minor, 0]
     after = recorded(partition, after, -back_minor)
-    assert (surplus_of(after, PAY)[0], undecided_minor(after)) == (0, left_minor)
-    assert sure_minor(partition.event(event).spec, after) == 0
+    assert (statement(partition, after).owed_minor, statement(partition, after).undecided_minor) == (
+        0,
+        left_minor,
+    )
+    assert statement(partition, after).promised_minor == 0
 
 
 def test_a_promise_does_not_end_while_the_organizer_waits():
     """It is that of the day on which the ticket was cancelled, also if something else changes later."""
-    partition = under_rules(VERSION_8)
+    partition = under_rules()
     event = paid_conference(partition)
     found = bought(partition, event, "std", "std")
     for days, seat in zip((8, 2), found.seats, strict=True):
@@ -332,60 +347,106 @@ def test_a_promise_does_not_end_while_the_organizer_waits():
 def test_people_are_told_of_money_that_does_not_come_by_itself(source, percent):
     """Of a cancelled event, or a part of the price. Who ordered by transfer can name an account, also after
     paying cash. What goes back online has a mail when it is on its way."""
-    partition = under_rules(VERSION_8)
+    partition = under_rules()
     event = paid_conference(partition, payment=PaymentTerms(transfer=TRANSFER))
     found = of_decision(partition.register(event, "std"))
     partition.ask(ask.RecordPayment(found.id, found.person, 30_000, source=source), event)
     if percent is UNSET:
         partition.ask(ask.CancelEvent(), event)
     (fact,) = partition.ask(ask.ReturnMoney(found.id, percent), event).facts
-    told, owed = [each.kind for each in addressees(fact)], owed_by_transfer(fact.registration)
+    (line,) = statement(partition, found).payments
+    assert line.owed_minor == (6_000 if percent else 30_000)
     if source is MoneySource.PROVIDER:
-        assert (told, owed) == ([], None)
+        assert (addressees(fact), line.automatic_minor) == ([], line.owed_minor)
         return
-    assert (told, owed.amount_minor) == (["refund_owed"], 6_000 if percent else 30_000)
-    sent = ask.RecordPayment(found.id, found.person, -owed.amount_minor, source=MoneySource.TRANSFER)
-    assert of_decision(partition.ask(sent, event)).payment.returned[0].source is MoneySource.TRANSFER
+    assert ([each.kind for each in addressees(fact)], line.automatic_minor) == (["refund_owed"], 0)
+    partition.ask(ask.RecordRefund(found.id, found.person, line.owed_minor, MoneySource.TRANSFER), event)
+    assert [refund.source for refund in statement(partition, found).refunds] == [MoneySource.TRANSFER]
 
 
-def paid_in_two_parts(partition):
-    """A ticket of which 200 euros were paid first and 100 later, while half of its price comes back."""
-    event = paid_conference(partition)
-    found = recorded(partition, of_decision(partition.register(event, "std")), 20_000)
-    found = recorded(partition, found, 10_000, LATER)
-    days_before(partition, event, 8)
-    return found
-
-
-@pytest.mark.parametrize("order", [(PAY, LATER), (LATER, PAY)])
-def test_two_payments_share_what_goes_back(order):
+@pytest.mark.parametrize("order", [(0, 1), (1, 0)])
+def test_two_payments_share_a_refund(partition: Partition, order):
     """Each is refunded on its own, so its part is the same before and after the refund of the other."""
-    partition = under_rules(VERSION_8)
-    found = paid_in_two_parts(partition)
-    found = of_decision(by_contact(partition, found, ask.Cancel(found.id)))
-    shares = {LATER: 10_000, PAY: 5_000}
-    for payment in order:
-        assert {each: surplus_of(found, each)[0] for each in shares} == shares
-        found = recorded(partition, found, -shares[payment], payment)
-        shares[payment] = 0
-    assert found.payment.paid_minor == found.total_minor()
+    event = paid_conference(partition)
+    registration = recorded(partition, of_decision(partition.register(event, "std")), 20_000)
+    registration = recorded(partition, registration, 10_000, LATER)
+    days_before(partition, event, 8)
+    by_contact(partition, registration, ask.Cancel(registration.id))
+    owed = [10_000, 5_000]
+    for index in order:
+        assert automatic(partition, registration) == owed
+        registration, owed[index] = recorded(partition, registration, -owed[index], (PAY, LATER)[index]), 0
+    assert registration.payment_state() is PaymentState.PAID
 
 
-def test_who_passed_a_ticket_on_is_refunded_first():
-    """Pages say so. What the holder pays too much is their own."""
-    partition = under_rules(VERSION_8)
-    found = paid_in_two_parts(partition)
-    twice = recorded(partition, found, 3_000, LATER)
-    recorded(partition, twice, -3_000, LATER)
-    back = of_decision(by_contact(partition, found, ask.Cancel(found.id)))
-    for each, shares in ((twice, [0, 3_000]), (back, [15_000, 0])):
-        first, later = each.payment.money
-        each.payment = replace(each.payment, money=(replace(first, of_giver=True), later))
-        assert [surplus_of(each, payment)[0] for payment in (PAY, LATER)] == shares
+@pytest.mark.parametrize("days", [31, 8, 2])
+def test_the_preview_of_a_cancellation_is_what_happens(partition: Partition, days):
+    """Pages show it before somebody confirms."""
+    event = paid_conference(partition)
+    registration = bought(partition, event, "std", "std")
+    days_before(partition, event, days)
+    number = registration.seats[1].number
+    preview = if_cancelled(partition.event(event), registration, {number}, partition.now_ms)
+    after = of_decision(by_contact(partition, registration, ask.Cancel(registration.id, number)))
+    assert preview.account == after.account != registration.account
 
 
-def test_only_the_share_of_a_disputed_payment_is_not_sent():
-    """The sum before a bulk refund says what the refunds will do."""
-    found = paid_in_two_parts(under_rules(VERSION_8))
-    disputed = PaymentRecord(found.id, "stripe", "en", 0, amount_minor=20_000, withdrawn_minor=20_000)
-    assert UnrefundablePayments({PAY: disputed}).minor(found, cancelled=False, percent=50) == 5_000
+@pytest.mark.parametrize(
+    ("terms", "days", "owed_undecided_fee"),
+    [
+        ({}, 31, (20_000, 0, 0)),
+        ({}, 8, (10_000, 0, 10_000)),
+        ({}, 2, (0, 0, 20_000)),
+        ({"refund_steps": ()}, 31, (0, 20_000, 0)),
+        ({"refund_steps": (), "returning": False}, 31, (0, 0, 20_000)),
+    ],
+)
+def test_a_cheaper_ticket_follows_the_refund_terms(partition: Partition, terms, days, owed_undecided_fee):
+    """The difference is treated like a cancelled ticket."""
+    event = paid_conference(partition, **terms)
+    registration = bought(partition, event)
+    days_before(partition, event, days)
+    by_contact(partition, registration, ask.Move(registration.id, registration.seats[0].number, "student"))
+    sums = statement(partition, registration)
+    assert (sums.owed_minor, sums.undecided_minor, sums.fee_minor) == owed_undecided_fee
+    partition.ask(ask.ReturnMoney(registration.id, keep=True), event)
+    assert statement(partition, registration).fee_minor == sum(owed_undecided_fee[1:])
+
+
+def test_a_cheaper_ticket_does_not_lower_the_cancellation_fee(partition: Partition):
+    """Half of the price is retained, in one step or in two."""
+    event = paid_conference(partition)
+    registration = bought(partition, event)
+    days_before(partition, event, 8)
+    by_contact(partition, registration, ask.Move(registration.id, registration.seats[0].number, "student"))
+    by_contact(partition, registration, ask.Cancel(registration.id))
+    assert statement(partition, registration).fee_minor == 15_000
+
+
+def test_money_that_is_being_sent_is_not_refunded_again(partition: Partition):
+    """Neither by a second sender nor by hand, until the first refund is cancelled."""
+    event = paid_conference(partition)
+    registration = bought(partition, event, "std", "std")
+    by_contact(partition, registration, ask.Cancel(registration.id, registration.seats[0].number))
+    who, money = (registration.id, registration.person), (30_000, MoneySource.TRANSFER, "")
+    assert partition.ask(ask.BeginRefund(*who, "first", *money, (PAY,)), event).decision.refusal is None
+    for again in (ask.BeginRefund(*who, "second", *money, (PAY,)), ask.RecordRefund(*who, *money)):
+        assert partition.ask(again, event).decision.refusal is Refusal.PAYMENT_REFUSED
+    partition.ask(ask.EndRefund(*who, "first", RefundStatus.CANCELLED, *money), event)
+    assert partition.ask(ask.RecordRefund(*who, *money), event).decision.refusal is None
+    assert statement(partition, registration).balance_minor == 0
+
+
+def test_a_failed_refund_shrinks_when_it_pays_an_addon(partition: Partition):
+    """It is not sent again automatically, and the organizer is told only what is still owed."""
+    event = paid_conference(partition)
+    registration = bought(partition, event, "std", "std")
+    first, second = (seat.number for seat in registration.seats)
+    by_contact(partition, registration, ask.Cancel(registration.id, second))
+    who, money = (registration.id, registration.person, "r1"), (30_000, MoneySource.PROVIDER, PAY)
+    partition.ask(ask.BeginRefund(*who, *money, (PAY,)), event)
+    for status in (RefundStatus.SENT, RefundStatus.FAILED):
+        partition.ask(ask.EndRefund(*who, status, *money), event)
+    by_contact(partition, registration, ask.ChooseAddOn(registration.id, first, "dinner"))
+    (line,) = statement(partition, registration).payments
+    assert (line.failed_minor, line.automatic_minor) == (26_000, 0)

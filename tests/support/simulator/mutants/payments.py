@@ -54,9 +54,9 @@ MUTANTS = (
         "people get back what was promised",
         (
             Patch(
-                "veltrix.domain.money.refunds",
-                "back_minor = refund_minor(seat.price_minor, percent, seat.currency)",
-                "back_minor = 0",
+                "veltrix.domain.money.fees",
+                "fee_minor = seat.price_minor - refund_minor(seat.price_minor, percent, seat.currency)",
+                "fee_minor = seat.price_minor",
             ),
         ),
         seeds=60,

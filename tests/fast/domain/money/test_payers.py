@@ -1,4 +1,4 @@
-"""Rules version 8 by example: refunds of tickets that were passed on, and payments that were closed."""
+"""Money keeps its payer when tickets are transferred. The bridge sees the same under rules 10."""
 
 from dataclasses import replace
 
@@ -7,24 +7,38 @@ from msgspec import UNSET
 
 from tests.support.domain.conference import by_contact, of_decision
 from tests.support.domain.partition import under_rules
-from tests.support.domain.refunds import DAY_S, LATER, PAY, bought, days_before, paid_conference, recorded
+from tests.support.domain.refunds import (
+    DAY_S,
+    LATER,
+    PAY,
+    automatic,
+    bought,
+    days_before,
+    held_money,
+    paid_conference,
+    recorded,
+    statement,
+)
 from tests.support.wire.examples import BOX
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
 from veltrix.domain.event import FullRefund
 from veltrix.domain.identifiers import received_id
-from veltrix.domain.money.bank_refunds import owed_by_transfer
-from veltrix.domain.money.payers import is_owed_by_organizer
+from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.money.orders import order_of
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import MoneySource
-from veltrix.domain.rules_versions import VERSION_7, VERSION_8, VERSION_9, VERSION_10
-from veltrix.payments.online.refunds import surplus_of
+from veltrix.domain.statement import holder_statement, order_statement
 
 
-@pytest.mark.parametrize(("version", "back_minor"), [(VERSION_7, 0), (VERSION_8, 30_000)])
-def test_a_ticket_that_is_passed_on_after_a_move_keeps_the_full_refund(version, back_minor):
-    """It was bought for the earlier day. Old logs still replay as they were decided."""
-    partition = under_rules(version)
+@pytest.fixture(params=[10, NEWEST_RULES])
+def partition(request):
+    """An empty partition under pinned or current rules."""
+    return under_rules(request.param)
+
+
+def test_a_ticket_that_is_passed_on_after_a_move_keeps_the_full_refund(partition):
+    """It was bought for the earlier day."""
     event = paid_conference(partition)
     found = bought(partition, event)
     spec = partition.event(event).spec
@@ -37,14 +51,12 @@ def test_a_ticket_that_is_passed_on_after_a_move_keeps_the_full_refund(version, 
         judgement = partition.ask(ask.Transfer(found.id, person, BOX, ticket), event)
         found = judgement.facts[1].registration
     after = of_decision(by_contact(partition, found, ask.Cancel(found.id)))
-    assert after.payment.paid_minor - after.total_minor() == back_minor
+    assert after.payment.paid_minor - after.total_minor() == 30_000
 
 
-@pytest.mark.parametrize(("version", "opened"), [(VERSION_7, True), (VERSION_8, False)])
-def test_a_payment_that_was_closed_does_not_begin_again(version, opened):
+def test_a_payment_that_was_closed_does_not_begin_again(partition):
     """Two processes worked on it: one closed it while the other gave people more time. The places would be
     held for a day."""
-    partition = under_rules(version)
     event = paid_conference(partition)
     held = of_decision(partition.register(event, "std"))
     for body in (
@@ -54,40 +66,34 @@ def test_a_payment_that_was_closed_does_not_begin_again(version, opened):
         ask.OpenPayment(held.id, PAY, longer=True),
     ):
         partition.ask(body, event, actor=Actor.SYSTEM)
-    assert (partition.of(event).registrations[held.id].payment.opened is not UNSET) is opened
+    assert partition.registration(held.id).payment.opened is UNSET
 
 
-@pytest.mark.parametrize(("version", "of_giver"), [(VERSION_7, UNSET), (VERSION_8, True)])
-def test_whose_money_comes_after_a_registration_was_passed_on(version, of_giver):
+def test_whose_money_comes_after_a_registration_was_passed_on(partition):
     """The former holder had the provider's page open, and pays there."""
-    partition = under_rules(version)
     event = paid_conference(partition)
     held = of_decision(partition.register(event, "std"))
     partition.ask(ask.OpenPayment(held.id, PAY), event, actor=Actor.SYSTEM)
     given = of_decision(partition.ask(ask.Transfer(held.id, "bo", BOX), event))
     paid = recorded(partition, given, 30_000, question=PAY)
-    assert [each.of_giver for each in paid.payment.money] == [of_giver]
+    assert [line.by_previous_holder for line in statement(partition, paid).payments] == [True]
 
 
-@pytest.mark.parametrize(("version", "of_giver"), [(VERSION_8, True), (VERSION_9, UNSET)])
-def test_a_corrected_address_passes_nothing_on(version, of_giver):
-    """The payment that somebody has begun stays theirs. Old logs still replay as they were decided."""
-    partition = under_rules(version)
+def test_a_corrected_address_passes_nothing_on(partition):
+    """The payment that somebody has begun stays theirs."""
     event = paid_conference(partition)
     held = of_decision(partition.register(event, "std"))
     partition.ask(ask.OpenPayment(held.id, PAY), event, actor=Actor.SYSTEM)
     corrected = of_decision(partition.ask(ask.Transfer(held.id, "right", BOX, corrects=True), event))
-    assert (corrected.payment.opened.of_giver, corrected.is_passed_on) == (of_giver, version == VERSION_8)
+    paid = recorded(partition, corrected, 30_000, question=PAY)
+    assert [line.by_previous_holder for line in statement(partition, paid).payments] == [False]
+    assert order_of(paid) == order_of(held)
 
 
-@pytest.mark.parametrize(
-    ("version", "opened_first", "friends_minor"),
-    [(VERSION_7, False, 30_000), (VERSION_8, False, 0), (VERSION_8, True, 30_000)],
-)
-def test_a_card_pays_only_for_tickets_that_it_was_asked_for(version, opened_first, friends_minor):
+@pytest.mark.parametrize(("opened_first", "friends_minor"), [(False, 0), (True, 30_000)])
+def test_a_card_pays_only_for_tickets_that_it_was_asked_for(partition, opened_first, friends_minor):
     """Somebody passes an unpaid ticket on, and gives another one back while the provider's page is open. What
     they pay too much is theirs, unless the friend's ticket was on that page."""
-    partition = under_rules(version)
     event = paid_conference(partition)
     held = of_decision(partition.register(event, "std", "std", "std"))
     _, returned, given = (seat.number for seat in held.seats)
@@ -96,7 +102,7 @@ def test_a_card_pays_only_for_tickets_that_it_was_asked_for(version, opened_firs
         assert partition.ask(body, event).decision.refusal is None
     registrations = partition.of(event).registrations
     recorded(partition, held, registrations[held.id].payment.opened.amount_minor, question=PAY)
-    assert registrations[held.id].payment.paid_minor == 60_000 - (version == VERSION_7) * 30_000
+    assert registrations[held.id].payment.paid_minor == 60_000
     assert registrations[received_id(held.id, given)].payment.paid_minor == friends_minor
 
 
@@ -122,100 +128,124 @@ def given_back(partition, found, seat=None):
     return of_decision(by_contact(partition, found, ask.Cancel(found.id, number)))
 
 
-def shares(found):
-    """What goes back to the first payment, and to the later one."""
-    return [surplus_of(found, each)[0] for each in (PAY, LATER)]
-
-
-@pytest.mark.parametrize("version", [VERSION_9, VERSION_10])
-def test_an_extra_goes_back_to_the_holder_who_bought_it(version):
-    """Also if it was paid before seats knew their payments."""
-    partition = under_rules(version)
+def test_an_extra_goes_back_to_the_holder_who_bought_it(partition):
+    """And not to the previous holder."""
     found = with_extra(partition, passed_on(partition, paid_conference(partition)))
-    assert shares(given_back(partition, found, -1)) == [0, 4_000]
+    assert automatic(partition, given_back(partition, found, -1)) == [0, 4_000]
 
 
 @pytest.mark.parametrize("order", [(0, 1), (1, 0)])
-def test_each_payer_gets_the_promised_part_of_what_they_paid(order):
-    """Whichever is refunded first, and also after a refund has failed."""
-    partition = under_rules(VERSION_10)
+def test_each_payer_gets_the_promised_part_of_what_they_paid(partition, order):
+    """Whichever is refunded first."""
     event = paid_conference(partition)
     found = with_extra(partition, passed_on(partition, event))
     days_before(partition, event, 8)
     found, owed = given_back(partition, found), [15_000, 2_000]
-    found = recorded(partition, recorded(partition, found, -15_000), 15_000, refund_failed=True)
     for index in order:
-        assert shares(found) == owed
+        assert automatic(partition, found) == owed
         found, owed[index] = recorded(partition, found, -owed[index], (PAY, LATER)[index]), 0
     assert found.payment.paid_minor == found.total_minor()
 
 
-def test_an_extra_that_came_with_the_ticket_goes_back_to_the_giver():
+def test_an_extra_that_came_with_the_ticket_goes_back_to_the_giver(partition):
     """Although its holder has paid for another one since."""
-    partition = under_rules(VERSION_10)
     held = of_decision(partition.register(paid_conference(partition), "std"))
     held = of_decision(by_contact(partition, held, ask.ChooseAddOn(held.id, held.seats[0].number, "rust")))
     recorded(partition, held, 35_000)
     found = with_extra(partition, of_decision(partition.ask(ask.Transfer(held.id, "bo", BOX), held.event)))
-    assert shares(given_back(partition, found, 1)) == [5_000, 0]
+    assert automatic(partition, given_back(partition, found, 1)) == [5_000, 0]
 
 
-def test_who_paid_for_a_dearer_ticket_gets_the_difference_back():
+def test_who_paid_for_a_dearer_ticket_gets_the_difference_back(partition):
     """When it becomes the cheaper one again."""
-    partition = under_rules(VERSION_10)
     found = passed_on(partition, paid_conference(partition), "student")
     partition.ask(ask.Move(found.id, found.seats[0].number, "std"), found.event)
     recorded(partition, found, 20_000, LATER)
     found = of_decision(partition.ask(ask.Move(found.id, found.seats[0].number, "student"), found.event))
-    assert shares(found) == [0, 20_000]
+    assert automatic(partition, found) == [0, 20_000]
 
 
-def test_a_ticket_takes_along_the_money_that_paid_for_it():
+def test_a_ticket_takes_along_the_money_that_paid_for_it(partition):
     """And not the newest, which paid for something that stays."""
-    partition = under_rules(VERSION_10)
     found = with_extra(partition, passed_on(partition, paid_conference(partition), "std", "std"))
     taken = of_decision(partition.ask(ask.Transfer(found.id, "cy", BOX, found.seats[1].number), found.event))
-    assert [(each.reference, each.amount_minor) for each in taken.payment.money] == [(PAY, 30_000)]
+    assert held_money(partition, taken) == [(MoneySource.PROVIDER, 30_000, PAY)]
 
 
-def test_a_payment_for_a_ticket_and_its_extra_goes_along_as_one():
+def test_a_payment_for_a_ticket_and_its_extra_goes_along_as_one(partition):
     """A registration has each payment once."""
-    partition = under_rules(VERSION_10)
     held = of_decision(partition.register(paid_conference(partition), "std"))
     ticket = held.seats[0].number
     by_contact(partition, held, ask.ChooseAddOn(held.id, ticket, "rust"))
     recorded(partition, held, 35_000)
     taken = of_decision(partition.ask(ask.Transfer(held.id, "bo", BOX, ticket), held.event))
-    assert [each.amount_minor for each in taken.payment.money] == [35_000]
+    assert held_money(partition, taken) == [(MoneySource.PROVIDER, 35_000, PAY)]
 
 
 @pytest.mark.parametrize("source", [MoneySource.BY_HAND, MoneySource.TRANSFER])
-def test_what_the_holder_paid_otherwise_does_not_go_to_the_givers_card(source):
+def test_what_the_holder_paid_otherwise_does_not_go_to_the_givers_card(partition, source):
     """The organizer owes it to the holder."""
-    partition = under_rules(VERSION_10)
     found = with_extra(partition, passed_on(partition, paid_conference(partition)), source=source)
     found = given_back(partition, found, -1)
-    assert shares(found) == [0, 0]
-    assert is_owed_by_organizer(found)
-    assert (owed_by_transfer(found) is not None) == (source is MoneySource.TRANSFER)
+    assert automatic(partition, found) == [0, 0]
+    assert [line.owed_minor for line in statement(partition, found).payments] == [0, 4_000]
 
 
-def test_a_refund_by_hand_is_taken_from_the_payment_that_is_owed():
+def test_a_refund_by_hand_is_taken_from_the_payment_that_is_owed(partition):
     """The provider could not return the giver's money. The holder's stays for what they keep."""
-    partition = under_rules(VERSION_10)
     event = paid_conference(partition)
     found = given_back(partition, with_extra(partition, passed_on(partition, event, "std", "std")), 1)
     after = of_decision(partition.ask(ask.RecordPayment(found.id, found.person, -30_000), event))
-    assert [each.amount_minor for each in after.payment.money] == [30_000, 4_000]
+    assert [line.held_minor for line in statement(partition, after).payments] == [30_000, 4_000]
 
 
-@pytest.mark.parametrize(("version", "refusal"), [(VERSION_9, None), (VERSION_10, Refusal.PAYMENT_REFUSED)])
-def test_a_provider_returns_only_money_that_the_registration_has_of_it(version, refusal):
+def test_a_provider_returns_only_money_that_the_registration_has_of_it(partition):
     """A ticket took it along just before, and would keep money that went back."""
-    partition = under_rules(version)
     event = paid_conference(partition)
     found = recorded(partition, bought(partition, event), 30_000, LATER)
     taken = of_decision(partition.ask(ask.Transfer(found.id, "bo", BOX, found.seats[0].number), event))
-    gone = taken.payment.money[0].reference
+    ((_, _, gone),) = held_money(partition, taken)
     body = ask.RecordPayment(found.id, found.person, -30_000, gone, MoneySource.PROVIDER)
-    assert partition.ask(body, event, actor=Actor.SYSTEM).decision.refusal is refusal
+    assert partition.ask(body, event, actor=Actor.SYSTEM).decision.refusal is Refusal.PAYMENT_REFUSED
+
+
+def test_a_paid_ticket_does_not_take_along_a_debt():
+    """The previous holder owes the difference for their own, dearer ticket."""
+    partition = under_rules()
+    registration = bought(partition, paid_conference(partition), "student", "student")
+    first, second = (seat.number for seat in registration.seats)
+    partition.ask(ask.Move(registration.id, first, "std"), registration.event)
+    taken = of_decision(partition.ask(ask.Transfer(registration.id, "bo", BOX, second), registration.event))
+    assert [statement(partition, each).due_minor for each in (registration, taken)] == [20_000, 0]
+
+
+def test_the_new_holder_of_all_tickets_gets_no_refund_of_the_buyer():
+    """Nor does that money pay for what the new holder adds."""
+    partition = under_rules()
+    event = paid_conference(partition)
+    registration = given_back(partition, bought(partition, event, "std", "std"), 1)
+    taken = of_decision(partition.ask(ask.Transfer(registration.id, "bo", BOX), event))
+    taken = of_decision(
+        by_contact(partition, taken, ask.ChooseAddOn(taken.id, taken.seats[0].number, "dinner"))
+    )
+    both = [(partition.event(event), taken)]
+    holder, buyer = holder_statement(both), order_statement(order_of(registration), both)
+    assert (holder.due_minor, holder.owed_minor) == (4_000, 0)
+    assert (buyer.total_minor, buyer.due_minor, buyer.owed_minor) == (30_000, 0, 30_000)
+
+
+@pytest.mark.parametrize("seat", [None, 1])
+@pytest.mark.parametrize("invoiced", [UNSET, True])
+def test_an_unpaid_ticket_stays_on_an_order_only_with_an_invoice(seat, invoiced):
+    """A part payment keeps its payer either way."""
+    partition = under_rules()
+    event = paid_conference(partition)
+    registration = recorded(partition, of_decision(partition.register(event, "std")), 10_000)
+    taken = of_decision(
+        partition.ask(ask.Transfer(registration.id, "bo", BOX, seat, invoiced=invoiced), event)
+    )
+    assert [charge.order for charge in taken.account.charges] == [
+        order_of(registration if invoiced else taken)
+    ]
+    assert [payment.payer for payment in taken.account.payments] == [order_of(registration)]
+    assert order_of(taken) != order_of(registration)

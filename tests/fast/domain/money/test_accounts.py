@@ -1,0 +1,199 @@
+"""Laws of accounts and the journal along random walks, also with pinned rules and across an update."""
+
+from collections import Counter
+from random import Random
+
+import pytest
+
+from tests.support.domain.account_laws import JournalSums
+from tests.support.domain.conference import TRANSFER
+from tests.support.domain.partition import sealed, under_rules
+from tests.support.domain.refunds import STEPS, paid_conference
+from veltrix.domain import commands as ask
+from veltrix.domain.account import MoneySource, Pot, RefundStatus
+from veltrix.domain.commands import Actor
+from veltrix.domain.event import OnlinePayment, PaymentTerms
+from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.money.orders import order_of, payment_id
+from veltrix.domain.registration import PaymentMethod
+from veltrix.domain.rules.bridge.accounts import account_of
+from veltrix.domain.rules.bridge.commands import for_old_rules
+from veltrix.domain.statement import statement_of
+
+TICKETS, ADDONS = ("std", "student"), ("rust", "dinner")
+
+
+class Walk:
+    """Two occurrences at which people do random things with money. `cash` is what the organizer has got."""
+
+    def __init__(self, seed, rules):
+        self.random, self.partition, self.journal = Random(seed), under_rules(rules), JournalSums()
+        terms = PaymentTerms(at_door=True, transfer=TRANSFER, online=OnlinePayment())
+        steps = self.random.choice([STEPS, ()])
+        self.events = [
+            paid_conference(
+                self.partition, slug=slug, payment=terms, refund_steps=steps, seats=500, places=500
+            )
+            for slug in "ab"
+        ]
+        self.partition.now_ms = self.partition.event(self.events[0]).spec.starts_ms() - 33 * 86_400_000
+        self.ids, self.cash, self.payers = [], 0, {}
+        self.old_payments = set()  # old rules did not record who had paid for a transferred ticket
+
+    @property
+    def is_current(self):
+        return self.partition.state.rules_version == NEWEST_RULES
+
+    def send(self, registration, command, actor=Actor.ORGANIZER):
+        """Decide a command as the gateway would append it, and return whether it was accepted."""
+        command = command if self.is_current else for_old_rules(command)
+        holder = registration.holder if actor is Actor.REGISTRANT else None
+        judgement = self.partition.ask(command, registration.event, actor=actor, holder=holder)
+        self.learn(judgement)
+        return judgement.decision.refusal is None
+
+    def learn(self, judgement):
+        for fact in judgement.facts:
+            if fact.registration is not None and fact.registration.seats:
+                self.journal.add(self.partition.event(fact.event), fact)
+                if not self.is_current:
+                    self.old_payments.update(
+                        payment.id for payment in self.journal.accounts[fact.registration.id].payments
+                    )
+                if fact.registration.id not in self.ids:
+                    self.ids.append(fact.registration.id)
+                for entry in (entry for entry in fact.entries if entry.payment not in self.old_payments):
+                    assert self.payers.setdefault(entry.payment, entry.payer) == entry.payer, "a payer stays"
+
+    def step(self):
+        self.partition.later(self.random.choice([0, 1, 20_000]))
+        if len(self.ids) < 2 or self.random.random() < 0.06:
+            tickets = self.random.choices(TICKETS, k=self.random.randint(1, 3))
+            method = self.random.choice(list(PaymentMethod))
+            self.learn(self.partition.register(self.random.choice(self.events), *tickets, payment=method))
+            return
+        registration = self.partition.registration(self.random.choice(self.ids[-4:]))
+        actions = [self.pay, self.pay, self.change, self.change, self.change, self.refund, self.send_refund]
+        self.random.choice([*actions, self.rebook] if self.is_current else actions)(registration)
+
+    def sums(self, registration):
+        return statement_of(
+            self.partition.event(registration.event), self.partition.registration(registration.id)
+        )
+
+    def pay(self, registration):
+        due_minor, source = self.sums(registration).due_minor, self.random.choice(list(MoneySource))
+        amount_minor = self.random.choice([due_minor, due_minor, due_minor // 3, 1_500]) or 700
+        reference = payment_id(str(self.partition.asked)) if source is MoneySource.PROVIDER else ""
+        if self.send(
+            registration,
+            ask.RecordPayment(registration.id, registration.person, amount_minor, reference, source),
+        ):
+            self.cash += amount_minor
+
+    def change(self, registration):
+        random, identity = self.random, registration.id
+        seat, person = random.choice(registration.seats).number, f"person-{self.partition.asked}"
+        transfer = ask.Transfer(identity, person, sealed("cmd_1"), random.choice([seat, None]))
+        command = random.choice(
+            [
+                ask.Cancel(identity, random.choice([seat, seat, None])),
+                ask.Move(identity, seat, random.choice(TICKETS)),
+                ask.ChooseAddOn(identity, seat, random.choice(ADDONS)),
+                ask.ReturnMoney(identity, **random.choice([{}, {"keep": True}, {"percent": 15}])),
+                ask.ExpireHold(identity, registration.hold_number),
+                transfer,
+                ask.CancelEvent() if random.random() < 0.05 else ask.SettleAccount(identity),
+            ]
+        )
+        before = self.totals()
+        self.send(registration, command, random.choice([Actor.ORGANIZER, Actor.REGISTRANT]))
+        assert command is not transfer or not self.is_current or self.totals() == before, (
+            "a transfer changes no sum"
+        )
+
+    def totals(self):
+        """Fees, and undecided, owed and sending money, by payer."""
+        totals = Counter()
+        for identity in self.ids:
+            registration = self.partition.registration(identity)
+            sums = self.sums(registration)
+            totals["total"] += sums.total_minor
+            totals["fee"] += sums.fee_minor
+            for line in sums.payments:
+                totals[line.payment.payer, "undecided"] += line.undecided_minor
+                totals[line.payment.payer, "owed"] += line.owed_minor + line.sending_minor
+        return +totals
+
+    def refund(self, registration):
+        amount_minor = self.random.choice([self.sums(registration).refundable_minor, 1_000]) or 500
+        who = registration.id, registration.person, amount_minor, MoneySource.BY_HAND
+        command = self.random.choice(
+            [ask.ReversePayment(*who), ask.RecordRefund(*who), ask.RecordRefund(*who, accept_less=True)]
+        )
+        if self.send(registration, command):
+            self.cash -= amount_minor
+
+    def send_refund(self, registration):
+        """Send what is owed to one online payment. Other things may happen before the provider answers."""
+        lines = [line for line in self.sums(registration).payments if line.automatic_minor]
+        if not lines:
+            return
+        payment, amount_minor = lines[0].payment.id, lines[0].automatic_minor
+        who = registration.id, registration.person, f"refund-{self.partition.asked}"
+        money = amount_minor, MoneySource.PROVIDER, payment
+        assert self.send(registration, ask.BeginRefund(*who, *money, (payment,))), "what is owed can be sent"
+        if self.random.random() < 0.5:
+            self.change(self.partition.registration(registration.id))
+        outcome = self.random.choice([["sent"], ["sent"], ["failed"], ["sent", "failed"]])
+        for status in outcome:
+            assert self.send(registration, ask.EndRefund(*who, RefundStatus(status), *money))
+        self.cash -= amount_minor if outcome == ["sent"] else 0
+
+    def rebook(self, old):
+        target = self.events[old.event == self.events[0]]
+        tickets = old.tickets()
+        addons = [seat for seat in old.active_seats() if seat.addon]
+        if not tickets or old.status not in ("held", "confirmed"):
+            return
+        before, index = self.totals(), {ticket.number: at for at, ticket in enumerate(tickets)}
+        categories = tuple(ticket.category for ticket in tickets)
+        chosen = tuple(ask.ChosenAddOn(index[seat.addon.ticket], seat.category) for seat in addons)
+        register = ask.Register(old.person, old.box, categories, 1, addons=chosen, order=order_of(old))
+        judgement = self.partition.ask(register, target)
+        self.learn(judgement)
+        if judgement.decision.refusal is not None:
+            return
+        new = self.partition.registration(judgement.decision.subject)
+        seats = tuple(seat.number for seat in (*tickets, *addons))
+        if not self.send(old, ask.LeaveOccurrence(old.id, old.person, new.id, seats), Actor.SYSTEM):
+            return
+        handover = self.partition.registration(old.id).account.rebooked
+        seats = tuple(seat.number for seat in new.seats)
+        assert self.send(new, ask.JoinOccurrence(new.id, new.person, seats, handover, True), Actor.SYSTEM)
+        all_seated = all(seat.has_place for seat in (*addons, *new.seats)) and new.status != "waitlisted"
+        if all_seated and self.partition.event(old.event).status != "cancelled":
+            assert self.totals() == before, "a rebooking changes no sum"
+
+    def check(self):
+        registrations = [self.partition.registration(identity) for identity in self.ids]
+        accounts = [account_of(self.partition.event(each.event).spec, each) for each in registrations]
+        assert sum(account.funds_minor(*Pot) for account in accounts) == self.cash
+        assert not any(self.journal.transit.values()), "nothing stays in transit"
+
+
+def walk(seed, pinned_steps, steps=150):
+    """Take these steps, the first ones under rules 10."""
+    state = Walk(seed, 10)
+    for number in range(steps):
+        if number == pinned_steps:
+            state.partition.ask(ask.AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
+        state.step()
+        state.check()
+
+
+@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("pinned_steps", [0, 75])
+def test_money_is_neither_lost_nor_counted_twice(seed, pinned_steps):
+    """The rows of each registration add up to its account, and all accounts to what was paid and refunded."""
+    walk(seed * 100 + pinned_steps, pinned_steps)
