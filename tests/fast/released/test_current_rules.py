@@ -16,9 +16,9 @@ from tests.support.released.rules_replay import decide, recorded_versions
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.state import PartitionState
 from veltrix.encoding.wire import decode_fact
-from veltrix.processing.batch import Poisoned
 from veltrix.lab.simulator.environment import bounded
 from veltrix.lab.simulator.explore import seeds_with
+from veltrix.processing.batch import Poisoned
 
 LAST_LEGACY_RULES = 10
 SEEDS = [
