@@ -23,6 +23,7 @@ from veltrix.adapters.memory import (
     MemoryDocuments,
     MemoryFeed,
     MemoryIsolation,
+    MemoryJournal,
     MemoryLedger,
     MemoryLog,
     MemoryNotices,
@@ -144,6 +145,7 @@ class House:
         self.replies: Any = changes.pop("replies", None) or MemoryReplies()
         self.access = MemoryAccess()
         self.documents = MemoryDocuments()
+        self.journal_store = MemoryJournal()
         self.signer = Signer(b"s" * 32)
         self.notification_settings, self.notices = MemoryNotificationSettings(), MemoryNotices(clock=clock)
         self.notification_ports = NotificationPorts(
@@ -162,6 +164,7 @@ class House:
             replies=self.replies,
             access=self.access,
             documents=self.documents,
+            journal=self.journal_store,
             clock=self.clock,
             entropy=self.entropy,
         )

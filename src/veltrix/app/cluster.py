@@ -23,6 +23,7 @@ from veltrix.adapters.postgres import (
 from veltrix.adapters.postgres.samples import PostgresSamples
 from veltrix.adapters.sql.access import SqlAccess
 from veltrix.adapters.sql.documents import SqlDocuments
+from veltrix.adapters.sql.journal import SqlJournal
 from veltrix.adapters.sql.members import SqlMembers
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.app.clocks import ClusterClock
@@ -164,6 +165,7 @@ async def _registration(to: EngineSetup, port: int, connections: Connections) ->
         replies=replies,
         access=SqlAccess(tables),
         documents=SqlDocuments(tables),
+        journal=SqlJournal(tables),
         members=SqlMembers(tables),
         notification_settings=SqlNotificationSettings(tables),
         deliveries=PostgresNotices(postgres),

@@ -14,11 +14,13 @@ from veltrix.adapters.generations import renumbered
 from veltrix.adapters.memory import MemoryFeed, MemoryReplies
 from veltrix.adapters.sql.access import SqlAccess
 from veltrix.adapters.sql.documents import SqlDocuments
+from veltrix.adapters.sql.journal import SqlJournal
 from veltrix.adapters.sql.members import SqlMembers
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.adapters.sqlite import (
     AccessFile,
     DocumentsFile,
+    JournalFile,
     MembersFile,
     OutreachFile,
     SqliteCoordinator,
@@ -120,6 +122,7 @@ class _Stores:
     access: SqlAccess
     members: SqlMembers
     documents: SqlDocuments
+    journal: SqlJournal
     coordinator: SqliteCoordinator
     samples: SqliteSamples
 
@@ -143,13 +146,15 @@ class _Stores:
         stack.push_async_callback(members.close)
         documents = SqlDocuments(await DocumentsFile.open(directory / "documents.db"))
         stack.push_async_callback(documents.close)
+        journal = SqlJournal(await JournalFile.open(directory / "journal.db"))
+        stack.push_async_callback(journal.close)
         coordinator = await SqliteCoordinator.open(directory / "coordinator.db")
         stack.push_async_callback(coordinator.close)
         samples = await SqliteSamples.open(directory / "ledger.db")
         stack.push_async_callback(samples.close)
         return cls(
             *(log, ledger, notices, notification_settings, vault, access, members, documents),
-            *(coordinator, samples),
+            *(journal, coordinator, samples),
         )
 
     async def append_all(self, partition: int, records: Sequence[Record]) -> Appended:
@@ -177,6 +182,7 @@ class _Stores:
             replies=replies,
             access=self.access,
             documents=self.documents,
+            journal=self.journal,
             members=self.members,
             notification_settings=self.notification_settings,
             deliveries=self.notices,

@@ -285,6 +285,16 @@ JOB_REPORT_ROWS: Final = 1_000  # in one document
 FILE_KEPT_DAYS: Final = 1
 DOCUMENTS_EXPIRE_S: Final = 60.0
 
+# -- the stored journal --------------------------------------------------------------------------
+JOURNAL_DELAY_S: Final = 0.5  # facts that are heard within this time share a transaction
+JOURNAL_STANDBY_S: Final = 3.0  # the same in a process that leaves the work to another one
+JOURNAL_RETRY_MAX_S: Final = 30.0
+JOURNAL_PAGE_FACTS: Final = 200  # in one transaction
+JOURNAL_PAGE_ROWS: Final = 500
+JOURNAL_HEARD_FACTS_MAX: Final = 10_000  # with money, in a process; older ones are read from the ledger
+JOURNAL_SKIPPED_FACTS_MAX: Final = 2_000  # without money, until the cursor follows; a restart reads them
+ORDER_REGISTRATIONS_MAX: Final = 2_000  # that are read for one order
+
 # -- the audit log -------------------------------------------------------------------------------
 AUDIT_LOG_DAYS: Final = 365
 AUDIT_DELAY_S: Final = 0.5

@@ -8,6 +8,7 @@ from veltrix.ports.access import Access
 from veltrix.ports.documents import Documents
 from veltrix.ports.feed import Feed, Replies
 from veltrix.ports.identity import IdentityProvider
+from veltrix.ports.journal import JournalStore
 from veltrix.ports.log import Log
 from veltrix.ports.members import Members
 from veltrix.ports.notification.admin_actions import ActionProgress
@@ -33,6 +34,7 @@ class Ports:
     clock: Clock
     entropy: Entropy
     documents: Documents
+    journal: JournalStore
 
 
 @dataclass(frozen=True, slots=True)

@@ -88,6 +88,7 @@ class RegistrationService:
             "heads": self._offset_polling.run(),
             "heartbeat": base.hub.beat(),
             "jobs": self.jobs.run(),
+            "journal": base.journal.run(self.jobs.create_throttle),
             "payments": features.online_payments.run(),
             "wallets": features.wallet_updates.run(),
             "bookings": features.bookings.coordinator.run(),

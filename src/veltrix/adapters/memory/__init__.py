@@ -9,6 +9,7 @@ from veltrix.adapters.memory.coordinator import MemoryCluster, MemoryCoordinator
 from veltrix.adapters.memory.documents import MemoryDocuments
 from veltrix.adapters.memory.feed import MemoryFeed, MemoryReplies
 from veltrix.adapters.memory.isolation import MemoryIsolation
+from veltrix.adapters.memory.journal import MemoryJournal
 from veltrix.adapters.memory.ledger import MemoryLedger
 from veltrix.adapters.memory.log import MemoryLog
 from veltrix.adapters.memory.mailbox import MemoryMailbox
@@ -26,6 +27,7 @@ __all__ = [
     "MemoryDocuments",
     "MemoryFeed",
     "MemoryIsolation",
+    "MemoryJournal",
     "MemoryLedger",
     "MemoryLog",
     "MemoryMailbox",

@@ -14,13 +14,20 @@ if TYPE_CHECKING:
     from veltrix.adapters.sqlite.lock import DataDirectoryLock, published_urls
     from veltrix.adapters.sqlite.log import SqliteLog
     from veltrix.adapters.sqlite.notices import SqliteNotices
-    from veltrix.adapters.sqlite.tables import AccessFile, DocumentsFile, MembersFile, OutreachFile
+    from veltrix.adapters.sqlite.tables import (
+        AccessFile,
+        DocumentsFile,
+        JournalFile,
+        MembersFile,
+        OutreachFile,
+    )
     from veltrix.adapters.sqlite.vault import SqliteVault
 else:
     _MODULES: Final = {
         "AccessFile": "tables",
         "DataDirectoryLock": "lock",
         "DocumentsFile": "tables",
+        "JournalFile": "tables",
         "MembersFile": "tables",
         "OutreachFile": "tables",
         "SqliteCoordinator": "coordinator",
@@ -44,6 +51,7 @@ __all__ = [
     "AccessFile",
     "DataDirectoryLock",
     "DocumentsFile",
+    "JournalFile",
     "MembersFile",
     "OutreachFile",
     "SqliteCoordinator",

@@ -54,6 +54,12 @@ class DocumentsFile(TablesFile):
     kind = Kind("store of documents", 0x56_4C_54_09, 1, "documents", secure_delete=True)
 
 
+class JournalFile(TablesFile):
+    """The file of the stored journal."""
+
+    kind = Kind("journal", 0x56_4C_54_0A, 1, "journal")
+
+
 class OutreachFile(TablesFile):
     """The file of notification settings and admin actions."""
 

@@ -12,6 +12,8 @@ from functools import partial
 from typing import Any
 
 from veltrix.adapters.memory import MemoryFeed
+from veltrix.adapters.sql.journal import SqlJournal
+from veltrix.adapters.sqlite import JournalFile
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.app.children.facts import Incoming
 from veltrix.app.children.inside import connected, inherited, ledger_and_vault
@@ -185,6 +187,8 @@ async def _ports(
 ) -> RegistrationPorts:
     config, clock = setup.config, SystemClock()
     ledger, vault = await ledger_and_vault(config.data.directory, link, clock, stack)
+    journal = SqlJournal(await JournalFile.open(config.data.directory / "journal.db"))
+    stack.push_async_callback(journal.close)
 
     def far(name: str) -> Any:
         return Far(link, name)
@@ -197,6 +201,7 @@ async def _ports(
         replies=replies,
         access=far("access"),
         documents=far("documents"),
+        journal=journal,
         members=far("members"),
         notification_settings=far("notification_settings"),
         deliveries=far("deliveries"),

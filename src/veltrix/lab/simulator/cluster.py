@@ -15,6 +15,7 @@ from veltrix.adapters.memory import (
     MemoryAccess,
     MemoryDocuments,
     MemoryIsolation,
+    MemoryJournal,
     MemoryMailbox,
     MemoryNotices,
     MemoryVault,
@@ -272,6 +273,7 @@ class Cluster:
             replies=SimReplies(self.topic, f"{host.name}.{host.starts}"),
             access=self.access,
             documents=MemoryDocuments() if shop is None else shop.documents,
+            journal=MemoryJournal() if shop is None else shop.journal,
             clock=host.clock,
             entropy=host.chance,
         )

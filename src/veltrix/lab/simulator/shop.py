@@ -10,7 +10,7 @@ from typing import Any, Final, cast
 
 from msgspec import UNSET
 
-from veltrix.adapters.memory import MemoryDocuments
+from veltrix.adapters.memory import MemoryDocuments, MemoryJournal
 from veltrix.domain import limits
 from veltrix.domain.registration import SEATED, Registration
 from veltrix.lab.invariants.online import AtProvider
@@ -22,6 +22,7 @@ from veltrix.lab.simulator.network import Network, Server
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.lab.simulator.workload import ask_until_answered
 from veltrix.ports.documents import Documents
+from veltrix.ports.journal import JournalStore
 from veltrix.ports.payment_provider import PaymentProvider, ProviderPaymentState, RefundState
 
 ACCOUNT: Final = {"provider": "stripe", "secret": "rk_test_1"}
@@ -57,7 +58,12 @@ NOTICES: Final = (0, 1, 1, 2)
 SETTLED_MS: Final = 900_000
 """Payments are settled when nothing is to be done for them within this time."""
 _DUE: Final = 100
-_READS: Final = frozenset({"look", "look_at_refund", "check", "document", "documents", "latest", "due"})
+_READS: Final = frozenset({"look", "look_at_refund", "check", "document", "documents", "latest", "due"}) | {
+    "cursors",
+    "states",
+    "rows",
+    "registrations_of",
+}
 
 
 class _Remote:
@@ -78,9 +84,9 @@ class _Remote:
 
 
 class Shop:
-    """The organizer's account at a provider, and the store of documents that all hosts share.
+    """The organizer's account at a provider, and the documents and the journal that all hosts share.
 
-    Other runs do without: there each process has documents of its own.
+    Other runs do without: there each process has stores of its own.
     """
 
     def __init__(self, cluster: Cluster) -> None:
@@ -89,6 +95,8 @@ class Shop:
         loop, network = cluster.loop, cluster.network
         servers = [Server(name, loop.begin(name)) for name in ("documents", "provider")]
         self.documents = cast(Documents, _Remote(network, servers[0], self._stored))
+        self.stored_journal = MemoryJournal()
+        self.journal = cast(JournalStore, _Remote(network, servers[0], self.stored_journal))
         self.providers = {"stripe": cast(PaymentProvider, _Remote(network, servers[1], self.provider))}
 
     async def is_settled(self, now_ms: int, registrations: Collection[Registration]) -> bool:

@@ -15,6 +15,7 @@ def fact_follower(base: Foundation, features: Features) -> FactFollower:
         base.submitter.gateway,
         on_fact=(
             base.cache_updates.apply,
+            base.journal.apply_fact,
             features.online_payments.learn,
             features.invoice_reviews.learn,
             features.passes.visits.apply_fact,
@@ -25,6 +26,7 @@ def fact_follower(base: Foundation, features: Features) -> FactFollower:
         ),
         on_loss=(
             base.cache_updates.forget,
+            base.journal.reset_partition,
             lambda _partition: registrations.seats.refresh_all(),
             registrations.changes.reset_partition,
             features.door_lists.reset_partition,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 from veltrix.commands.announcer import Announcer
@@ -26,6 +26,8 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.door.access import DoorDevices
 from veltrix.jobs.system_commands import SystemCommands
+from veltrix.journal.conversion import FactConverter
+from veltrix.journal.journal import Journal
 from veltrix.messaging.deliverability import DeliverabilityChecker
 from veltrix.observability.tracing import Tracer
 from veltrix.payments.bank.refund_files import RefundFileStore
@@ -96,6 +98,11 @@ class Stores:
         self.turns = Locks(ports.documents, signer, ports.entropy, ports.clock)
 
 
+class _NoChargeObserver:
+    async def charges_changed(self, organizer: str, orders: Collection[str]) -> None:
+        pass
+
+
 class Foundation:
     """Each attribute comes after those that it needs."""
 
@@ -150,6 +157,9 @@ class Foundation:
             self.booked_occurrences,
             self.stores.refund_accounts,
             self.stores.turns,
+        )
+        self.journal = Journal(
+            ports.journal, ports.queries, ports.log.identity.partitions, FactConverter(), _NoChargeObserver()
         )
         self.rows = RegistrationRows(self.ports.vault, self.signer, self.stores.notes)
         self.mail_reach = DeliverabilityChecker(self.settings, self.signer, self.notification)

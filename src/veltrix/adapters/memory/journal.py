@@ -1,0 +1,88 @@
+"""The stored journal in memory."""
+
+from __future__ import annotations
+
+from bisect import bisect_right, insort
+from collections import defaultdict
+from collections.abc import Collection, Mapping
+from itertools import islice
+from operator import attrgetter
+from typing import Final
+
+from veltrix.domain.journal import Entry
+from veltrix.ports.errors import Unavailable
+from veltrix.ports.journal import Cursor, JournalBatch, JournalRow, RowFilter, RowPosition
+
+_POSITION: Final = attrgetter("position")
+
+
+class MemoryJournal:
+    def __init__(self) -> None:
+        self._cursors: dict[int, Cursor] = {}
+        self._rows = defaultdict[str, list[JournalRow]](list)
+        """By organizer, sorted."""
+        self._states = defaultdict[int, dict[str, bytes]](dict)
+        self._closed = False
+
+    async def cursors(self) -> Mapping[int, Cursor]:
+        self._check_open()
+        return dict(self._cursors)
+
+    async def append(self, partition: int, before: Cursor, after: Cursor, batch: JournalBatch) -> bool:
+        self._check_open()
+        if self._cursors.get(partition, Cursor()) != before:
+            return False
+        self._cursors[partition] = after
+        for row in batch.rows:
+            insort(self._rows[row.organizer], row, key=_POSITION)
+        for subject, state in batch.states.items():
+            if state is None:
+                self._states[partition].pop(subject, None)
+            else:
+                self._states[partition][subject] = state
+        return True
+
+    async def reset(self, partition: int, before: Cursor) -> bool:
+        self._check_open()
+        if self._cursors.get(partition) != before:
+            return False
+        del self._cursors[partition]
+        self._states[partition].clear()
+        for rows in self._rows.values():
+            rows[:] = [row for row in rows if row.partition != partition]
+        return True
+
+    async def states(self, partition: int, subjects: Collection[str]) -> dict[str, bytes]:
+        self._check_open()
+        states = self._states[partition]
+        return {subject: states[subject] for subject in subjects if subject in states}
+
+    async def rows(self, selection: RowFilter, after: RowPosition | None, limit: int) -> list[JournalRow]:
+        self._check_open()
+        rows = self._rows.get(selection.organizer, [])
+        start = 0 if after is None else bisect_right(rows, after, key=_POSITION)
+        return list(islice((row for row in rows[start:] if _matches(selection, row)), limit))
+
+    async def registrations_of(self, organizer: str, order: str, limit: int) -> list[str]:
+        self._check_open()
+        registrations = (
+            row.registration
+            for row in self._rows.get(organizer, ())
+            if row.row.order == order or (isinstance(row.row, Entry) and row.row.payer == order)
+        )
+        return list(dict.fromkeys(registrations))[:limit]
+
+    async def close(self) -> None:
+        self._closed = True
+
+    def _check_open(self) -> None:
+        if self._closed:
+            raise Unavailable("the store is closed")
+
+
+def _matches(selection: RowFilter, row: JournalRow) -> bool:
+    return (
+        selection.order in ("", row.row.order)
+        and (not selection.events or row.event in selection.events)
+        and selection.first_day <= row.row.day <= (selection.last_day or row.row.day)
+    )

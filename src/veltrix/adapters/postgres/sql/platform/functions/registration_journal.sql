@@ -1,0 +1,45 @@
+-- The stored journal. Its tables are derived from the facts. They are created here and not by a migration, because
+-- release 0.7.0 refuses to prepare a database whose step it does not know, and operators may go back to it.
+
+-- The charges and entries of all facts. `other_payer` is an entry's payer, if that is not its order.
+CREATE TABLE IF NOT EXISTS registration.journal_rows (
+    organizer text COLLATE "C" NOT NULL,
+    at_ms bigint NOT NULL,
+    partition integer NOT NULL,
+    seq bigint NOT NULL,
+    number integer NOT NULL,
+    event text COLLATE "C" NOT NULL,
+    registration text COLLATE "C" NOT NULL,
+    order_id text COLLATE "C" NOT NULL,
+    other_payer text COLLATE "C" NOT NULL,
+    currency text NOT NULL,
+    day text COLLATE "C" NOT NULL,
+    kind text NOT NULL,
+    content bytea NOT NULL,
+    PRIMARY KEY (organizer, at_ms, partition, seq, number)
+);
+CREATE INDEX IF NOT EXISTS journal_by_order
+    ON registration.journal_rows (organizer, order_id, at_ms, partition, seq, number);
+CREATE INDEX IF NOT EXISTS journal_by_event
+    ON registration.journal_rows (organizer, event, at_ms, partition, seq, number);
+CREATE INDEX IF NOT EXISTS journal_by_payer
+    ON registration.journal_rows (organizer, other_payer) WHERE other_payer <> '';
+
+-- The last fact of each partition that is in `journal_rows`.
+CREATE TABLE IF NOT EXISTS registration.journal_cursors (
+    partition integer PRIMARY KEY,
+    seq bigint NOT NULL,
+    mark text NOT NULL
+);
+
+-- What the conversion of facts of rules 1 to 10 remembers about an event or a registration.
+CREATE TABLE IF NOT EXISTS registration.journal_states (
+    partition integer NOT NULL,
+    subject text COLLATE "C" NOT NULL,
+    content bytea NOT NULL,
+    PRIMARY KEY (partition, subject)
+);
+
+GRANT SELECT, INSERT, DELETE ON registration.journal_rows TO veltrix_registration;
+GRANT SELECT, INSERT, UPDATE, DELETE ON registration.journal_cursors, registration.journal_states
+    TO veltrix_registration;

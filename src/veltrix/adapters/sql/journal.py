@@ -1,0 +1,142 @@
+"""The stored journal in SQL."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from itertools import chain
+from typing import Any, Final, TypeVar
+
+import msgspec
+
+from veltrix.adapters.sql.tables import Run, Tables, marks, row_marks
+from veltrix.domain.journal import Charge, Entry
+from veltrix.ports.journal import Cursor, JournalBatch, JournalRow, RowFilter, RowPosition
+
+T = TypeVar("T")
+
+_ROWS_PER_STATEMENT: Final = 50
+_POSITION: Final = "at_ms, partition, seq, number"
+_READ: Final = "organizer, event, registration, currency, partition, seq, number, at_ms, kind, content"
+_BEGIN: Final = """
+INSERT INTO registration.journal_cursors (partition, seq, mark) VALUES ($1, $2, $3)
+ON CONFLICT DO NOTHING RETURNING seq
+"""
+_MOVE: Final = """
+UPDATE registration.journal_cursors SET seq = $2, mark = $3
+WHERE partition = $1 AND seq = $4 AND mark = $5 RETURNING seq
+"""
+_RESET: Final = """
+DELETE FROM registration.journal_cursors WHERE partition = $1 AND seq = $2 AND mark = $3 RETURNING seq
+"""
+_ADD_ROWS: Final = f"INSERT INTO registration.journal_rows ({_READ}, order_id, other_payer, day) VALUES {{}}"
+_PUT_STATES: Final = """
+INSERT INTO registration.journal_states (partition, subject, content) VALUES {}
+ON CONFLICT (partition, subject) DO UPDATE SET content = excluded.content
+"""
+_OF_SUBJECTS: Final = "FROM registration.journal_states WHERE partition = $1 AND subject IN {}"
+# The condition `other_payer <> ''` lets the partial index be used.
+_REGISTRATIONS: Final = """
+SELECT registration FROM (
+    SELECT registration, at_ms, seq FROM registration.journal_rows WHERE organizer = $1 AND order_id = $2
+    UNION ALL
+    SELECT registration, at_ms, seq FROM registration.journal_rows
+    WHERE organizer = $1 AND other_payer = $2 AND other_payer <> ''
+) AS concerned GROUP BY registration ORDER BY min(at_ms), min(seq), registration LIMIT $3
+"""
+
+_encode = msgspec.json.Encoder().encode
+_DECODERS: Final[Mapping[str, msgspec.json.Decoder[Any]]] = {
+    "charge": msgspec.json.Decoder(Charge),
+    "entry": msgspec.json.Decoder(Entry),
+}
+
+
+class SqlJournal:
+    def __init__(self, tables: Tables) -> None:
+        self._tables = tables
+
+    async def cursors(self) -> Mapping[int, Cursor]:
+        rows = await self._tables.read("SELECT partition, seq, mark FROM registration.journal_cursors")
+        return {partition: Cursor(seq, mark) for partition, seq, mark in rows}
+
+    async def append(self, partition: int, before: Cursor, after: Cursor, batch: JournalBatch) -> bool:
+        rows = [_cells(row) for row in batch.rows]
+        states = [(partition, subject, state) for subject, state in batch.states.items() if state is not None]
+        deleted = [subject for subject, state in batch.states.items() if state is None]
+
+        async def write(run: Run) -> bool:
+            moved = run(_MOVE, partition, *after, *before) if before.seq else run(_BEGIN, partition, *after)
+            if not await moved:
+                return False
+            await _insert(run, _ADD_ROWS, rows)
+            await _insert(run, _PUT_STATES, states)
+            for chunk in _chunks(deleted):
+                await run(f"DELETE {_OF_SUBJECTS.format(marks(len(chunk), after=1))}", partition, *chunk)
+            return True
+
+        return await self._tables.transaction(write)
+
+    async def reset(self, partition: int, before: Cursor) -> bool:
+        async def delete(run: Run) -> bool:
+            if not await run(_RESET, partition, *before):
+                return False
+            await run("DELETE FROM registration.journal_rows WHERE partition = $1", partition)
+            await run("DELETE FROM registration.journal_states WHERE partition = $1", partition)
+            return True
+
+        return await self._tables.transaction(delete)
+
+    async def states(self, partition: int, subjects: Collection[str]) -> dict[str, bytes]:
+        states: dict[str, bytes] = {}
+        for chunk in _chunks(list(subjects)):
+            query = f"SELECT subject, content {_OF_SUBJECTS.format(marks(len(chunk), after=1))}"
+            states |= {row[0]: row[1] for row in await self._tables.read(query, partition, *chunk)}
+        return states
+
+    async def rows(self, selection: RowFilter, after: RowPosition | None, limit: int) -> list[JournalRow]:
+        values: list[Any] = [selection.organizer, limit]
+        query = f"SELECT {_READ} FROM registration.journal_rows WHERE organizer = $1"
+        conditions: list[tuple[str, Sequence[Any]]] = [
+            ("order_id =", [selection.order]),
+            ("event IN", sorted(selection.events)),
+            ("day >=", [selection.first_day]),
+            ("day <=", [selection.last_day]),
+            (f"({_POSITION}) >", after or ()),
+        ]
+        for condition, operands in conditions:
+            if any(operands):
+                query += f" AND {condition} {marks(len(operands), after=len(values))}"
+                values += operands
+        rows = await self._tables.read(f"{query} ORDER BY {_POSITION} LIMIT $2", *values)
+        return [_row(cells) for cells in rows]
+
+    async def registrations_of(self, organizer: str, order: str, limit: int) -> list[str]:
+        return [row[0] for row in await self._tables.read(_REGISTRATIONS, organizer, order, limit)]
+
+    async def close(self) -> None:
+        await self._tables.close()
+
+
+def _chunks(items: Sequence[T]) -> Iterator[Sequence[T]]:
+    return (items[start : start + _ROWS_PER_STATEMENT] for start in range(0, len(items), _ROWS_PER_STATEMENT))
+
+
+async def _insert(run: Run, statement: str, rows: Sequence[tuple[Any, ...]]) -> None:
+    for chunk in _chunks(rows):
+        await run(statement.format(row_marks(len(chunk), len(chunk[0]))), *chain.from_iterable(chunk))
+
+
+def _cells(stored: JournalRow) -> tuple[Any, ...]:
+    row = stored.row
+    kind, payer = ("entry", row.payer) if isinstance(row, Entry) else ("charge", row.order)
+    return (
+        *(stored.organizer, stored.event, stored.registration, stored.currency),
+        *(stored.partition, stored.seq, stored.index, stored.at_ms),
+        *(kind, _encode(row), row.order, "" if payer == row.order else payer, row.day),
+    )
+
+
+def _row(cells: Any) -> JournalRow:
+    organizer, event, registration, currency, partition, seq, index, at_ms, kind, content = cells
+    row = _DECODERS[kind].decode(content)
+    return JournalRow(organizer, event, registration, currency, partition, seq, index, at_ms, row)

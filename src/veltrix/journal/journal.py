@@ -1,0 +1,266 @@
+"""Keeps the stored journal up to date with the facts, and reads it.
+
+Each partition has a cursor, which moves in the same transaction as the rows, and only from where it was read.
+So any number of processes may fill the store at once, and each may be killed at any time.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict, deque
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
+from itertools import islice
+from typing import Protocol
+
+from veltrix.domain import limits
+from veltrix.domain.facts import NumberedFact
+from veltrix.domain.journal import Charge
+from veltrix.journal.conversion import FactConverter, concerns_journal
+from veltrix.observability.logging import get_logger
+from veltrix.ports.errors import PortError, Unavailable
+from veltrix.ports.journal import Cursor, JournalRow, JournalStore, RowFilter, RowPosition
+from veltrix.ports.queries import Queries
+
+_log = get_logger("registration")
+
+Throttle = Callable[[], Awaitable[None]]
+
+
+class ChargeObserver(Protocol):
+    """Learns which orders were charged differently, for their invoices."""
+
+    async def charges_changed(self, organizer: str, orders: Collection[str]) -> None:
+        """Called at least once for each charge, before it is stored; again for all if the store is rebuilt.
+
+        It must not call `Journal.catch_up`, which waits for it.
+        """
+        ...
+
+
+class _Heard:
+    """The published facts after `after_seq` up to `last`, without a gap.
+
+    Only those that concern the journal are kept.
+    """
+
+    __slots__ = ("after_seq", "facts", "last")
+
+    def __init__(self) -> None:
+        self.after_seq = 0
+        self.last: NumberedFact | None = None
+        self.facts = deque[NumberedFact]()
+
+    def drop_until(self, seq: int) -> None:
+        while self.facts and self.facts[0].seq <= seq:
+            self.after_seq = self.facts.popleft().seq
+
+    def page_after(self, seq: int) -> tuple[list[NumberedFact], NumberedFact] | None:
+        """The next facts that concern the journal, and the last fact that they stand for; None if unheard."""
+        self.drop_until(seq)
+        if self.last is None or not self.after_seq <= seq < self.last.seq:
+            return None
+        facts = list(islice(self.facts, limits.JOURNAL_PAGE_FACTS))
+        return facts, self.last if len(facts) == len(self.facts) else facts[-1]
+
+
+class Journal:
+    """Readers call `catch_up` first, and then read. All methods may raise a `PortError`."""
+
+    def __init__(
+        self,
+        store: JournalStore,
+        queries: Queries,
+        partitions: int,
+        converter: FactConverter,
+        observer: ChargeObserver,
+    ) -> None:
+        self._store = store
+        self._queries = queries
+        self._converter = converter
+        self._observer = observer
+        self._heard = [_Heard() for _ in range(partitions)]
+        self._heard_max = limits.JOURNAL_HEARD_FACTS_MAX // partitions
+        self._due = set(range(partitions))
+        """The partitions that the background task has to look at."""
+        self._verified: set[int] = set()
+        """The partitions whose cursor is known to point into this ledger."""
+        self._wake = asyncio.Event()
+        self._writing = asyncio.Lock()
+        self._is_leading = True
+        """Whether this process won its last race for a cursor. The others step in only if it falls behind."""
+
+    async def catch_up(self) -> dict[int, int]:
+        """Store the rows of all facts up to now. Returns the number of each partition's last such fact."""
+        cursors, reached = await self._store.cursors(), {}
+        for partition in range(len(self._heard)):
+            reached[partition] = last_seq = await self._last_seq(partition)
+            if not self._is_complete(partition, cursors.get(partition, Cursor()).seq, last_seq):
+                await self._advance(partition, last_seq, _let_others_run)
+        return reached
+
+    async def rows(
+        self,
+        organizer: str,
+        order: str = "",
+        after: RowPosition | None = None,
+        limit: int = limits.JOURNAL_PAGE_ROWS,
+    ) -> list[JournalRow]:
+        """A page of an organizer's or an order's rows, the oldest first. `after` is a row's `position`."""
+        return await self.select(RowFilter(organizer, order), after, limit)
+
+    async def select(self, selection: RowFilter, after: RowPosition | None, limit: int) -> list[JournalRow]:
+        return await self._store.rows(selection, after, limit)
+
+    async def scan(self, selection: RowFilter) -> AsyncIterator[JournalRow]:
+        """All selected rows, the oldest first, read a page at a time."""
+        after = None
+        while True:
+            page = await self.select(selection, after, limits.JOURNAL_PAGE_ROWS)
+            for row in page:
+                yield row
+            if len(page) < limits.JOURNAL_PAGE_ROWS:
+                return
+            after = page[-1].position
+            await _let_others_run()
+
+    async def registrations_of(self, organizer: str, order: str) -> list[str]:
+        """The ids of the registrations that ever had a charge of this order or money of its buyer.
+
+        The oldest come first. Some may have been deleted since.
+        """
+        return await self._store.registrations_of(organizer, order, limits.ORDER_REGISTRATIONS_MAX)
+
+    def apply_fact(self, fact: NumberedFact) -> None:
+        """Remember a published fact, so that it need not be read from the ledger."""
+        heard = self._heard[fact.partition]
+        if heard.last is None or fact.seq != heard.last.seq + 1:
+            heard.after_seq = fact.seq - 1
+            heard.facts.clear()
+            self._schedule(fact.partition)
+        heard.last = fact
+        if concerns_journal(fact.fact):
+            heard.facts.append(fact)
+            if len(heard.facts) > self._heard_max:
+                heard.drop_until(heard.facts[0].seq)
+            self._schedule(fact.partition)
+        elif not fact.seq % limits.JOURNAL_SKIPPED_FACTS_MAX:
+            self._schedule(fact.partition)
+
+    def reset_partition(self, partition: int) -> None:
+        """Published facts were lost."""
+        self._heard[partition] = _Heard()
+        self._verified.discard(partition)
+        self._schedule(partition)
+
+    async def run(self, create_throttle: Callable[[], Throttle]) -> None:
+        """Follow the facts until cancelled."""
+        trouble = _log.trouble("journal_not_stored", limits.JOURNAL_DELAY_S, limits.JOURNAL_RETRY_MAX_S)
+        while True:
+            await asyncio.sleep(limits.JOURNAL_DELAY_S if self._is_leading else limits.JOURNAL_STANDBY_S)
+            self._wake.clear()
+            try:
+                await self._follow(create_throttle())
+            except Exception as error:
+                await asyncio.sleep(trouble.again(error, expected=isinstance(error, PortError)))
+                continue
+            trouble.over()
+            await self._wake.wait()
+
+    def _schedule(self, partition: int) -> None:
+        self._due.add(partition)
+        self._wake.set()
+
+    async def _follow(self, give_way: Throttle) -> None:
+        for partition in sorted(self._due):
+            self._due.discard(partition)
+            try:
+                await give_way()
+                last = self._heard[partition].last
+                last_seq = await self._last_seq(partition) if last is None else last.seq
+                await self._advance(partition, last_seq, give_way, in_background=True)
+            except BaseException:
+                self._due.add(partition)
+                raise
+
+    async def _last_seq(self, partition: int) -> int:
+        head = await self._queries.head(partition)
+        return 0 if head is None else head.next_seq - 1
+
+    def _is_complete(self, partition: int, stored_seq: int, last_seq: int) -> bool:
+        """Whether the store has all rows up to `last_seq`, as far as is known without reading facts."""
+        if partition not in self._verified or stored_seq > last_seq:
+            self._verified.discard(partition)
+            return False
+        page = self._heard[partition].page_after(stored_seq)
+        return stored_seq == last_seq or (page is not None and not page[0] and page[1].seq >= last_seq)
+
+    async def _advance(
+        self, partition: int, last_seq: int, pause: Throttle, *, in_background: bool = False
+    ) -> None:
+        """Store the facts up to `last_seq`. The background task leaves them to a process that is faster."""
+        while True:
+            async with self._writing:
+                cursor = await self._verified_cursor(partition)
+                self._heard[partition].drop_until(cursor.seq)
+                if cursor.seq >= last_seq:
+                    return
+                stored_seq = await self._store_page(partition, cursor)
+            self._is_leading = stored_seq is not None
+            if stored_seq is None and in_background:
+                self._schedule(partition)
+                return
+            if stored_seq is not None and stored_seq >= last_seq:
+                return
+            await pause()
+
+    async def _verified_cursor(self, partition: int) -> Cursor:
+        """The cursor, after emptying the partition if the ledger was restored from an older backup."""
+        while True:
+            cursor = (await self._store.cursors()).get(partition, Cursor())
+            if partition in self._verified or await is_in_ledger(self._queries, partition, cursor):
+                self._verified.add(partition)
+                return cursor
+            await self._queries.barrier()  # a former primary may lack the newest facts
+            is_foreign = not await is_in_ledger(self._queries, partition, cursor)
+            if is_foreign and await self._store.reset(partition, cursor):
+                _log.warning("journal_rebuilt", partition=partition, seq=cursor.seq)
+                self._heard[partition] = _Heard()
+
+    async def _store_page(self, partition: int, cursor: Cursor) -> int | None:
+        """Returns the number of the last stored fact; None if another process was faster."""
+        facts, last = self._heard[partition].page_after(cursor.seq) or await self._read(partition, cursor.seq)
+        batch = await self._converter.convert(partition, facts)
+        await self._notify(batch.rows)
+        if not await self._store.append(partition, cursor, _cursor_at(last), batch):
+            return None
+        self._heard[partition].drop_until(last.seq)
+        return last.seq
+
+    async def _read(self, partition: int, after_seq: int) -> tuple[list[NumberedFact], NumberedFact]:
+        facts = await self._queries.facts(partition, after_seq, limits.JOURNAL_PAGE_FACTS)
+        if not facts:
+            raise Unavailable(f"the ledger does not show fact {after_seq + 1} of partition {partition} yet")
+        return [fact for fact in facts if concerns_journal(fact.fact)], facts[-1]
+
+    async def _notify(self, rows: Sequence[JournalRow]) -> None:
+        orders = defaultdict[str, dict[str, None]](dict)
+        for row in rows:
+            if isinstance(row.row, Charge):
+                orders[row.organizer][row.row.order] = None
+        for organizer, changed in orders.items():
+            await self._observer.charges_changed(organizer, list(changed))
+
+
+async def is_in_ledger(queries: Queries, partition: int, cursor: Cursor) -> bool:
+    """Whether the ledger has the very fact that a cursor points to."""
+    if not cursor.seq:
+        return True
+    return [_cursor_at(fact) for fact in await queries.facts(partition, cursor.seq - 1, 1)] == [cursor]
+
+
+def _cursor_at(fact: NumberedFact) -> Cursor:
+    return Cursor(fact.seq, f"{fact.offset}/{fact.log_time_ms}/{fact.command}")
+
+
+async def _let_others_run() -> None:
+    await asyncio.sleep(0)

@@ -1,0 +1,102 @@
+"""The stored journal: an append-only index of the rows of all facts, by organizer, order and event.
+
+Facts are the source of truth, so the store can be emptied and filled again (`journal/journal.py`). It holds
+no personal data.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
+from typing import NamedTuple, Protocol
+
+from veltrix.domain.journal import Charge, Entry
+
+
+class RowPosition(NamedTuple):
+    """The sort key of a row: its fact's log time, partition and number, and its index in the fact."""
+
+    at_ms: int
+    partition: int
+    seq: int
+    index: int  # type: ignore[assignment] # nobody searches this tuple
+
+
+@dataclass(frozen=True, slots=True)
+class JournalRow:
+    """A charge or entry with the fact that it belongs to. The charges of a fact come before its entries."""
+
+    organizer: str
+    event: str
+    registration: str
+    currency: str
+    partition: int
+    seq: int
+    index: int
+    at_ms: int
+    row: Charge | Entry
+
+    @property
+    def position(self) -> RowPosition:
+        return RowPosition(self.at_ms, self.partition, self.seq, self.index)
+
+
+@dataclass(frozen=True, slots=True)
+class RowFilter:
+    """Selects an organizer's rows. Empty conditions select all; both days are included."""
+
+    organizer: str
+    order: str = ""
+    events: frozenset[str] = frozenset()
+    first_day: str = ""
+    last_day: str = ""
+
+
+class Cursor(NamedTuple):
+    """The last fact of a partition that is in the store. `mark` tells it from another one with its number."""
+
+    seq: int = 0
+    mark: str = ""
+
+
+@dataclass(slots=True)
+class JournalBatch:
+    """What some consecutive facts add.
+
+    `states` is what the conversion of old facts remembers, by event or registration; None deletes a state.
+    """
+
+    rows: list[JournalRow] = field(default_factory=list)
+    states: dict[str, bytes | None] = field(default_factory=dict)
+
+
+class JournalStore(Protocol):
+    """Every write is one transaction, and durable when it returns."""
+
+    async def cursors(self) -> Mapping[int, Cursor]:
+        """By partition. One that is missing is at `Cursor()`."""
+        ...
+
+    async def append(self, partition: int, before: Cursor, after: Cursor, batch: JournalBatch) -> bool:
+        """Store the batch and move the cursor, if it is still at `before`; else do nothing."""
+        ...
+
+    async def reset(self, partition: int, before: Cursor) -> bool:
+        """Delete all rows and states of a partition and its cursor, if that is still at `before`."""
+        ...
+
+    async def states(self, partition: int, subjects: Collection[str]) -> dict[str, bytes]:
+        """The states of those subjects that have one."""
+        ...
+
+    async def rows(self, selection: RowFilter, after: RowPosition | None, limit: int) -> list[JournalRow]:
+        """Rows with a greater position, by position."""
+        ...
+
+    async def registrations_of(self, organizer: str, order: str, limit: int) -> list[str]:
+        """The registrations with a row of this order or with money of its buyer, by their first such row."""
+        ...
+
+    async def close(self) -> None:
+        """Close; safe to call twice."""
+        ...
