@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import NamedTuple
 
 from msgspec import UNSET
 
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.registration import EncryptedPayload, Registration
+from veltrix.encoding.encryption import Person
+from veltrix.ports.access import ApiKey
 from veltrix.ports.queries import Queries
+from veltrix.ports.vault import Vault
+from veltrix.schemas.personal_data import decrypt_payloads
 
 
 class BuyerContact(NamedTuple):
@@ -36,6 +41,20 @@ async def find_buyer(queries: Queries, registration: Registration, order: str) -
         if buyer.order == order and (origin := await queries.registration(buyer.registration)) is not None:
             return _contact_in(origin, order)
     return None
+
+
+async def previous_holders(
+    queries: Queries, vault: Vault, key: ApiKey, registration: Registration, orders: Iterable[str]
+) -> dict[str, Person]:
+    """The buyers of these orders other than the present holder, as far as `key` may see them."""
+    people = {}
+    for order in sorted(set(orders) - {order_of(registration)}):
+        buyer = await find_buyer(queries, registration, order)
+        if buyer is not None and key.sees(buyer.registration.event):
+            (person,) = await decrypt_payloads(vault, buyer.registration.event, [buyer.box])
+            if person is not None:
+                people[order] = person
+    return people
 
 
 def _contact_in(registration: Registration, order: str) -> BuyerContact | None:

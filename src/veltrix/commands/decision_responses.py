@@ -7,10 +7,14 @@ from collections.abc import Awaitable, Callable
 
 from msgspec import UNSET
 
+from veltrix.commands.event_cache import EventCache
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.waitlist_positions import WaitlistPositions
 from veltrix.domain.credentials import Signer
+from veltrix.domain.money.orders import order_of
 from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.statement import statement_of
+from veltrix.ports.access import ApiKey
 from veltrix.ports.queries import Queries
 from veltrix.ports.vault import Vault
 from veltrix.schemas.events import event_out
@@ -22,11 +26,14 @@ from veltrix.schemas.registration_responses import (
     Registered,
     add_addon_positions,
     add_details,
+    add_holder_balance,
+    add_organizer_balance,
     attendee_out,
     balance_out,
     check_ins_out,
     decision_ref,
     format_timestamp,
+    opening_balance_out,
     registration_out,
 )
 from veltrix.web.headers import etag
@@ -38,32 +45,51 @@ EVENT_KINDS = ("create_event", "change_event", "open_event", "close_event", "can
 REGISTRATION_KINDS = (
     "confirm_hold", "extend_hold", "release_hold", "cancel", "move", "transfer", "change_answers",
     "choose_addon", "record_payment", "open_payment", "add_ticket", "return_money",
-    "issue_invoice", "correct_card", "withdraw",
+    "issue_invoice", "correct_card", "withdraw", "reverse_payment", "record_refund", "begin_refund",
+    "end_refund", "settle_account", "leave_occurrence", "join_occurrence",
 )  # fmt: skip
 
 
 class DecisionResponses:
     def __init__(
-        self, queries: Queries, vault: Vault, signer: Signer, links: Links, waitlists: WaitlistPositions
+        self,
+        queries: Queries,
+        vault: Vault,
+        signer: Signer,
+        links: Links,
+        waitlists: WaitlistPositions,
+        event_cache: EventCache,
     ) -> None:
         self._queries = queries
         self._vault = vault
         self._signer = signer
         self._links = links
         self._waitlists = waitlists
+        self._event_cache = event_cache
         self._by_kind: dict[str, Callable[[DecidedCommand, str | None], Awaitable[HttpResponse]]] = {
-            "register": self._registered,
             "check_in": self._checked_in,
             "erase_person": self._erased,
             "delete_event": self._deleted,
             **dict.fromkeys(EVENT_KINDS, self._event),
-            **dict.fromkeys(REGISTRATION_KINDS, self._changed),
         }
 
-    async def build(self, settled: DecidedCommand, generated_key: str | None) -> HttpResponse:
-        return await self._by_kind[settled.decision.kind](settled, generated_key)
+    async def build(
+        self, settled: DecidedCommand, generated_key: str | None, api_key: ApiKey | None
+    ) -> HttpResponse:
+        """Without an `api_key` for its event, a registration is shown as its holder sees it."""
+        decision = settled.decision
+        for_organizer = (
+            api_key is not None and api_key.organizer == decision.organizer and api_key.sees(decision.event)
+        )
+        if decision.kind == "register":
+            return await self._registered(settled, generated_key, for_organizer)
+        if decision.kind in REGISTRATION_KINDS:
+            return await self._changed(settled, generated_key, for_organizer)
+        return await self._by_kind[decision.kind](settled, generated_key)
 
-    async def _registered(self, settled: DecidedCommand, generated_key: str | None) -> HttpResponse:
+    async def _registered(
+        self, settled: DecidedCommand, generated_key: str | None, for_organizer: bool
+    ) -> HttpResponse:
         """A new registration with its link."""
         own_fact = settled.own
         assert own_fact is not None, "a registration has its fact"
@@ -74,6 +100,9 @@ class DecisionResponses:
             ahead = await self._waitlists.ahead(registration, own_fact.partition)
         link = self._signer.link(registration.id, registration.holder)
         registration_body = registration_out(registration, self._signer, ahead)
+        registration_body.payment = opening_balance_out(registration)
+        if for_organizer:
+            registration_body.order = order_of(registration)
         if len(registration.seats) > 1:  # an add-on is not the only seat
             add_addon_positions(
                 registration_body, await self._waitlists.addons_ahead(registration, own_fact.partition)
@@ -109,7 +138,9 @@ class DecisionResponses:
     async def _deleted(self, settled: DecidedCommand, generated_key: str | None) -> HttpResponse:
         return HttpResponse(204)
 
-    async def _changed(self, settled: DecidedCommand, generated_key: str | None) -> HttpResponse:
+    async def _changed(
+        self, settled: DecidedCommand, generated_key: str | None, for_organizer: bool
+    ) -> HttpResponse:
         """A changed registration.
 
         It includes ticket codes, with two exceptions. The response to a ticket transfer goes to the previous
@@ -124,6 +155,8 @@ class DecisionResponses:
             if registration is None:
                 raise Problem("unknown_registration")
         registration_body = add_details(registration_out(registration, ticket_signer), registration)
+        add_balance = add_organizer_balance if for_organizer else add_holder_balance
+        add_balance(registration_body, (await self._event_cache.find(registration.event)).event, registration)
         body = Changed(registration_body, decision_ref(decision))
         if generated_key is not None:
             body.idempotency_key = generated_key
@@ -138,6 +171,7 @@ class DecisionResponses:
         )
         (personal_data,) = await decrypt_registrations(self._vault, [registration])
         checked_in_at = None if seat.checked_in_ms is None else format_timestamp(seat.checked_in_ms)
+        event = (await self._event_cache.find(registration.event)).event
         body = CheckedIn(
             registration.id,
             seat.number,
@@ -146,7 +180,7 @@ class DecisionResponses:
             attendee_out(registration, index, personal_data),
             decision_ref(settled.decision),
             [key for key in registration.admitted_to(seat.number) if key != seat.category] or UNSET,
-            balance_out(registration),
+            balance_out(registration, statement_of(event, registration)),
             check_ins_out(seat),
         )
         return json_response(body)

@@ -203,7 +203,7 @@ class CommandSubmitter:
         decision = decided_command.decision
         if decision.outcome is not Outcome.ACCEPTED:
             raise self.refused(request, decided_command, generated_key)
-        response = await self._responses.build(decided_command, generated_key)
+        response = await self._responses.build(decided_command, generated_key, request.key)
         if decided_command.replayed:
             response.headers.append(_REPLAYED)
         return response

@@ -310,7 +310,8 @@ class RecordPayment:
 
 @dataclass(frozen=True, slots=True)
 class ReversePayment:
-    """Take back money that was recorded by mistake. `announced`: another mail tells the contact."""
+    """Take back money that was recorded by mistake. With `accept_less`, it is not due again. `announced`:
+    another mail tells the contact."""
 
     registration: str
     person: str
@@ -318,6 +319,7 @@ class ReversePayment:
     source: MoneySource
     reference: str = ""
     announced: bool = False
+    accept_less: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -48,6 +48,7 @@ class Refusal(StrEnum):
     PRACTICE_TICKET = "practice_ticket"
     NOT_CONFIRMED = "not_confirmed"
     CARD_USED_UP = "card_used_up"
+    REFUND_IN_PROGRESS = "refund_in_progress"
     NOT_ON_LIST = "not_on_list"
     LIST_NOT_OPEN = "list_not_open"
     ALREADY_CHECKED_IN = "already_checked_in"

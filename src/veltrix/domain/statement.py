@@ -6,10 +6,10 @@ of its present holder, and of an order across registrations.
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable, Iterable, Set
 from copy import copy
 from dataclasses import dataclass, replace
+from typing import Final
 
 from msgspec import UNSET
 
@@ -26,9 +26,12 @@ from veltrix.domain.commands import ReturnMoney
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.money.allocation import is_undecided, settle
 from veltrix.domain.money.fees import charge_cancellation_fees
-from veltrix.domain.registration import Registration, RegistrationStatus
-from veltrix.domain.rules.bridge.accounts import account_of, open_account
+from veltrix.domain.registration import SEATED, PaymentState, Registration, RegistrationStatus, Seat
+from veltrix.domain.rules.bridge.accounts import account_of, open_account, unrecorded_promises
 from veltrix.domain.rules.refunds import apply_decision
+
+_NOTHING: Final = dict.fromkeys(Pot, 0)
+_PROMISED: Final = (Pot.OWED, Pot.SENDING)
 
 
 @dataclass(slots=True)
@@ -66,6 +69,7 @@ class Statement:
 
     `total_minor` is prices and fees, and `due_minor` their unpaid part. `promised_minor` is the part of
     `owed_minor` for seats whose fee is still undecided. Payments and refunds are the oldest first.
+    `arrivals` are the payments that were recorded for these registrations, wherever their money is now.
     """
 
     currency: str
@@ -75,6 +79,7 @@ class Statement:
     promised_minor: int
     payments: list[PaymentLine]
     refunds: list[Refund]
+    arrivals: list[ReceivedPayment]
 
     @property
     def paid_minor(self) -> int:
@@ -106,6 +111,44 @@ class Statement:
         """The amount due; if there is none, what is refundable as a negative amount."""
         return self.due_minor or -self.refundable_minor
 
+    @property
+    def states(self) -> tuple[PaymentState, ...]:
+        """Empty if there is nothing to pay or refund."""
+        states = (PaymentState.DUE,) * bool(self.due_minor)
+        states += (PaymentState.REFUND_OWED,) * bool(self.refundable_minor)
+        return states or (PaymentState.PAID,) * bool(self.total_minor)
+
+    @property
+    def returnable_minor(self) -> int:
+        """What is owed after a full refund for a cancelled event; 0 if all of that is owed already."""
+        returnable_minor = self.paid_minor - self.sending_minor - self.fee_minor
+        return returnable_minor if returnable_minor > self.owed_minor else 0
+
+    @property
+    def reversible(self) -> PaymentLine | None:
+        """The newest payment, if it may have been recorded by mistake: cash at the door, or money that an
+        organizer typed in after the last refund. Transfers from a bank statement have a reference."""
+        line = next((line for line in reversed(self.payments) if line.held_minor), None)
+        if line is None or line.sending_minor:
+            return None
+        payment = line.payment
+        if payment.source is MoneySource.AT_DOOR:
+            return line
+        is_typed = payment.source is MoneySource.BY_HAND or (
+            payment.source is MoneySource.TRANSFER and not payment.reference
+        )
+        is_newest = all(0 < refund.at_ms < payment.at_ms for refund in self.refunds)
+        return line if is_typed and payment.at_ms and is_newest else None
+
+    @property
+    def reversible_minor(self) -> int:
+        return 0 if (line := self.reversible) is None else line.held_minor
+
+    @property
+    def reversible_cash_minor(self) -> int:
+        line = self.reversible
+        return line.held_minor if line is not None and line.payment.source is MoneySource.AT_DOOR else 0
+
 
 _Selection = Callable[[Account, Pot, str, str], bool]
 """Whether a charge or money belongs on a statement, by its account, pot, order and payer."""
@@ -113,12 +156,12 @@ _Selection = Callable[[Account, Pot, str, str], bool]
 
 def statement_of(event: Event, registration: Registration) -> Statement:
     """All money of a registration, as the organizer sees it."""
-    return statement_of_all([(event, registration)])
+    return _statement([(event, registration)], None)
 
 
 def statement_of_all(registrations: Iterable[tuple[Event, Registration]]) -> Statement:
     """The same for several registrations in one currency."""
-    return _statement(registrations, lambda account, pot, order, payer: True)
+    return _statement(registrations, None)
 
 
 def holder_statement(registrations: Iterable[tuple[Event, Registration]]) -> Statement:
@@ -137,51 +180,83 @@ def order_statement(order_id: str, registrations: Iterable[tuple[Event, Registra
     return _statement(registrations, belongs)
 
 
-def _statement(registrations: Iterable[tuple[Event, Registration]], belongs: _Selection) -> Statement:
-    statement = Statement("", 0, 0, 0, 0, [], [])
+def recorded_amounts(registration: Registration) -> tuple[int, int]:
+    """The total and the amount paid as of the registration's last fact, whatever became of its event."""
+    account, payment = registration.account, registration.payment
+    total_minor = registration.total_minor() if account is UNSET else account.total_minor()
+    return total_minor, 0 if payment is UNSET else payment.paid_minor
+
+
+def payable_minor(registration: Registration) -> int:
+    """What its buyer was asked to pay and has not: for seats that it has, waits for, or lost by expiry."""
+    if registration.status in SEATED:
+        price_minor = registration.total_minor()
+    elif registration.status in (RegistrationStatus.WAITLISTED, RegistrationStatus.EXPIRED):
+        price_minor = sum(seat.price_minor for seat in registration.active_seats())
+    else:
+        return 0
+    return max(0, price_minor - registration.spendable_minor())
+
+
+def _statement(registrations: Iterable[tuple[Event, Registration]], belongs: _Selection | None) -> Statement:
+    """Without a selection, everything belongs on it."""
+    statement = Statement("", 0, 0, 0, 0, [], [], [])
     for event, registration in registrations:
         if registration.seats:
             statement.currency = statement.currency or registration.seats[0].currency
-            _add(statement, event, registration, belongs)
+            if registration.payment is not UNSET or registration.has_price():
+                _add(statement, event, registration, belongs)
     return statement
 
 
-def _add(statement: Statement, event: Event, registration: Registration, belongs: _Selection) -> None:
+def _add(statement: Statement, event: Event, registration: Registration, belongs: _Selection | None) -> None:
     account = account_of(event.spec, registration)
+    is_undecided_by_old_rules = registration.account is UNSET and account.funds_minor(Pot.UNDECIDED)
+    if is_undecided_by_old_rules and unrecorded_promises(event.spec, registration):
+        registration = _draft(event, registration)
+        account = account_of(event.spec, registration)
     lines = {
         payment.id: PaymentLine(registration.id, payment, payment.payer != account.order)
         for payment in account.payments
     }
 
     def counts(funds: Funds, pot: Pot) -> bool:
+        if belongs is None:
+            return True
         payer = funds.order if pot is Pot.FEE else lines[funds.payment].payment.payer
         return belongs(account, pot, funds.order, payer)
 
-    charged, paid = Counter[Pot](), Counter[Pot]()
+    charged, paid = _NOTHING.copy(), _NOTHING.copy()
     for charge in account.charges:
-        if belongs(account, charge.pot, charge.order, charge.order):
+        if belongs is None or belongs(account, charge.pot, charge.order, charge.order):
             charged[charge.pot] += charge.amount_minor
     for funds in account.funds:
         if counts(funds, funds.pot):
             paid[funds.pot] += funds.amount_minor
             _add_funds(lines[funds.payment], funds)
-    undecided = {seat.number for seat in registration.seats if is_undecided(registration, seat)}
-    statement.promised_minor += sum(
-        funds.amount_minor
-        for funds in account.funds
-        if funds.pot in (Pot.OWED, Pot.SENDING) and funds.seat in undecided and counts(funds, funds.pot)
-    )
+            if funds.pot in _PROMISED and _has_undecided_fee(registration, funds.seat):
+                statement.promised_minor += funds.amount_minor
     for refund in account.refunds:
         if parts := [part for part in refund.parts if counts(part, Pot.OWED)]:
             statement.refunds.append(refund)
         for part in parts if refund.status is RefundStatus.SENT else ():
             lines[part.payment].refunded_minor += part.amount_minor
     if event.status is EventStatus.CANCELLED:  # nobody owes for it, even before its accounts are settled
-        charged &= paid
-    statement.total_minor += charged[Pot.PRICE] + charged[Pot.FEE]
+        charged = {pot: min(minor, paid[pot]) for pot, minor in charged.items()}
+    total_minor = charged[Pot.PRICE] + charged[Pot.FEE]
+    statement.total_minor += total_minor
     statement.fee_minor += charged[Pot.FEE]
-    statement.due_minor += charged[Pot.PRICE] + charged[Pot.FEE] - paid[Pot.PRICE] - paid[Pot.FEE]
-    statement.payments += [line for line in lines.values() if line.held_minor or line.refunded_minor]
+    statement.due_minor += total_minor - paid[Pot.PRICE] - paid[Pot.FEE]
+    for line in lines.values():
+        payment = line.payment
+        if line.held_minor or line.refunded_minor:
+            statement.payments.append(line)
+        if payment.arrived_minor and (belongs is None or belongs(account, Pot.OWED, "", payment.payer)):
+            statement.arrivals.append(payment)
+
+
+def _has_undecided_fee(registration: Registration, number: int) -> bool:
+    return any(seat.number == number and is_undecided(registration, seat) for seat in registration.seats)
 
 
 def _add_funds(line: PaymentLine, funds: Funds) -> None:
@@ -215,6 +290,26 @@ def if_decided(
     """The registration as it would be after this decision of the organizer; see `ReturnMoney`."""
     after = _draft(event, registration)
     apply_decision(event, after, ReturnMoney(registration.id, percent or UNSET, keep or UNSET))
+    return after
+
+
+def granted_refund_minor(event: Event, registration: Registration, percent: int = 0) -> int:
+    """What is owed if the organizer waives all open fees; 0 if that changes nothing. With `percent`, what
+    that discount adds to the refund."""
+    before = statement_of(event, registration)
+    if not before.paid_minor:
+        return 0
+    after = statement_of(event, if_decided(event, registration, percent=percent))
+    if percent:
+        return max(0, after.refundable_minor - before.refundable_minor)
+    return after.owed_minor if after.owed_minor > before.owed_minor else 0
+
+
+def if_changed(event: Event, registration: Registration, change: Callable[[Seat], Seat]) -> Registration:
+    """The registration as it would be with this change to each seat, and no new fee."""
+    after = _draft(event, registration)
+    after.seats = tuple(map(change, after.seats))
+    settle(event, after)
     return after
 
 

@@ -6,7 +6,6 @@ again.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Annotated, Final
 
 import msgspec
@@ -19,12 +18,13 @@ from veltrix.commands.gateway import QueuedCommand
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
 from veltrix.domain import limits
-from veltrix.domain.commands import RecordPayment
-from veltrix.domain.event import EventSpec
+from veltrix.domain.commands import RecordPayment, ReversePayment
+from veltrix.domain.event import Event
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import MoneySource, Registration, RegistrationStatus
 from veltrix.domain.rules_versions import MONEY_SOURCES, VERSION_7
+from veltrix.domain.statement import statement_of
 from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
@@ -121,17 +121,17 @@ class DoorPaymentOperations:
         if body.all_dates:
             return json_response(await self._record_for_booking(request, cached_event, registration, body))
         scan_command_id = command_id((event.organizer, _ROUTE, event.id, "scan", body.scan_id))
-        if not (body.offline or _is_amount_allowed(event.spec, registration, body)) and (
+        if not (body.offline or _is_amount_allowed(event, registration, body)) and (
             await self._queries.decision(scan_command_id) is None
         ):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
         amount_minor = -body.amount_minor if body.undo else body.amount_minor
-        payment = RecordPayment(
-            registration.id, registration.person, amount_minor, source=MoneySource.AT_DOOR
+        command_type = ReversePayment if body.undo else RecordPayment
+        payment = command_type(
+            registration.id, registration.person, body.amount_minor, source=MoneySource.AT_DOOR
         )
         if body.undo:
             await self._submitter.rules.require(cached_event.partition, VERSION_7)
-            payment = replace(payment, mistaken=True)
         await self._submitter.announcer.announce(event.organizer, registration, payment)
         identity = self._submitter.request(request, _ROUTE)
         # `offline` is not part of the fingerprint: a phone that lost its network retries the same payment
@@ -156,7 +156,7 @@ class DoorPaymentOperations:
             if own_fact is None or own_fact.fact.registration is None
             else own_fact.fact.registration
         )
-        return json_response(_payment_out(updated))
+        return json_response(_payment_out(event, updated))
 
     async def _record_for_booking(
         self, request: HttpRequest, cached_event: CachedEvent, registration: Registration, body: DoorPaymentIn
@@ -177,27 +177,20 @@ class DoorPaymentOperations:
             await self._all_dates.pay(request.organizer_key, registration, payment, idempotency_key)
         except Problem as problem:
             raise Problem("scan_reused") if problem.code == "key_reused" else problem from None
-        return _payment_out(await self._queries.registration(registration.id) or registration)
-
-
-def _payment_out(registration: Registration) -> DoorPaymentOut:
-    return DoorPaymentOut(
-        registration.id, registration.status, amount_due_minor(registration), registration.seats[0].currency
-    )
-
-
-def _is_amount_allowed(spec: EventSpec, registration: Registration, body: DoorPaymentIn) -> bool:
-    """Whether this amount of cash can be accepted now or, with `undo`, reversed."""
-    if body.undo:
-        return (
-            registration.payment is not UNSET and registration.payment.last_cash_minor() >= body.amount_minor
+        return _payment_out(
+            cached_event.event, await self._queries.registration(registration.id) or registration
         )
-    terms = spec.payment
-    return terms is not None and terms.cash_at_door and amount_due_minor(registration) >= body.amount_minor
 
 
-def amount_due_minor(registration: Registration) -> int:
-    """The amount due in minor units; 0 if the registration is overpaid."""
-    if registration.payment is UNSET:
-        return 0
-    return max(0, registration.total_minor() - registration.payment.paid_minor)
+def _payment_out(event: Event, registration: Registration) -> DoorPaymentOut:
+    statement = statement_of(event, registration)
+    return DoorPaymentOut(registration.id, registration.status, statement.due_minor, statement.currency)
+
+
+def _is_amount_allowed(event: Event, registration: Registration, body: DoorPaymentIn) -> bool:
+    """Whether this amount of cash can be accepted now or, with `undo`, reversed."""
+    statement, terms = statement_of(event, registration), event.spec.payment
+    if body.undo:
+        return statement.reversible_cash_minor >= body.amount_minor
+    takes_cash = terms is not None and terms.cash_at_door and registration.payment is not UNSET
+    return takes_cash and statement.due_minor >= body.amount_minor

@@ -20,8 +20,10 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.domain.event import Event
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.registration import SEATED, Registration, RegistrationStatus, Seat
+from veltrix.domain.statement import statement_of
 from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Filter, Queries
@@ -284,6 +286,7 @@ class DoorTicketReader:
             event: door_key(self._signer, event)
             for event in {registration.event for registration in registrations}
         }
+        events = {event: (await self._event_cache.find(event)).event for event in keys}
         seated = [registration for registration in registrations if registration.status in SEATED]
         decrypted = dict(
             zip(
@@ -294,9 +297,10 @@ class DoorTicketReader:
         )
         tickets_by_registration = []
         for registration in registrations:
+            event = events[registration.event]
             tickets = list(
                 _registration_tickets(
-                    self._signer, keys[registration.event], registration, decrypted.get(registration.id)
+                    self._signer, keys[event.id], event, registration, decrypted.get(registration.id)
                 )
             )
             if registration.booking is not UNSET and any(
@@ -312,20 +316,18 @@ class DoorTicketReader:
                         ticket.dates_cash_minor = dates_cash_minor
                     if dates_due_minor > ticket.due_minor > 0:
                         ticket.dates_due_minor = dates_due_minor
-                        ticket.whole = not await self._series_reader.is_sold_individually(
-                            (await self._event_cache.find(registration.event)).event
-                        )
+                        ticket.whole = not await self._series_reader.is_sold_individually(event)
             tickets_by_registration.append(tickets)
         return tickets_by_registration
 
 
 def _registration_tickets(
-    signer: Signer, key: bytes, registration: Registration, decrypted: PersonalData | None
+    signer: Signer, key: bytes, event: Event, registration: Registration, decrypted: PersonalData | None
 ) -> Iterable[DoorTicket]:
     due_minor = cash_minor = 0
     if registration.payment is not UNSET:
-        cash_minor = registration.payment.last_cash_minor()
-        due_minor = max(0, registration.total_minor() - registration.payment.paid_minor)
+        statement = statement_of(event, registration)
+        due_minor, cash_minor = statement.due_minor, statement.reversible_cash_minor
     for index, seat in enumerate(registration.seats):
         if seat.addon is not UNSET:
             continue

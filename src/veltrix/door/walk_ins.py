@@ -25,12 +25,14 @@ from veltrix.domain.commands import (
     Envelope,
     RecordPayment,
     Register,
+    ReversePayment,
 )
 from veltrix.domain.event import EventSpec
 from veltrix.domain.identifiers import KEY, command_id
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import MoneySource, PaymentMethod, Registration, RegistrationStatus, Source
 from veltrix.domain.rules_versions import CHECK_IN_LISTS, VERSION_7
+from veltrix.domain.statement import statement_of
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.events.operations import load_own_event
 from veltrix.formatting.email_addresses import cleaned_email
@@ -130,10 +132,8 @@ class WalkInOperations:
             await self._submitter.rules.require(cached_event.partition, VERSION_7)
             return await self._submitter.decided(request, await sale.undo())
         registration = await sale.register()
-        due_minor = 0
-        if registration.payment is not UNSET:
-            due_minor = registration.total_minor() - registration.payment.paid_minor
-        if body.paid and due_minor > 0:
+        due_minor = statement_of(cached_event.event, registration).due_minor
+        if body.paid and due_minor and registration.payment is not UNSET:
             command = RecordPayment(
                 registration.id, registration.person, due_minor, source=MoneySource.AT_DOOR
             )
@@ -237,19 +237,16 @@ class _WalkInSale:
         if registration is None:
             raise Problem("unknown_registration")
         first_decision = await self.check_in(registration, undo=True)
-        current = await queries.registration(registration.id)
-        payment = UNSET if current is None else current.payment
-        money = () if payment is UNSET else payment.money or ()
+        current = await queries.registration(registration.id) or registration
         cash_minor = sum(
-            received.amount_minor for received in money if received.source is MoneySource.AT_DOOR
+            line.held_minor
+            for line in statement_of(self._entry.event, current).payments
+            if line.payment.source is MoneySource.AT_DOOR
         )
-        if cash_minor:
-            reversal = RecordPayment(
-                registration.id, registration.person, -cash_minor, source=MoneySource.AT_DOOR, mistaken=True
+        if cash_minor:  # it is not due again, because the tickets are cancelled next
+            reversal = ReversePayment(
+                registration.id, registration.person, cash_minor, MoneySource.AT_DOOR, accept_less=True
             )
-            reversal = replace(
-                reversal, accept_less=True
-            )  # no payment request: the tickets are cancelled next
             await self.submit("undo pay", reversal)
         await self.submit("undo register", Cancel(registration.id))
         return first_decision

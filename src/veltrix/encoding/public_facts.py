@@ -17,6 +17,7 @@ from veltrix.domain.event import Event
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.identifiers import split_arrival
 from veltrix.domain.registration import AddOnStatus, Registration, Seat
+from veltrix.domain.statement import recorded_amounts
 from veltrix.encoding.wire import FACT_VERSION, rfc3339
 
 MEDIA_TYPE: Final = "application/cloudevents+json"
@@ -228,9 +229,7 @@ def _public_registration(registration: Registration, base_url: str) -> PublicReg
         f"{base_url}/v1/registrations/{registration.id}",
         UNSET
         if registration.payment is UNSET
-        else PublicPayment(
-            registration.payment.method, registration.total_minor(), registration.payment.paid_minor
-        ),
+        else PublicPayment(registration.payment.method, *recorded_amounts(registration)),
         UNSET if registration.visit is UNSET else registration.visit.card,
     )
 

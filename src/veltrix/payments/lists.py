@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
+from veltrix.commands.buyers import previous_holders
 from veltrix.commands.consistent_reads import wait_for_consistency
 from veltrix.commands.event_cache import EventCache
-from veltrix.domain.money.refunds import undecided_minor
+from veltrix.domain.statement import statement_of
 from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
 from veltrix.ports.people_search import PeopleSearch
@@ -20,10 +22,11 @@ from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 
 class PaymentRow(msgspec.Struct):
-    """Money that arrived for a registration or, as a negative amount, was given back.
+    """A payment or, with a negative amount, a refund.
 
-    `time` is null if it was recorded before that was noted, and `name` if the contact was erased. `due_minor`
-    is what the registration owes now. `undecided`: you have not decided yet what of its money goes back.
+    `time` is when it was recorded, if known, and `day` when the money moved, if that was earlier. `name` is
+    the contact's; null if erased. `payer` names a previous holder whose money it is. `due_minor` is the
+    registration's present balance. `undecided`: you have yet to decide between a refund and a fee.
     """
 
     registration: str
@@ -35,6 +38,9 @@ class PaymentRow(msgspec.Struct):
     reference: str
     due_minor: int
     undecided: bool
+    id: str | UnsetType = UNSET
+    day: str | UnsetType = UNSET
+    payer: str | UnsetType = UNSET
 
 
 class PaymentPage(msgspec.Struct):
@@ -47,8 +53,6 @@ class PaymentPage(msgspec.Struct):
 
 
 class PaymentListOperations:
-    """The handler of this list."""
-
     def __init__(self, queries: Queries, vault: Vault, event_cache: EventCache, people: PeopleSearch) -> None:
         self._queries = queries
         self._vault = vault
@@ -61,41 +65,49 @@ class PaymentListOperations:
         "listPayments",
         "List payments and refunds",
         ORGANIZER,
-        "What arrived, and what was given back.",
+        "Each payment is listed once, in full, at the registration that it was recorded for, even if its"
+        " tickets were transferred or rebooked since. A refund is listed when it has been sent.",
         scope=Scope.READ,
         query=(CURSOR, LIMIT, STRONG),
         answers={200: BodySchema(PaymentPage, meaning="A page, the newest first")},
         problems=("unknown_event", "bad_cursor"),
     )
-    async def listed(self, request: HttpRequest) -> HttpResponse:
-        """A page of an event's payments."""
+    async def list_payments(self, request: HttpRequest) -> HttpResponse:
         query = request.query("cursor", "limit", "consistency")
         event = (await load_own_event(self._event_cache, request)).event
         await wait_for_consistency(self._queries, query)
         offset, limit = parse_cursor(query, "payments", event.id, int) or 0, page_size(query)
-        found = await self._people.money(event.id, offset, limit)
-        queries = self._queries
-        ids = dict.fromkeys(each.registration for each in found.items)
-        there = [each for each in [await queries.registration(key) for key in ids] if each is not None]
-        opened = await decrypt_registrations(self._vault, there)
-        about = {each.id: (each, data.person) for each, data in zip(there, opened, strict=True)}
-        items = []
-        for each in found.items:
-            registration, person = about[each.registration]
-            paid_minor = 0 if registration.payment is msgspec.UNSET else registration.payment.paid_minor
-            items.append(
+        page = await self._people.money(event.id, offset, limit)
+        ids = dict.fromkeys(movement.registration for movement in page.items)
+        loaded = [await self._queries.registration(registration_id) for registration_id in ids]
+        registrations = [registration for registration in loaded if registration is not None]
+        decrypted = await decrypt_registrations(self._vault, registrations)
+        details = {
+            registration.id: (registration, data.person, statement_of(event, registration))
+            for registration, data in zip(registrations, decrypted, strict=True)
+        }
+        rows = []
+        for movement in (movement for movement in page.items if movement.registration in details):
+            registration, contact, statement = details[movement.registration]
+            payers = await previous_holders(
+                self._queries, self._vault, request.organizer_key, registration, movement.payers
+            )
+            rows.append(
                 PaymentRow(
-                    each.registration,
-                    None if person is None else person.name,
-                    format_timestamp(each.at_ms) if each.at_ms else None,
-                    each.source,
-                    each.amount_minor,
-                    registration.seats[0].currency,
-                    each.reference,
-                    registration.total_minor() - paid_minor,
-                    undecided_minor(registration) > 0,
+                    registration.id,
+                    None if contact is None else contact.name,
+                    format_timestamp(movement.at_ms) if movement.at_ms else None,
+                    movement.source,
+                    movement.amount_minor,
+                    statement.currency,
+                    movement.reference,
+                    statement.balance_minor,
+                    statement.undecided_minor > 0,
+                    movement.id,
+                    movement.day or UNSET,
+                    ", ".join(payer.name for payer in payers.values()) or UNSET,
                 )
             )
-        end = offset + len(found.items)
-        following = encode_cursor("payments", event.id, end) if end < found.total else None
-        return json_response(PaymentPage(items, following, found.total, found.complete))
+        end = offset + len(page.items)
+        next_cursor = encode_cursor("payments", event.id, end) if end < page.total else None
+        return json_response(PaymentPage(rows, next_cursor, page.total, page.complete))

@@ -3,7 +3,6 @@ seats."""
 
 from __future__ import annotations
 
-from dataclasses import replace
 from datetime import date
 from typing import Annotated, Final
 
@@ -15,11 +14,12 @@ from veltrix.commands.rules_versions import RulesVersions
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
 from veltrix.domain import limits
-from veltrix.domain.commands import RecordPayment, ReturnMoney
+from veltrix.domain.commands import RecordPayment, RecordRefund, ReturnMoney, ReversePayment
 from veltrix.domain.money.refunds import bought_ms
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import MoneySource, Registration
 from veltrix.domain.rules_versions import MONEY_SOURCES, VERSION_7, VERSION_8
+from veltrix.domain.statement import statement_of
 from veltrix.formatting.formats import local_day
 from veltrix.ports.access import Scope
 from veltrix.ports.system import Clock
@@ -38,9 +38,9 @@ class PaymentBody(msgspec.Struct, forbid_unknown_fields=True):
     """Money that arrived, or a refund as a negative amount.
 
     `reference` is the bank's, or the provider's id of the payment. `source` is how it arrived. A refund is
-    taken from the payment with its `reference`, else from the newest. With `accept_less`, what is still
-    missing is let off; the amount may then be 0. `day` is when the money moved, if that was earlier. With
-    `mistaken`, a negative amount takes back what was recorded last by hand: no money moved.
+    taken from the payment with its `reference`, else from what is owed. With `accept_less`, what is still
+    missing is waived; the amount may then be 0. `day` is when the money moved, if that was earlier. With
+    `mistaken`, a negative amount reverses what was last recorded by hand: no money moved.
     """
 
     amount_minor: Amount
@@ -52,8 +52,8 @@ class PaymentBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class ReturnBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Give back what was paid for places that the registration does not have. With `percent`, give back that
-    part of the price of those that it has. With `keep`, keep what is left instead."""
+    """Refund what is undecided of cancelled or cheaper seats. With `keep`, retain it as a fee instead. With
+    `percent`, refund that part of the price of the seats that stay valid."""
 
     percent: Annotated[int, Meta(ge=1, le=100)] | None = None
     keep: bool = False
@@ -79,7 +79,7 @@ async def read_payment(request: HttpRequest, max_bytes: int) -> PaymentBody:
 
 
 def earlier_day(clock: Clock, subject: RegistrationAccess, day: str) -> str:
-    """The day on which money moved; empty for today. Raises `Problem` if it is still to come."""
+    """The day on which money moved; empty for today. Raises `Problem` if it is in the future."""
     today = _day_at(subject.entry, clock.now_ms())
     if day > today:
         raise invalid_body(FieldFault("/day", "coming_day"))
@@ -87,11 +87,11 @@ def earlier_day(clock: Clock, subject: RegistrationAccess, day: str) -> str:
 
 
 async def bank_day(
-    clock: Clock, rules: RulesVersions, entry: CachedEvent, found: Registration, day: str
+    clock: Clock, rules: RulesVersions, entry: CachedEvent, registration: Registration, day: str
 ) -> str | UnsetType:
     """The day on which a bank booked a payment, if that was before today. One before the order is not
     believed, because spreadsheets mix up days and months. Raises `Problem` upgrade_in_progress."""
-    if not _day_at(entry, bought_ms(found)) <= day < _day_at(entry, clock.now_ms()):
+    if not _day_at(entry, bought_ms(registration)) <= day < _day_at(entry, clock.now_ms()):
         return UNSET
     await rules.require(entry.partition, VERSION_8)
     return day
@@ -108,9 +108,24 @@ def _is_day(text: str) -> bool:
         return False
 
 
-class ManualPaymentOperations:
-    """Handlers of payments."""
+def _command_for(
+    registration: Registration, body: PaymentBody, day: str
+) -> RecordPayment | RecordRefund | ReversePayment:
+    who = registration.id, registration.person
+    if body.amount_minor >= 0:
+        return RecordPayment(
+            *who, body.amount_minor, body.reference, body.source, body.accept_less or UNSET, day=day or UNSET
+        )
+    if body.mistaken:
+        return ReversePayment(
+            *who, -body.amount_minor, body.source, body.reference, accept_less=body.accept_less
+        )
+    return RecordRefund(
+        *who, -body.amount_minor, body.source, body.reference, accept_less=body.accept_less, day=day
+    )
 
+
+class ManualPaymentOperations:
     def __init__(
         self,
         clock: Clock,
@@ -138,34 +153,34 @@ class ManualPaymentOperations:
         if_match=True,
         body=(BodySchema(PaymentBody, example={"amount_minor": 2500, "reference": "statement 4, line 17"}),),
         answers={200: BodySchema(Changed, meaning="The registration after the payment")},
-        problems=(*BY_REF_CHANGING, Refusal.PAYMENT_REFUSED, "organizers_only", "upgrade_in_progress"),
+        problems=(
+            *BY_REF_CHANGING,
+            Refusal.PAYMENT_REFUSED,
+            Refusal.REFUND_IN_PROGRESS,
+            "organizers_only",
+            "upgrade_in_progress",
+        ),
     )
     async def record(self, request: HttpRequest) -> HttpResponse:
-        """Record one payment."""
         body = await read_payment(request, self._settings.current.body_max_bytes)
         subject = await self._registrations.resolve(request)
         if body.accept_less:
             await self._submitter.rules.require(subject.entry.partition, MONEY_SOURCES)
         await self._submitter.rules.require_ticketing(subject.entry.partition)
-        registration = subject.registration
-        command = RecordPayment(
-            registration.id, registration.person, body.amount_minor, body.reference, body.source,
-            body.accept_less or UNSET, mistaken=body.mistaken or UNSET,
-        )  # fmt: skip
+        day = "" if body.day is None else earlier_day(self._clock, subject, body.day)
         if body.day is not None:
-            command = replace(command, day=earlier_day(self._clock, subject, body.day) or UNSET)
             await self._submitter.rules.require(subject.entry.partition, VERSION_8)
-        if body.mistaken:
+        command = _command_for(subject.registration, body, day)
+        if isinstance(command, ReversePayment):
             await self._submitter.rules.require(subject.entry.partition, VERSION_7)
-            await self._check_mistake(request, subject, command, body)
+            await self._check_reversible(request, subject, command, body)
         return await self._registrations.submit_action(request, "payments", subject, command, body)
 
-    async def _check_mistake(
-        self, request: HttpRequest, subject: RegistrationAccess, command: RecordPayment, body: PaymentBody
+    async def _check_reversible(
+        self, request: HttpRequest, subject: RegistrationAccess, command: ReversePayment, body: PaymentBody
     ) -> None:
-        """Raise `Problem` if so much was not recorded last, unless this request took it back already."""
-        payment = subject.registration.payment
-        if payment is not UNSET and payment.last_typed_minor() >= -body.amount_minor:
+        """Raise `Problem` if the newest payment cannot be reversed by this amount, unless this is a retry."""
+        if statement_of(subject.entry.event, subject.registration).reversible_minor >= command.amount_minor:
             return
         request_identity = self._registrations.build_request(request, "POST", "payments", subject)
         content = fingerprint_content((request_identity.route, subject.registration.id), body)
@@ -177,12 +192,12 @@ class ManualPaymentOperations:
         "POST",
         "/v1/registrations/{ref}/money-returns",
         "returnMoney",
-        "Give back what was paid for tickets",
+        "Decide about a refund",
         ORGANIZER,
-        "All of it for tickets that are gone, and of a cancelled event for all. With `percent`, a part of the"
-        " price of valid tickets, which stay valid. With `keep`, nothing more goes back of tickets that are"
-        " gone, except what was promised. What was paid online goes back by itself, and the rest is"
-        " owed: `due_minor` is negative until you record that you returned it.",
+        "Refunds cancelled tickets in full, the difference to a cheaper ticket, and all tickets"
+        " of a cancelled event. With `percent`, refunds a part of the price of tickets that stay valid. With"
+        " `keep`, retains all that is undecided and was not promised. Online payments are refunded"
+        " automatically. For the rest, `due_minor` is negative until you record the refund.",
         scope=Scope.WRITE,
         keyed=True,
         waits=True,
@@ -193,8 +208,7 @@ class ManualPaymentOperations:
         answers={200: BodySchema(Changed, meaning="The registration after the decision")},
         problems=(*BY_REF_CHANGING, "organizers_only", "upgrade_in_progress"),
     )
-    async def give_back(self, request: HttpRequest) -> HttpResponse:
-        """Decide that nothing is kept."""
+    async def decide_refund(self, request: HttpRequest) -> HttpResponse:
         body = await request.json(_return, self._settings.current.body_max_bytes, empty=b"{}")
         subject = await self._registrations.resolve(request)
         await self._submitter.rules.require(subject.entry.partition, VERSION_7)

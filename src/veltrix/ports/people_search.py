@@ -125,14 +125,17 @@ class Counts:
 
 @dataclass(frozen=True, slots=True)
 class Movement:
-    """Money that arrived for a registration or, as a negative amount, was given back. `at_ms` is 0 if nobody
-    noted when."""
+    """A payment or, with a negative amount, a refund. `at_ms` is 0 if unknown, and `day` is set if the money
+    moved earlier. `payers` are the orders of those whose money it is."""
 
     registration: str
     source: str
     amount_minor: int
     at_ms: int
     reference: str
+    id: str
+    day: str
+    payers: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,7 +166,7 @@ class PeopleSearch(Protocol):
         ...
 
     async def money(self, event: str, offset: int, limit: int) -> Movements:
-        """What was paid and given back. Raises `Unavailable`."""
+        """An event's payments and refunds. Raises `Unavailable`."""
         ...
 
     async def close(self) -> None:

@@ -15,6 +15,7 @@ import msgspec
 from msgspec import UNSET, Meta
 
 from veltrix.commands.booked_occurrences import BookingLookup
+from veltrix.commands.buyers import previous_holders
 from veltrix.commands.consistent_reads import ConsistentReads, wait_for_consistency
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.feature_interfaces import SeriesReader
@@ -45,7 +46,7 @@ from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.rules_versions import MONEY_SOURCES, VERSION_7
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.formatting.email_addresses import canonical_email, cleaned_email
-from veltrix.ports.access import Scope
+from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.registration import Ports
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import (
@@ -62,6 +63,8 @@ from veltrix.schemas.registration_responses import (
     RegistrationView,
     add_addon_positions,
     add_details,
+    add_holder_balance,
+    add_organizer_balance,
     add_payments,
     hide_other_attendees,
     is_missing_details,
@@ -298,7 +301,7 @@ class RegistrationOperations:
         await wait_for_consistency(self._ports.queries, request.query("consistency"))
         subject = await self.resolve(request)
         return json_response(
-            await self.view(subject), headers=[(b"etag", etag(subject.registration.version))]
+            await self.view(subject, request.key), headers=[(b"etag", etag(subject.registration.version))]
         )
 
     @_change_operation(
@@ -513,9 +516,10 @@ class RegistrationOperations:
             request, "release", subject, ReleaseHold(subject.registration.id), body
         )
 
-    async def view(self, subject: RegistrationAccess) -> RegistrationView:
-        """The registration with its decrypted personal data, limited to what the caller may see."""
-        registration = subject.registration
+    async def view(self, subject: RegistrationAccess, key: ApiKey | None = None) -> RegistrationView:
+        """The registration with its decrypted personal data, limited to what the caller may see. With an
+        organizer's `key`, it names the previous holders who paid."""
+        registration, event = subject.registration, subject.entry.event
         waitlist_ahead = None
         if registration.status is RegistrationStatus.WAITLISTED:
             waitlist_ahead = await self._ports.queries.waiting_ahead(registration)
@@ -523,12 +527,18 @@ class RegistrationOperations:
         out = add_details(
             registration_out(registration, ticket_signer, waitlist_ahead),
             registration,
-            subject.entry.event.spec,
+            event.spec,
         )
         add_addon_positions(out, await self._waitlists.addons_ahead(registration, subject.entry.partition))
         (decrypted,) = await decrypt_registrations(self._ports.vault, [registration])
         if subject.link is None:
-            add_payments(out, registration)
+            statement = add_organizer_balance(out, event, registration)
+            orders = [line.payment.payer for line in statement.payments]
+            queries, vault = self._ports.queries, self._ports.vault
+            payers = {} if key is None else await previous_holders(queries, vault, key, registration, orders)
+            add_payments(out, statement, payers)
+        else:
+            add_holder_balance(out, event, registration)
         view = view_out(out, decrypted)
         if subject.seat is not None:
             restrict_view_to_ticket(view, subject.seat, decrypted)

@@ -4,21 +4,15 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable
 from dataclasses import replace
 from typing import Final
 
-from msgspec import UNSET, UnsetType
+from msgspec import UNSET
 
-from veltrix.domain.money.refunds import returnable_minor
-from veltrix.domain.registration import (
-    ACTIVE,
-    SEATED,
-    Money,
-    Payment,
-    Registration,
-    RegistrationStatus,
-)
+from veltrix.domain.account import RefundStatus
+from veltrix.domain.registration import ACTIVE, SEATED, Registration, RegistrationStatus
+from veltrix.domain.statement import Statement
 from veltrix.ports.people_search import Movement, Totals
 
 HOUR_MS: Final = 3_600_000
@@ -32,8 +26,8 @@ class EventTotals:
         self._hours: Counter[int] = Counter()
         self._tickets: Counter[int] = Counter()
 
-    def add(self, registration: Registration, times: int = 1) -> None:
-        """Count a registration; `times=-1` subtracts it."""
+    def add(self, registration: Registration, statement: Statement | None, times: int = 1) -> None:
+        """Count a registration, with its statement if it has payment terms. `times=-1` subtracts it."""
         counts = self._counts
         counts["registrations"][registration.status.value] += times
         hour, seated = registration.decided_ms // HOUR_MS, registration.status in SEATED
@@ -48,23 +42,25 @@ class EventTotals:
                 counts["checked_in"][seat.category] += times * (seat.checked_in_ms is not None)
             elif seat.active and seated:
                 counts["waiting"][seat.category] += times
-        state = registration.payment_state()
-        if registration.payment is UNSET:
-            return
-        due_minor = registration.total_minor() - registration.payment.paid_minor
-        for money in gross_payments(registration.payment):
-            counts["received"][money.source.value] += times * money.amount_minor
-        refunded_minor = sum(refund.amount_minor for refund in registration.payment.returned or ())
-        counts["money"]["returned"] += times * refunded_minor
-        if state is None:
-            return
-        counts["payments"][state.value] += times
-        counts["money"]["paid"] += times * registration.payment.paid_minor
-        counts["money"]["due"] += times * max(due_minor, 0)
-        counts["money"]["refund"] += times * max(-due_minor, 0)
-        if refundable_minor := returnable_minor(registration, cancelled=True):
-            counts["money"]["returnable"] += times * refundable_minor
-            counts["money"]["payers"] += times
+        if statement is not None:
+            counts["money"]["priced"] += times * (seated and registration.has_price())
+            self._add_money(statement, times)
+
+    def _add_money(self, statement: Statement, times: int) -> None:
+        money = self._counts["money"]
+        for state in statement.states:
+            self._counts["payments"][state.value] += times
+        money["due"] += times * statement.due_minor
+        for line in statement.payments:
+            self._counts["received"][line.payment.source.value] += times * (
+                line.held_minor + line.refunded_minor
+            )
+            money["paid"] += times * line.held_minor
+            money["refund"] += times * line.refundable_minor
+            money["returned"] += times * line.refunded_minor
+        if statement.payments and (returnable_minor := statement.returnable_minor):
+            money["returnable"] += times * returnable_minor
+            money["payers"] += times
 
     def totals(self, *, complete: bool) -> Totals:
         counted = {name: dict(+counts) for name, counts in self._counts.items()}
@@ -72,28 +68,31 @@ class EventTotals:
         return Totals(counted, hours, complete, tickets)
 
 
-def gross_payments(payment: Payment) -> list[Money]:
-    """The payments with their original amounts, including the parts that were refunded later."""
-    by_key: dict[tuple[str, str, int | UnsetType], Money] = {}
-    refunded_parts = (part for refund in payment.returned or () for part in refund.taken or ())
-    for money in (*(payment.money or ()), *refunded_parts):
-        key = money.source.value, money.reference, money.at_ms
-        subtotal_minor = by_key[key].amount_minor if key in by_key else 0
-        by_key[key] = replace(money, amount_minor=subtotal_minor + money.amount_minor)
-    return list(by_key.values())
+def payment_movements(statements: Iterable[tuple[str, Statement]]) -> list[Movement]:
+    """The payments and sent refunds of these registrations, which are given by id in the order of arrival.
 
-
-def payment_movements(registration: Registration) -> Iterator[Movement]:
-    """A registration's payments (positive) and refunds (negative)."""
-    payment = registration.payment
-    if payment is UNSET:
-        return
-    for sign, entries in ((1, gross_payments(payment)), (-1, payment.returned)):
-        for entry in entries or ():
-            yield Movement(
-                registration.id,
-                entry.source.value,
-                sign * entry.amount_minor,
-                entry.at_ms or 0,
-                entry.reference,
-            )
+    The shares of one payment are added up, and listed at the first of their registrations.
+    """
+    payments, refunds = dict[str, Movement](), list[Movement]()
+    for registration, statement in statements:
+        for payment in statement.arrivals:
+            if (first := payments.get(payment.id)) is not None:
+                payments[payment.id] = replace(first, amount_minor=first.amount_minor + payment.arrived_minor)
+                continue
+            payments[payment.id] = Movement(
+                registration, payment.source.value, payment.arrived_minor, payment.at_ms, payment.reference,
+                payment.id, payment.day, (payment.payer,),
+            )  # fmt: skip
+        for refund in statement.refunds:
+            if refund.status is RefundStatus.SENT:
+                refunded = {part.payment for part in refund.parts}
+                payers = tuple(
+                    line.payment.payer for line in statement.payments if line.payment.id in refunded
+                )
+                refunds.append(
+                    Movement(
+                        registration, refund.source.value, -refund.amount_minor, refund.at_ms,
+                        refund.reference, refund.id, refund.day, payers,
+                    )
+                )  # fmt: skip
+    return [movement for movement in (*payments.values(), *refunds) if movement.amount_minor]

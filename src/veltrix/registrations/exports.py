@@ -31,7 +31,6 @@ from veltrix.registrations.selections import (
 )
 from veltrix.schemas.registration_responses import (
     RegistrationOut,
-    add_payments,
 )
 from veltrix.spreadsheets import xlsx_export
 from veltrix.spreadsheets.csv_writer import csv_line
@@ -212,11 +211,7 @@ class RegistrationExports:
         """Pages of human-readable rows, including payments."""
         event_cancelled = cached_event.event.status is EventStatus.CANCELLED
         async for page in pages:
-            rows = await self.rows.build(cached_event, page)
-            for registration, (row, _) in zip(page, rows, strict=True):
-                add_payments(row, registration)
-                if row.payment and event_cancelled:  # nothing is due for a cancelled event
-                    row.payment.due_minor = min(row.payment.due_minor, 0)
+            rows = await self.rows.build(cached_event, page, with_payments=True)
             yield [
                 cells
                 for registration, (row, decrypted) in zip(page, rows, strict=True)

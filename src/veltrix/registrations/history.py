@@ -15,21 +15,33 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
+from veltrix.domain.account import Pot
 from veltrix.domain.commands import Actor
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.facts import (
+    ACCOUNT_SETTLED,
     ADDRESS_CORRECTED,
     CLOCK,
+    DATE_CHANGED,
     ERASURE,
+    KEPT_TOGETHER,
+    MISTAKEN,
+    MONEY_KEPT,
+    MONEY_RETURNS,
     PAYMENT_QUESTION,
     REFUND,
     REFUND_FAILED,
+    REFUND_OWED,
+    REFUND_PROGRESS,
     TICKET_ADDED,
+    Fact,
     FactKind,
     NumberedFact,
 )
+from veltrix.domain.journal import EntryKind
 from veltrix.domain.notices import NoticeKind, awaits_transfer
 from veltrix.domain.registration import Registration
+from veltrix.domain.statement import recorded_amounts
 from veltrix.encoding.wire import WireError, decode_command
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import PortError
@@ -59,6 +71,23 @@ _PAYMENT_FACTS: Final = frozenset({FactKind.REGISTRATION_PAYMENT_RECORDED, FactK
 _SCAN_FACTS: Final = {CHECK_IN: FactKind.SEAT_CHECKED_IN, UNDO: FactKind.SEAT_CHECK_IN_UNDONE}
 _FACTS_WITH_CATEGORY: Final = frozenset({FactKind.REGISTRATION_MOVED, FactKind.REGISTRATION_SEAT_CANCELLED})
 _NAMED_BY_REASON: Final = frozenset({ADDRESS_CORRECTED, TICKET_ADDED})
+_BOOKKEEPING: Final = frozenset({PAYMENT_QUESTION, REFUND_PROGRESS, ACCOUNT_SETTLED})
+_MONEY_REASONS: Final[dict[str | None, str]] = {
+    REFUND: REFUND,
+    REFUND_FAILED: REFUND_FAILED,
+    MISTAKEN: MISTAKEN,
+    MONEY_KEPT: MONEY_KEPT,
+    KEPT_TOGETHER: MONEY_KEPT,
+    MONEY_RETURNS: MONEY_RETURNS,
+    REFUND_OWED: MONEY_RETURNS,
+}
+_ENTRY_REASONS: Final[dict[EntryKind, str | UnsetType]] = {
+    EntryKind.PAYMENT: UNSET,
+    EntryKind.REFUND: REFUND,
+    EntryKind.REFUND_FAILED: REFUND_FAILED,
+    EntryKind.REVERSAL: MISTAKEN,
+}
+_ELSEWHERE: Final = (Pot.OUTSIDE, Pot.TRANSIT)
 _HOLDERS_MAX: Final = 10
 
 _LogPosition = tuple[int, int]
@@ -72,8 +101,9 @@ class HistoryEntry(msgspec.Struct, kw_only=True):
 
     `by` is `registrant`, `organizer` or `system`, or null if unknown; `name` is the organizer's key or
     member. `notice` is the kind of a mail, and `status` its delivery status: that of the notice, or
-    `together` if one mail covered the whole booking. For a recorded payment, `reason` is `refund`, or
-    `refund_failed` if a refund was returned.
+    `together` if one mail covered the whole booking. For money, `reason` is `refund`, `refund_failed`,
+    `mistaken` (a payment was reversed), `date_changed` (it moved with a rebooking), or the organizer's
+    decision: `money_returns` or `money_kept`.
     """
 
     time: str
@@ -182,27 +212,25 @@ class HistoryOperations:
     async def _fact_entries(
         self, facts: list[NumberedFact], audit_entries: Mapping[_LogPosition | None, AuditLogRecord]
     ) -> list[tuple[int, HistoryEntry]]:
-        entries, paid_minor = [], 0
+        entries, paid_before_minor = [], 0
         actors = await asyncio.gather(*(self._find_actor(fact, audit_entries) for fact in facts))
         for numbered, (by, name) in zip(facts, actors, strict=True):
             fact, registration = numbered.fact, numbered.fact.registration
             assert registration is not None, "only these were searched"
-            if fact.reason == PAYMENT_QUESTION:  # only the decision about the payment is listed
+            _, paid_minor = recorded_amounts(registration)
+            amount_minor, paid_before_minor = _amount_minor(fact, paid_minor - paid_before_minor), paid_minor
+            if fact.reason in _BOOKKEEPING:
                 continue
             kind = str(fact.reason) if fact.reason in _NAMED_BY_REASON else fact.kind.value
             entry = HistoryEntry(time=format_timestamp(numbered.log_time_ms), kind=kind, by=by, name=name)
-            if fact.reason in (REFUND, REFUND_FAILED):
-                entry.reason = str(fact.reason)
+            entry.reason = _money_reason(fact)
             if fact.seat is not None:
                 entry.seat = fact.seat
                 seats = {seat.number: seat for seat in registration.seats}
                 if fact.kind in _FACTS_WITH_CATEGORY and fact.seat in seats:
                     entry.category = seats[fact.seat].category
-            if registration.payment is not UNSET and registration.seats:
-                if fact.kind in _PAYMENT_FACTS and registration.payment.paid_minor != paid_minor:
-                    entry.amount_minor = registration.payment.paid_minor - paid_minor
-                    entry.currency = registration.seats[0].currency
-                paid_minor = registration.payment.paid_minor
+            if amount_minor:
+                entry.amount_minor, entry.currency = amount_minor, registration.seats[0].currency
             entries.append((numbered.log_time_ms, entry))
         return entries
 
@@ -223,11 +251,39 @@ class HistoryOperations:
             return None, None
 
 
+def _money_reason(fact: Fact) -> str | UnsetType:
+    """A fact that another mail announces has the reason `date_changed`; its entries say what happened."""
+    if fact.reason != DATE_CHANGED or not fact.entries:
+        return _MONEY_REASONS.get(fact.reason, UNSET)
+    kinds = {entry.kind for entry in fact.entries}
+    if EntryKind.MOVE in kinds:
+        return DATE_CHANGED
+    return next((reason for kind, reason in _ENTRY_REASONS.items() if kind in kinds), UNSET)
+
+
+def _amount_minor(fact: Fact, paid_change_minor: int) -> int:
+    """The money that a fact retained or released by decision, or else brought to its registration.
+
+    Facts of old rules and of practice mode have no entries, so the change of the amount paid stands in.
+    """
+    assert fact.registration is not None, "only these were searched"
+    if fact.registration.account is UNSET or fact.registration.is_practice:
+        return paid_change_minor if fact.kind in _PAYMENT_FACTS else 0
+    reason = _money_reason(fact)
+    if reason in (MONEY_KEPT, MONEY_RETURNS):
+        pot = Pot.FEE if reason == MONEY_KEPT else Pot.OWED
+        return sum(entry.amount_minor for entry in fact.entries if entry.to_pot is pot)
+    return sum(
+        entry.amount_minor * ((entry.from_pot in _ELSEWHERE) - (entry.to_pot in _ELSEWHERE))
+        for entry in fact.entries
+    )
+
+
 def _audit_entries(
     audit_records: Iterable[Record[AuditLogRecord]], facts: Iterable[NumberedFact]
 ) -> Iterator[tuple[int, HistoryEntry]]:
     """History entries for the audit records that no fact or note already covers."""
-    covered = {(fact.partition, fact.offset) for fact in facts}
+    covered = {(fact.partition, fact.offset) for fact in facts if fact.fact.reason != REFUND_PROGRESS}
     for record in audit_records:
         audit_entry, at_ms = record.value, record.document.created_ms
         if audit_entry.decision in covered or audit_entry.operation == "changeNote":

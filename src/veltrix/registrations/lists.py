@@ -17,7 +17,6 @@ from msgspec import UNSET, UnsetType
 from veltrix.commands.consistent_reads import wait_for_consistency
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.domain.credentials import Signer
-from veltrix.domain.money.refunds import undecided_minor
 from veltrix.domain.registration import Registration
 from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
@@ -145,12 +144,7 @@ class RegistrationListOperations:
         return RegistrationPage(rows, next_cursor, result.total, result.complete)
 
     async def _build_rows(self, cached_event: CachedEvent, page: list[Registration]) -> list[RegistrationOut]:
-        """The response rows, each with the amount whose refund the organizer has yet to decide."""
-        rows = [row for row, _ in await self._rows.build(cached_event, page)]
-        for row, registration in zip(rows, page, strict=True):
-            if row.payment is not UNSET:
-                row.payment.undecided_minor = undecided_minor(registration) or UNSET
-        return rows
+        return [row for row, _ in await self._rows.build(cached_event, page)]
 
     async def _find_by_email(
         self, row_filter: Filter, email: str, after_arrival: int, limit: int

@@ -15,11 +15,15 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+from msgspec import UNSET
+
 from veltrix.domain import limits
-from veltrix.domain.facts import ERASURE, NumberedFact
+from veltrix.domain.event import Event
+from veltrix.domain.facts import ERASURE, FactKind, NumberedFact
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.registration import ACTIVE, PaymentState, Registration, RegistrationStatus
+from veltrix.domain.statement import Statement, statement_of
 from veltrix.encoding.encryption import Answer, Person
 from veltrix.formatting.name_matching import fold_name, phonetic_key, search_words
 from veltrix.ports.people_search import Counts, Movements, PeopleFound, PeopleQuery, ReportQuery, Totals
@@ -42,17 +46,19 @@ class _IndexEntry:
     """A registration, its searchable text, and its answers and metadata as pairs of a key and a folded text.
     `codes` are its id and payment reference, each at the beginning of a line.
 
-    `payment` is cached because computing it for every entry would dominate a search. `given` are the answers
-    that reports count; None if the registration was cancelled while waitlisted, which reports ignore.
+    `statement` and its `payment_states` are cached because computing them would dominate a search. `given`
+    are the answers that reports count; None if the registration was cancelled while waitlisted, which reports
+    ignore.
     """
 
     registration: Registration
     text: str
     codes: str
-    payment: PaymentState | None = None
     answers: tuple[tuple[str, str], ...] = ()
     metadata: tuple[tuple[str, str], ...] = ()
     given: ReportAnswers | None = None
+    statement: Statement | None = None
+    payment_states: tuple[PaymentState, ...] = ()
 
 
 @dataclass(slots=True)
@@ -71,13 +77,20 @@ class _EventIndex:
     `noted_ms` the time of the last note change applied."""
 
     seq: int
-    organizer: str = ""
+    event: Event | None = None
     notes: dict[str, _IndexedNote] = field(default_factory=dict)
     noted_ms: int = 0
     entries: dict[str, _IndexEntry] = field(default_factory=dict)
     totals: EventTotals = field(default_factory=EventTotals)
     report: ReportTotals = field(default_factory=ReportTotals)
     loading: asyncio.Task[None] | None = None
+
+    def count(self, entry: _IndexEntry) -> None:
+        """Give an entry its statement, and add it to the totals."""
+        if self.event is not None and entry.registration.payment is not UNSET:
+            entry.statement = statement_of(self.event, entry.registration)
+            entry.payment_states = entry.statement.states
+        self.totals.add(entry.registration, entry.statement)
 
     def failed(self) -> bool:
         """Whether the initial load failed and must be retried."""
@@ -131,7 +144,7 @@ class PeopleIndex:
             entries = [entry for entry in entries if _has_value(entry.metadata, key, text)]
         row_filter = query.wanted
         if row_filter.payments is not None:
-            entries = [entry for entry in entries if entry.payment in row_filter.payments]
+            entries = [entry for entry in entries if not row_filter.payments.isdisjoint(entry.payment_states)]
             row_filter = replace(row_filter, payments=None)
         if row_filter != Filter(row_filter.event):
             entries = [entry for entry in entries if row_filter.matches(entry.registration)]
@@ -159,9 +172,9 @@ class PeopleIndex:
     async def money(self, event: str, offset: int, limit: int) -> Movements:
         """A page of the event's payments and refunds, the newest first."""
         index, complete = await self._updated_index(event)
-        movements = [
-            movement for entry in index.entries.values() for movement in payment_movements(entry.registration)
-        ]
+        movements = payment_movements(
+            (key, entry.statement) for key, entry in index.entries.items() if entry.statement is not None
+        )
         movements.sort(key=lambda movement: (movement.at_ms, movement.registration), reverse=True)
         return Movements(tuple(movements[offset:][:limit]), len(movements), complete)
 
@@ -199,8 +212,9 @@ class PeopleIndex:
         return index
 
     async def _load(self, event: str, index: _EventIndex) -> None:
-        after_arrival = -1
-        while True:
+        view, after_arrival = await self._queries.event(event), -1
+        index.event = None if view is None else view.event
+        while view is not None:
             page = await self._queries.registrations(Filter(event), after_arrival, limits.PAGE_MAX_ROWS)
             for start in range(0, len(page), _BATCH_SIZE):
                 await self._index_registrations(index, page[start : start + _BATCH_SIZE])
@@ -217,12 +231,9 @@ class PeopleIndex:
 
     async def _read_notes(self, event: str, index: _EventIndex) -> None:
         """Read the notes that changed since the last search."""
-        if self._notes is None:
+        if self._notes is None or index.event is None:
             return
-        if not index.organizer:
-            view = await self._queries.event(event)
-            index.organizer = "" if view is None else view.event.organizer
-        async for page in self._notes.changes_since(index.organizer, event, index.noted_ms):
+        async for page in self._notes.changes_since(index.event.organizer, event, index.noted_ms):
             for change in page:
                 indexed = index.notes.get(change.registration)
                 if indexed is None or indexed.number < change.number:
@@ -234,6 +245,8 @@ class PeopleIndex:
 
     async def _apply_facts(self, event: str, index: _EventIndex) -> None:
         while facts := await self._queries.facts(partition_of(event), index.seq, _FACTS_PER_PAGE):
+            for numbered in facts:
+                self._apply_event_change(event, index, numbered)
             changed = {
                 numbered.fact.registration.id: numbered.fact.registration
                 for numbered in facts
@@ -246,6 +259,20 @@ class PeopleIndex:
             if len(facts) < _FACTS_PER_PAGE:
                 return
             await asyncio.sleep(0)
+
+    @staticmethod
+    def _apply_event_change(event: str, index: _EventIndex, numbered: NumberedFact) -> None:
+        """Keep the event current. Its cancellation changes what each registration owes."""
+        fact = numbered.fact
+        if fact.event != event or fact.event_after is None:
+            return
+        if index.event is not None and index.event.version >= fact.event_after.version:
+            return
+        index.event = fact.event_after
+        for entry in index.entries.values() if fact.kind is FactKind.EVENT_CANCELLED else ():
+            if PaymentState.DUE in entry.payment_states:
+                index.totals.add(entry.registration, entry.statement, -1)
+                index.count(entry)
 
     def _apply_erasure(self, event: str, index: _EventIndex, numbered: NumberedFact) -> None:
         """If the fact is an erasure, clear the searchable data and the note of every registration that names
@@ -280,13 +307,12 @@ class PeopleIndex:
             previous = index.entries.get(registration.id)
             if previous is None or previous.registration.version <= registration.version:
                 if previous is not None:
-                    index.totals.add(previous.registration, -1)
+                    index.totals.add(previous.registration, previous.statement, -1)
                     if previous.given is not None:
                         index.report.add(previous.registration, previous.given, -1)
                 if registration.status is RegistrationStatus.DELETED:
                     index.entries.pop(registration.id, None)
                     continue
-                index.totals.add(registration)
                 report_answers = (
                     None if registration.id in left_waitlist else report_answers_of(registration, data)
                 )
@@ -297,15 +323,15 @@ class PeopleIndex:
                     tuple(_interned(_answers_of(registration, data))),
                 )
                 metadata = () if data.person is None else tuple(_interned(data.person.metadata.items()))
-                index.entries[registration.id] = _IndexEntry(
+                entry = index.entries[registration.id] = _IndexEntry(
                     registration,
                     text,
                     _search_codes(registration),
-                    registration.payment_state(),
                     answers,
                     metadata,
                     report_answers,
                 )
+                index.count(entry)
 
     async def _left_the_waitlist(self, registration: Registration) -> bool:
         """Whether the registration was cancelled before it got a seat."""

@@ -18,6 +18,8 @@ from veltrix.schemas.personal_data import PersonalData, decrypt_registrations
 from veltrix.schemas.registration_responses import (
     RegistrationOut,
     add_details,
+    add_organizer_balance,
+    add_payments,
     registration_out,
     row_out,
 )
@@ -58,7 +60,7 @@ class RegistrationRows:
         self._notes = notes
 
     async def build(
-        self, cached_event: CachedEvent, registrations: list[Registration]
+        self, cached_event: CachedEvent, registrations: list[Registration], *, with_payments: bool = False
     ) -> list[tuple[RegistrationOut, PersonalData]]:
         """The row of each registration, paired with its decrypted data."""
         spec, ids = cached_event.event.spec, [registration.id for registration in registrations]
@@ -69,6 +71,9 @@ class RegistrationRows:
             for registration, data in zip(registrations, decrypted, strict=True)
         ]
         for registration, (row, _) in zip(registrations, rows, strict=True):
+            statement = add_organizer_balance(row, cached_event.event, registration)
+            if with_payments:
+                add_payments(row, statement, {})
             note = notes[row.id].note if row.id in notes else Note()
             row.note, row.tags = note.text, note.tags
             if registration.status not in ACTIVE:

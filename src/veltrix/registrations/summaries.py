@@ -37,7 +37,7 @@ class TicketTotals(msgspec.Struct):
 class PaymentTotals(msgspec.Struct):
     """Payments in minor units, and the registrations by payment state. `received` is the amount received by
     source, as far as known, and `returned_minor` the amount refunded. `paid_minor` is the difference. If the
-    event is cancelled, `returnable_minor` can be refunded to `payers` registrations."""
+    event is cancelled, nothing is due, and `returnable_minor` can be refunded to `payers` registrations."""
 
     currency: str
     paid_minor: int
@@ -103,7 +103,7 @@ class SummaryOperations:
             for category in categories
         ]
         payments = None
-        if counted["payments"]:
+        if counted["payments"] or counted["money"].get("priced"):
             paid, due, refund, *others = (
                 counted["money"].get(name, 0)
                 for name in ("paid", "due", "refund", "returned", "returnable", "payers")

@@ -1,8 +1,8 @@
 """The response bodies of registrations and decisions, and the functions that build them.
 
-`registration_out` builds a body without personal data. The `add_` functions extend it in place, and the
-`restrict_` and `hide_` functions remove what the caller may not see. Docstrings of the bodies are published
-in the OpenAPI description.
+`registration_out` builds a body without personal data or money. The `add_` functions extend it in place, and
+the `restrict_` and `hide_` functions remove what the caller may not see. Docstrings of the bodies are
+published in the OpenAPI description.
 """
 
 from __future__ import annotations
@@ -15,14 +15,14 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import EventSpec, QuestionScope
+from veltrix.domain.event import Event, EventSpec, QuestionScope
 from veltrix.domain.identifiers import split_arrival
-from veltrix.domain.money.payers import going_back
+from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.payment_reference import payment_reference
-from veltrix.domain.money.refunds import sure_minor, undecided_minor
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.passes import cards_of, valid_until_ms, visits_left, visits_of
 from veltrix.domain.registration import AddOnStatus, Registration, RegistrationStatus, Seat
+from veltrix.domain.statement import PaymentLine, Statement, holder_statement, recorded_amounts, statement_of
 from veltrix.encoding.encryption import Answer, Person
 from veltrix.encoding.wire import rfc3339
 from veltrix.schemas.personal_data import PersonalData
@@ -100,7 +100,8 @@ class ConsentOut(msgspec.Struct):
 class MoneyOut(msgspec.Struct):
     """The unrefunded part of one payment. `reference` is the bank's or the provider's id for it. `time` is
     when it was recorded, if known, and `day` when it arrived, if that was earlier. `give_back_minor` is its
-    share of the refund due. `of_giver`: a previous holder paid it before transferring the ticket."""
+    share of the refund due. `of_giver`: a previous holder paid it before transferring the ticket; `paid_by`
+    is that person, if known. The `id` stays the same wherever the money goes."""
 
     source: str
     amount_minor: int
@@ -109,6 +110,8 @@ class MoneyOut(msgspec.Struct):
     day: str | UnsetType = UNSET
     give_back_minor: int | UnsetType = UNSET
     of_giver: bool | UnsetType = UNSET
+    id: str | UnsetType = UNSET
+    paid_by: AttendeeOut | UnsetType = UNSET
 
 
 class BalanceOut(msgspec.Struct):
@@ -116,8 +119,13 @@ class BalanceOut(msgspec.Struct):
 
     `reference` is the payment reference for a bank transfer. `money` shows organizers the individual
     payments, as far as they are known. `returned_minor` was paid too, and has been refunded.
-    `undecided_minor` is the refund for cancelled tickets that the organizer can still decide to retain as a
-    fee, except for `promised_minor` of it, which is refunded in any case.
+    `undecided_minor` is the refund for cancelled or cheaper tickets that the organizer can still decide to
+    retain as a fee, except for `promised_minor` of it, which is refunded in any case. `fee_minor` is the part
+    of the total that was retained.
+
+    `refund_minor` is the whole refund due, also while an amount is due. Of it, `sending_minor` is with the
+    bank or the provider, and `previous_holders_minor` belongs to previous holders. `reversible_minor` of the
+    newest payment can be reversed as `mistaken`. A link shows no fees or refunds of previous holders.
     """
 
     method: str
@@ -130,6 +138,11 @@ class BalanceOut(msgspec.Struct):
     returned_minor: int | UnsetType = UNSET
     undecided_minor: int | UnsetType = UNSET
     promised_minor: int | UnsetType = UNSET
+    fee_minor: int | UnsetType = UNSET
+    refund_minor: int | UnsetType = UNSET
+    sending_minor: int | UnsetType = UNSET
+    previous_holders_minor: int | UnsetType = UNSET
+    reversible_minor: int | UnsetType = UNSET
 
 
 class CardLeft(msgspec.Struct):
@@ -144,7 +157,7 @@ class RegistrationOut(msgspec.Struct, kw_only=True):
     """A registration. `arrival` is its position in the order of arrival: log generation and offset. In a
     search by e-mail address, `matching_seats` are that person's seats. `note` and `tags` are the organizer's,
     and appear in lists. `practice`: the tickets were bought in practice mode and are not valid at the
-    door."""
+    door. Organizers see the id of the present holder's `order`."""
 
     id: str
     event: str
@@ -165,6 +178,7 @@ class RegistrationOut(msgspec.Struct, kw_only=True):
     form_version: int | UnsetType = UNSET
     metadata: dict[str, str] | UnsetType = UNSET
     consents: list[ConsentOut] | UnsetType = UNSET
+    order: str | UnsetType = UNSET
     payment: BalanceOut | UnsetType = UNSET
     practice: bool | UnsetType = UNSET
     card: CardLeft | UnsetType = UNSET
@@ -290,7 +304,7 @@ def arrival_text(arrival: int) -> str:
 def registration_out(
     registration: Registration, signer: Signer | None, waitlist_ahead: int | None = None
 ) -> RegistrationOut:
-    """A registration without personal data; with `signer`, it has its ticket codes."""
+    """A registration without personal data or money; with `signer`, it has its ticket codes."""
     confirmed = registration.status is RegistrationStatus.CONFIRMED
     deadline = registration.hold_deadline_ms
     return RegistrationOut(
@@ -305,7 +319,6 @@ def registration_out(
         waitlist_ahead=waitlist_ahead,
         version=registration.version,
         decided_at=format_timestamp(registration.decided_ms),
-        payment=balance_out(registration),
         practice=registration.is_practice or UNSET,
     )
 
@@ -350,44 +363,78 @@ def attendee_out(registration: Registration, index: int, personal_data: Personal
     return AttendeeOut(attendee.name, attendee.email) if attendee else AttendeeOut(person.name, person.email)
 
 
-def balance_out(registration: Registration) -> BalanceOut | UnsetType:
-    """The total, the amount paid and the amount due; unset if the event had no payment terms at
-    registration."""
-    payment = registration.payment
-    if payment is UNSET or not registration.seats:
+def opening_balance_out(registration: Registration) -> BalanceOut | UnsetType:
+    """The balance of a new registration, which has no payments yet."""
+    if registration.payment is UNSET or not registration.seats:
         return UNSET
-    total_minor, first_seat = registration.total_minor(), registration.seats[0]
-    return BalanceOut(
-        payment.method.value,
-        first_seat.currency,
-        total_minor,
-        payment.paid_minor,
-        total_minor - payment.paid_minor,
+    total_minor, _ = recorded_amounts(registration)
+    method, currency = registration.payment.method.value, registration.seats[0].currency
+    return BalanceOut(method, currency, total_minor, 0, total_minor, payment_reference(registration))
+
+
+def balance_out(registration: Registration, statement: Statement) -> BalanceOut | UnsetType:
+    """Unset if the event had no payment terms at registration."""
+    if registration.payment is UNSET or not registration.seats:
+        return UNSET
+    balance = BalanceOut(
+        registration.payment.method.value,
+        statement.currency,
+        statement.total_minor,
+        statement.paid_minor,
+        statement.balance_minor,
         payment_reference(registration),
-        returned_minor=sum(refund.amount_minor for refund in payment.returned or ()) or UNSET,
+        returned_minor=statement.refunded_minor or UNSET,
+        fee_minor=statement.fee_minor or UNSET,
     )
+    if refund_minor := statement.refundable_minor:
+        balance.refund_minor = refund_minor
+        balance.undecided_minor = statement.undecided_minor + statement.promised_minor or UNSET
+        balance.promised_minor = statement.promised_minor or UNSET
+        balance.sending_minor = statement.sending_minor or UNSET
+        balance.previous_holders_minor = (
+            sum(line.refundable_minor for line in statement.payments if line.by_previous_holder) or UNSET
+        )
+    return balance
 
 
-def add_payments(body: RegistrationOut, registration: Registration) -> None:
-    """Add the individual payments with their sources and refunds due, for organizers."""
-    if body.payment is not UNSET and registration.payment is not UNSET:
-        body.payment.undecided_minor = undecided_minor(registration) or UNSET
-        refunds_due = {
-            (money.source, money.reference, money.at_ms): money.amount_minor
-            for money in going_back(registration)
-        }
-        body.payment.money = [
-            MoneyOut(
-                money.source.value,
-                money.amount_minor,
-                money.reference,
-                format_timestamp(money.at_ms) if money.at_ms else UNSET,
-                money.day,
-                refunds_due.pop((money.source, money.reference, money.at_ms), UNSET),
-                money.of_giver,
-            )
-            for money in registration.payment.money or ()
-        ]
+def add_organizer_balance(body: RegistrationOut, event: Event, registration: Registration) -> Statement:
+    """Add the order and all money of the registration."""
+    statement = statement_of(event, registration)
+    body.order, body.payment = order_of(registration), balance_out(registration, statement)
+    return statement
+
+
+def add_holder_balance(body: RegistrationOut, event: Event, registration: Registration) -> None:
+    """Add the money of the present holder. Call this after `add_details`: it hides an `external_ref` that
+    may be from a previous holder's payment or refund."""
+    statement = holder_statement([(event, registration)])
+    body.payment = balance_out(registration, statement)
+    if body.external_ref and registration.is_passed_on:
+        own = {line.payment.reference for line in statement.payments if not line.by_previous_holder}
+        if body.external_ref not in own:
+            body.external_ref = None
+
+
+def add_payments(body: RegistrationOut, statement: Statement, payers: Mapping[str, Person]) -> None:
+    """Add the individual payments, for organizers. `payers` are previous holders, by their order."""
+    if body.payment is not UNSET:
+        body.payment.money = [_money_out(line, payers) for line in statement.payments if line.held_minor]
+        body.payment.reversible_minor = statement.reversible_minor or UNSET
+
+
+def _money_out(line: PaymentLine, payers: Mapping[str, Person]) -> MoneyOut:
+    payment, payer = line.payment, payers.get(line.payment.payer)
+    return MoneyOut(
+        payment.source.value,
+        line.held_minor,
+        payment.reference,
+        format_timestamp(payment.at_ms) if payment.at_ms else UNSET,
+        payment.day or UNSET,
+        line.refundable_minor or UNSET,
+        line.by_previous_holder or UNSET,
+        payment.id,
+        UNSET if payer is None else AttendeeOut(payer.name, payer.email),
+    )
 
 
 def add_addon_positions(body: RegistrationOut, addons_ahead: Mapping[int, int]) -> None:
@@ -408,8 +455,6 @@ def add_details(
     if spec is not None and cards_of(spec, registration):
         until = format_timestamp(valid_until_ms(spec, registration))
         body.card = CardLeft(visits_of(spec, registration), visits_left(spec, registration), until)
-    if spec is not None and body.payment is not UNSET:
-        body.payment.promised_minor = sure_minor(spec, registration) or UNSET
     if registration.visit is not UNSET:
         body.booked_with = registration.visit.card
     body.changed_at = format_timestamp(registration.changed_ms)

@@ -55,6 +55,7 @@ REFUSALS: Final[dict[str, int]] = {
     Refusal.ADDON_NOT_ALLOWED: 422,
     Refusal.PRICE_REFUSED: 422,
     Refusal.PAYMENT_REFUSED: 422,
+    Refusal.REFUND_IN_PROGRESS: 409,
     Refusal.ALREADY_REGISTERED: 409,
     Refusal.SEATS_PER_PERSON: 409,
     Refusal.FULL: 409,

@@ -21,6 +21,7 @@ from tests.support.domain.partition import (
     with_capacity,
 )
 from veltrix.domain import commands as ask
+from veltrix.domain.account import MoneySource
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import Judgement
 from veltrix.domain.event import (
@@ -279,6 +280,17 @@ def pay(reasons: Reasons) -> Judgement:
     return subject.asked(lambda registration, _: ask.RecordPayment(registration, "we", amount_minor))
 
 
+def refund(reasons: Reasons) -> Judgement:
+    """A refund by hand of an overpayment, which a bank may be sending already."""
+    subject, source = Subject(reasons), MoneySource.TRANSFER
+    subject.by_registrant = R.ORGANIZER_MUST_CONFIRM in reasons
+    subject.partition.ask(ask.RecordPayment(subject.id, "we", 1, payment="pay_1"), subject.event)
+    if R.REFUND_IN_PROGRESS in reasons:
+        begin = ask.BeginRefund(subject.id, "we", "rfd_1", 1, source, "", ("pay_1",))
+        subject.partition.ask(begin, subject.event)
+    return subject.asked(lambda registration, _: ask.RecordRefund(registration, "we", 1, source))
+
+
 def choose(reasons: Reasons) -> Judgement:
     """An add-on for a ticket."""
     subject = Subject(reasons)
@@ -425,6 +437,7 @@ TABLE: dict[Case, tuple[R, ...]] = {
     release: (*TOUCH, R.NOT_HELD),
     expire: (R.UNKNOWN_EVENT, R.HOLD_NOT_DUE),
     pay: (R.UNKNOWN_EVENT, R.UNKNOWN_REGISTRATION, R.ORGANIZER_MUST_CONFIRM, R.PAYMENT_REFUSED),
+    refund: (R.UNKNOWN_EVENT, R.UNKNOWN_REGISTRATION, R.ORGANIZER_MUST_CONFIRM, R.REFUND_IN_PROGRESS),
     choose: (
         *TOUCH,
         R.EVENT_ENDED,
@@ -498,6 +511,7 @@ ADDED = {
 }
 ADDED_HERE: dict[Case, set[R]] = {
     pay: set(R),
+    refund: set(R),
     choose: set(R),
     check_in_on_list: set(R),
     delete: set(R),
@@ -553,7 +567,8 @@ NEVER_MEET = {
     (R.ORGANIZER_MUST_CONFIRM, R.ORGANIZER_MUST_CHANGE),
     (R.SEAT_CHECKED_IN, R.TICKET_REPLACED),
     (R.NOT_CONFIRMED, R.CARD_USED_UP),
-    (R.CARD_USED_UP, R.NOT_ON_LIST),
+    (R.CARD_USED_UP, R.REFUND_IN_PROGRESS),
+    (R.REFUND_IN_PROGRESS, R.NOT_ON_LIST),
     (R.NOT_CHECKED_IN, R.FORM_VERSION_OUTDATED),
 }
 # These are reasons of a record that is no command; tests/fast/encoding shows their order.

@@ -144,7 +144,7 @@ async def test_totals_follow_every_change():
         fresh = await again.totals(event)
         assert fresh.counted["registrations"] == totals["registrations"]
         owed = {"paid": 2500, "due": 1000, "refund": 500, "returnable": 2500, "payers": 2}
-        assert fresh.counted["money"] == owed
+        assert fresh.counted["money"] == owed | {"priced": 3}
         assert fresh.counted["taken"] == {"std": 3}
 
 

@@ -12,7 +12,7 @@ import pytest
 
 from tests.support.house import EVENT, House, a_house, person, quick, strong_key
 from tests.support.payments.refund_files import IBAN, Office
-from tests.support.payments.transfers import TERMS
+from tests.support.payments.transfers import TERMS, begin_bank_refund
 from veltrix.commands import rules_versions
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.domain import limits
@@ -204,6 +204,13 @@ async def price_refused(house):
 async def payment_refused(house):
     event = await house.open_event(payment={"at_door": True})
     return await house.register(event, person(payment="transfer"))
+
+
+async def refund_in_progress(house):
+    office = Office(house, await house.open_event(**TERMS))
+    ada = await office.paid("Ada", amount=3000)
+    await begin_bank_refund(house, ada["id"], 500)
+    return await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": -500})
 
 
 async def organizer_must_change(house):

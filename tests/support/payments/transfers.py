@@ -1,6 +1,9 @@
 """Registrations that are paid by bank transfer."""
 
-from tests.support.house import person
+from tests.support.house import person, strong_key
+from veltrix.domain.account import MoneySource
+from veltrix.domain.commands import Actor, BeginRefund, Envelope
+from veltrix.domain.identifiers import command_id, partition_of
 
 TERMS = {
     "payment": {
@@ -15,3 +18,25 @@ async def paid_by_transfer(house, event, name, seats=1):
     made = (await house.register(event, person(name, seats, payment="transfer"))).json()["registration"]
     assert (made["status"], made["payment"]["due_minor"]) == ("held", 2500 * seats)
     return made
+
+
+async def begin_bank_refund(house, registration_id, amount_minor):
+    """Set owed money aside, as a refund file does."""
+    registration = await house.ledger.registration(registration_id)
+    payments = tuple(payment.id for payment in registration.account.payments)
+    command = BeginRefund(
+        registration.id, registration.person, "rfd_1", amount_minor, MoneySource.TRANSFER, "", payments
+    )
+    envelope = Envelope(
+        command_id((strong_key(),)),
+        "acme",
+        registration.event,
+        command,
+        Actor.ORGANIZER,
+        house.clock.now_ms(),
+        "",
+    )
+    settled = await house.service.base.submitter.gateway.append_and_wait(
+        envelope, partition_of(registration.event), 30, ""
+    )
+    assert settled.decision.refusal is None, settled.decision.detail

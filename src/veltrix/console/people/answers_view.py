@@ -62,16 +62,27 @@ def _texts(
     return shown
 
 
+def unsent_refund_minor(payment: dict[str, Any]) -> int:
+    """The part of a registration's refund that neither a bank nor a provider is sending."""
+    return int(payment.get("refund_minor", 0) - payment.get("sending_minor", 0))
+
+
 async def owed_to(visitor: Visitor, event: dict[str, Any], email: str) -> str:
-    """The money of somebody that has not gone back yet, over all their registrations; empty if none."""
+    """A person's own refunds that are not on their way yet, over all their registrations; empty if none."""
     path = f"/v1/events/{event['id']}/registrations"
-    found = await visitor.api.get(path, email=email, payment="refund_owed", limit=limits.PAGE_MAX_ROWS)
+    page = await visitor.api.get(path, email=email, payment="refund_owed", limit=limits.PAGE_MAX_ROWS)
     sums: dict[str, int] = {}
-    for each in found["items"]:
-        theirs = each.get("contact") and each["contact"]["email"].lower() == email.lower()
-        if theirs and not each.get("practice"):
-            currency = each["payment"]["currency"]
-            sums[currency] = sums.get(currency, 0) - each["payment"]["due_minor"]
+    for registration in page["items"]:
+        contact, payment = registration.get("contact"), registration["payment"]
+        own_minor = payment.get("refund_minor", 0) - payment.get("previous_holders_minor", 0)
+        own_minor = min(own_minor, unsent_refund_minor(payment))
+        if (
+            own_minor
+            and contact
+            and contact["email"].lower() == email.lower()
+            and not registration.get("practice")
+        ):
+            sums[payment["currency"]] = sums.get(payment["currency"], 0) + own_minor
     return ", ".join(amount(minor, currency, visitor.language) for currency, minor in sums.items())
 
 

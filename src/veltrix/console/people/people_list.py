@@ -9,6 +9,7 @@ from zoneinfo import ZoneInfo
 
 from veltrix.console.common.events import best, event_of, titles_of
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page, signed_in
+from veltrix.console.people.answers_view import unsent_refund_minor
 from veltrix.formatting.formats import amount, format_relative_day
 from veltrix.ports.access import Scope
 from veltrix.registrations.selections import SELECTION
@@ -126,23 +127,22 @@ def standing(visitor: Visitor, event: dict[str, Any], titles: dict[str, str], it
     waiting = [titles.get(seat["category"], "") for seat in seats if seat["status"] == "waiting"]
     payment = it.get("payment") or {}
     due_minor, state, badge = payment.get("due_minor", 0), str(words[status]), status
-    over = event["status"] == "cancelled"  # then nobody owes anything
-    if status == "held" and due_minor > 0 and not over:
+    if status == "held" and due_minor > 0:
         state, badge = words["to_pay"], ""
     elif status == "confirmed" and waiting:
         state, badge = words["waits_for"].format(ticket=waiting[0]), "plain"
     elif status == "waitlisted":
         badge = "plain"
-    if over and status in ("confirmed", "held", "waitlisted"):
+    is_event_cancelled = event["status"] == "cancelled"
+    if is_event_cancelled and status in _ACTIVE:
         state, badge = str(words["cancelled"]), "cancelled"
     if not payment or status == "waitlisted":
         return Standing(tickets, state, badge, None, "", "")
     remark, total_minor, currency = "", payment["total_minor"], payment["currency"]
     if due_minor < 0:
-        said = words["undecided" if payment.get("undecided_minor") else "give_back"]
-        remark = said.format(amount=amount(-due_minor, currency, visitor.language))
-    elif due_minor and over:
-        remark = ""
+        unsent_minor = unsent_refund_minor(payment)
+        name = "undecided" if payment.get("undecided_minor") else "give_back" if unsent_minor else "sending"
+        remark = words[name].format(amount=amount(unsent_minor or -due_minor, currency, visitor.language))
     elif due_minor and payment["paid_minor"]:
         remark = words["missing"].format(amount=amount(due_minor, currency, visitor.language))
     elif due_minor:
@@ -150,7 +150,7 @@ def standing(visitor: Visitor, event: dict[str, Any], titles: dict[str, str], it
         remark = words["due"]
         if until:
             remark = words["until"].format(day=_day(visitor, until, event["time_zone"]))
-    elif status in _ACTIVE:
+    elif status in _ACTIVE and not is_event_cancelled:
         remark = words["paid"] if total_minor else words["free"]
     return Standing(tickets, state, badge, total_minor, currency, str(remark))
 

@@ -44,8 +44,8 @@ _SETTLED: Final[dict[str, tuple[str, dict[str, Any]]]] = {
 """What ends a difference between what was paid and what it costs: the request, without the registration."""
 _DONE: Final = {
     "give_back": "given_back",
-    "return": "given_back",
-    "return_all": "given_back",
+    "return": "refund_granted",
+    "return_all": "refund_granted",
     "tickets": "sent",
     "remind": "message_sent",
     "erase": "erased",
@@ -57,25 +57,25 @@ _ACTIVE: Final = ("confirmed", "held", "waitlisted")
 
 
 def _choice(visitor: Visitor, view: dict[str, Any], fields: Fields) -> str:
-    """What the member decides with a refund by hand: whether tickets that stay cost that much less. What went
-    back beyond what is to go back would otherwise be owed again."""
+    """The choice that comes with a refund by hand beyond the refund due: whether the tickets cost that much
+    less, or the amount is due again."""
     registration = view["registration"]
     payment = registration.get("payment") or {}
     if fields["action"] != "paid" or not payment or registration["status"] not in _ACTIVE:
         return ""
     minor = parse_amount(fields.get("amount", ""), payment["currency"], visitor.language)
-    return "cost_less" if isinstance(minor, int) and abs(minor) > -payment["due_minor"] else ""
+    return "cost_less" if isinstance(minor, int) and abs(minor) > payment.get("refund_minor", 0) else ""
 
 
 def _leaves_a_rest(visitor: Visitor, view: dict[str, Any], fields: Fields) -> bool:
-    """Whether a refund is more than what is to go back, and less than what was paid for tickets that somebody
-    has. If their event is cancelled, that decides what is kept."""
+    """Whether a refund exceeds the refund due, but is less than the amount paid. For a cancelled event, the
+    rest then becomes a fee."""
     registration = view["registration"]
     payment = registration.get("payment") or {}
     if not payment or registration["status"] not in _ACTIVE:
         return False
     minor = parse_amount(fields.get("amount", ""), payment["currency"], visitor.language)
-    return isinstance(minor, int) and -payment["due_minor"] < abs(minor) < payment["paid_minor"]
+    return isinstance(minor, int) and payment.get("refund_minor", 0) < abs(minor) < payment["paid_minor"]
 
 
 def _typed_money(visitor: Visitor, view: dict[str, Any], fields: Fields) -> str:
@@ -191,7 +191,7 @@ class PersonPages:
 
     @staticmethod
     async def _take_back(visitor: Visitor, fields: Fields) -> None:
-        """Take back what was recorded last by mistake: cash at the door, or money by hand."""
+        """Reverse the newest payment, which was recorded by mistake at the door or by hand."""
         event, registration = visitor.call.params["event"], visitor.call.params["registration"]
         paid = (await visitor.api.get(f"/v1/registrations/{quote(registration)}"))["registration"]["payment"]
         minor = parse_amount(fields.get("amount", ""), paid["currency"], visitor.language)
@@ -246,7 +246,7 @@ class PersonPages:
         online = await visitor.api.get(f"{path}/online-payments")
         together = await visitor.api.get(f"{path}/dates")
         history = await visitor.api.get(f"{path}/history")
-        is_owed = (view["registration"].get("payment") or {}).get("due_minor", 0) < 0
+        is_owed = "refund_minor" in (view["registration"].get("payment") or {})
         account = (await visitor.api.get(f"{path}/refund-account"))["account"] if is_owed else None
         parts, titles = parts_of(event, view), titles_of(visitor, event)
         invoices = await visitor.api.get(f"{path}/invoices")

@@ -165,6 +165,9 @@ def reverse_payment(context: Context, body: ReversePayment) -> Decided:
             payment, arrived_minor=payment.arrived_minor - part.amount_minor
         )
     _forget_unused_payments(books)
+    if body.accept_less and context.event.event.status is not EventStatus.CANCELLED:
+        after.account = books.account()
+        waive_shortfall(after)
     settle(context.event.event, after, books)
     review_overdue_hold(context, after)
     reason = DATE_CHANGED if body.announced else MISTAKEN

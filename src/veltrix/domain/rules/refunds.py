@@ -194,8 +194,12 @@ def record_refund(context: Context, body: RecordRefund) -> Decided:
     positions = books.refundable(named)
     if body.payments or body.source is MoneySource.PROVIDER:
         positions = [position for position in positions if position.payment in (body.payments or named)]
-    if any(position.pot is Pot.SENDING for position in books.funds):
+    if sending_minor := sum(minor for key, minor in books.funds.items() if key.pot is Pot.SENDING):
         positions = [position for position in positions if position.pot in (Pot.OWED, Pot.UNDECIDED)]
+        available_minor = sum(books.funds[position] for position in positions)
+        if available_minor < body.amount_minor <= sum(books.funds.values()):
+            detail = f"{sending_minor} is being refunded; {available_minor} can be refunded besides"
+            return refused(Refusal.REFUND_IN_PROGRESS, detail)
     parts = _withdraw(context, after, books, body.amount_minor, positions, accept_less=body.accept_less)
     if isinstance(parts, Decided):
         return parts

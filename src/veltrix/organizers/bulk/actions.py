@@ -21,11 +21,11 @@ from veltrix.commands.rules_versions import RulesVersions
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import EventStatus
-from veltrix.domain.money.refunds import returnable_minor
+from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import ACTIVE, PaymentState, Registration, RegistrationStatus
+from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.rules_versions import VERSION_7
+from veltrix.domain.statement import granted_refund_minor, statement_of
 from veltrix.events.operations import load_own_event
 from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.runner import PREVIEWED, JobContext, JobKind, JobRunner
@@ -80,8 +80,8 @@ LoadUnsentRefunds = Callable[[str], Awaitable[UnsentRefundAmounts]]
 
 class Action(StrEnum):
     """What to do with each registration. `confirm` also records that what is due was paid. `return_money`
-    gives back what was paid for tickets that are gone; of a cancelled event, for all. `return_part` gives
-    back a part of the price of tickets that stay valid. The last two end one kind of ticket for
+    refunds cancelled tickets; of a cancelled event, all tickets. `return_part` refunds
+    a part of the price of tickets that stay valid. The last two end one kind of ticket for
     everybody."""
 
     CANCEL = "cancel"
@@ -147,7 +147,6 @@ class ActionProgress(DiscontinuationProgress):
 _Context = JobContext[ActionParams, ActionProgress]
 DISCONTINUATIONS: Final = frozenset({Action.CANCEL_TICKETS, Action.MOVE_TICKETS})
 _REFUND_ACTIONS: Final = frozenset({Action.RETURN_MONEY, Action.RETURN_PART})
-_MONEY_ACTIONS: Final = DISCONTINUATIONS | _REFUND_ACTIONS
 _TAG_FIELDS: Final = {Action.ADD_TAG: "add_tags", Action.REMOVE_TAG: "remove_tags"}
 _BATCHED_ACTIONS: Final = frozenset({*_TAG_FIELDS, Action.SEND_TICKETS})
 """Actions that handle a whole chunk with one write. The others need a command for each registration."""
@@ -351,24 +350,9 @@ class BulkActions:
         progress, unsent = context.progress, await self._load_unsent_refunds(context.organizer)
         async for page in read_registrations(self._ports.queries, context.event, ids):
             for registration in page:
-                percent = params.percent or 0 if params.action is Action.RETURN_PART else 0
-                cancelled = entry.event.status is EventStatus.CANCELLED
-                refund_minor = returnable_minor(registration, cancelled=cancelled, percent=percent)
-                if bool(refund_minor) if params.action in _REFUND_ACTIONS else _applies(params, registration):
+                if _preview(params, progress, entry.event, registration, unsent):
                     goes_last = params.action in DISCONTINUATIONS and not registration.waits()
                     candidates.append((goes_last, registration.id, registration.version))
-                    if params.action in DISCONTINUATIONS:
-                        refund_minor = discontinuation_refund_minor(
-                            entry.event.spec, registration, params.category, params.to
-                        )
-                    elif params.action in _REFUND_ACTIONS:
-                        unsent_minor = unsent.minor(registration, cancelled=cancelled, percent=percent)
-                        progress.unsent_minor = (progress.unsent_minor or 0) + unsent_minor
-                        refund_minor -= unsent_minor
-                    if params.action in _MONEY_ACTIONS:
-                        progress.refund_minor = (progress.refund_minor or 0) + refund_minor
-                    if params.action is Action.CONFIRM:
-                        progress.payments_minor = (progress.payments_minor or 0) + _due_minor(registration)
             await context.give_way()
         selection = [
             (registration_id, version)
@@ -415,14 +399,17 @@ class BulkActions:
         return chunk
 
     async def _plan_chunk(self, context: _Context) -> list[_RegistrationPlan]:
+        event = (await self._event_cache.find(context.event)).event
         return [
             _RegistrationPlan(registration_id, version, result=CHANGED)
             if registration is None
-            else self._plan_registration(context.params, registration)
+            else self._plan_registration(context.params, event, registration)
             for registration_id, version, registration in await self._next_chunk(context)
         ]
 
-    def _plan_registration(self, params: ActionParams, registration: Registration) -> _RegistrationPlan:
+    def _plan_registration(
+        self, params: ActionParams, event: Event, registration: Registration
+    ) -> _RegistrationPlan:
         path, plan = (
             f"/v1/registrations/{registration.id}",
             _RegistrationPlan(registration.id, registration.version),
@@ -436,8 +423,8 @@ class BulkActions:
             plan.requests = [(f"{path}/money-returns", {"percent": params.percent})]
         elif action is Action.CANCEL:
             plan.requests = [(f"{path}/cancel", {})]
-        elif action is Action.CONFIRM and registration.payment_state() is PaymentState.DUE:
-            plan.requests = [(f"{path}/payments", {"amount_minor": _due_minor(registration)})]
+        elif action is Action.CONFIRM and (due_minor := _due_minor(event, registration)):
+            plan.requests = [(f"{path}/payments", {"amount_minor": due_minor})]
         elif action is Action.CONFIRM:
             plan.requests = [(f"{path}/confirm", {})]
         else:
@@ -474,19 +461,45 @@ class BulkActions:
         return result
 
 
+def _preview(
+    params: ActionParams,
+    progress: ActionProgress,
+    event: Event,
+    registration: Registration,
+    unsent: UnsentRefundAmounts,
+) -> bool:
+    """Whether the action concerns this registration. If so, its amounts are added to `progress`."""
+    if params.action in _REFUND_ACTIONS:
+        percent = params.percent or 0 if params.action is Action.RETURN_PART else 0
+        if not (refund_minor := granted_refund_minor(event, registration, percent)):
+            return False
+        unsent_minor = unsent.minor(
+            registration, cancelled=event.status is EventStatus.CANCELLED, percent=percent
+        )
+        progress.unsent_minor = (progress.unsent_minor or 0) + unsent_minor
+        progress.refund_minor = (progress.refund_minor or 0) + refund_minor - unsent_minor
+    elif not _applies(params, event, registration):
+        return False
+    elif params.action in DISCONTINUATIONS:
+        refund_minor = discontinuation_refund_minor(event, registration, params.category, params.to)
+        progress.refund_minor = (progress.refund_minor or 0) + refund_minor
+    elif params.action is Action.CONFIRM:
+        progress.payments_minor = (progress.payments_minor or 0) + _due_minor(event, registration)
+    return True
+
+
 def _ignores_version(params: ActionParams) -> bool:
     """Whether the action also applies to registrations that change meanwhile. Refunds start without a preview
     when an event is cancelled, which is exactly when invoices are corrected and holds end."""
     return params.action is Action.RETURN_MONEY and params.at_once
 
 
-def _due_minor(registration: Registration) -> int:
-    if registration.payment is UNSET or registration.payment_state() is not PaymentState.DUE:
-        return 0
-    return registration.total_minor() - registration.payment.paid_minor
+def _due_minor(event: Event, registration: Registration) -> int:
+    """Without payment terms, prices are only information."""
+    return 0 if registration.payment is UNSET else statement_of(event, registration).due_minor
 
 
-def _applies(body: ActionBody, registration: Registration) -> bool:
+def _applies(body: ActionBody, event: Event, registration: Registration) -> bool:
     """Whether the action would have an effect on this registration."""
     action = body.action
     if action in DISCONTINUATIONS:
@@ -494,9 +507,7 @@ def _applies(body: ActionBody, registration: Registration) -> bool:
     if action is Action.CANCEL:
         return registration.status in ACTIVE
     if action is Action.CONFIRM:
-        return (
-            registration.status is RegistrationStatus.HELD or registration.payment_state() is PaymentState.DUE
-        )
+        return registration.status is RegistrationStatus.HELD or _due_minor(event, registration) > 0
     if action in _TAG_FIELDS:
         return True
     if registration.status is not RegistrationStatus.CONFIRMED:

@@ -8,13 +8,15 @@ freed seat.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from typing import Any, Final
 
 import msgspec
 from msgspec import UNSET
 
-from veltrix.domain.event import EventSpec
+from veltrix.domain.event import Event, EventSpec
 from veltrix.domain.registration import ACTIVE, Registration, Seat
+from veltrix.domain.statement import if_changed, statement_of
 from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.runner import AnyJobContext, JobContext
 from veltrix.messaging.message_schemas import Texts
@@ -63,24 +65,22 @@ def discontinuation_requests(registration: Registration, category: str, to: str)
     return [(f"{path}/cancel", {"seat": number}) for number in seats]
 
 
-def discontinuation_refund_minor(spec: EventSpec, registration: Registration, category: str, to: str) -> int:
+def discontinuation_refund_minor(event: Event, registration: Registration, category: str, to: str) -> int:
     """By how much the discontinuation increases the refund due to this registration."""
-    if registration.payment is UNSET:
+    before = statement_of(event, registration)
+    if not before.paid_minor:
         return 0
-    target = spec.category(to)
+    target = event.spec.category(to)
     discontinued = {seat.number for seat in registration.active_seats() if seat.category == category}
 
-    def left_minor(seat: Seat) -> int:
+    def change(seat: Seat) -> Seat:
+        if seat.number in discontinued and target is not None:
+            return replace(seat, price_minor=target.price_minor)
         ends = seat.number in discontinued or (seat.addon is not UNSET and seat.addon.ticket in discontinued)
-        if not ends:
-            return seat.price_minor
-        return target.price_minor if target is not None and seat.number in discontinued else 0
+        return replace(seat, active=False) if ends else seat
 
-    paid_minor, old_total_minor = registration.payment.paid_minor, registration.total_minor()
-    new_total_minor = (
-        sum(left_minor(seat) for seat in registration.seats if seat.has_place) if old_total_minor else 0
-    )
-    return max(0, paid_minor - new_total_minor) - max(0, paid_minor - old_total_minor)
+    after = statement_of(event, if_changed(event, registration, change))
+    return max(0, after.refundable_minor - before.refundable_minor)
 
 
 class DiscontinuationProgress(ReportProgress):

@@ -47,6 +47,7 @@ from veltrix.schemas.registration_responses import (
     RegistrationOut,
     add_attendees,
     add_details,
+    add_holder_balance,
     format_timestamp,
     hide_other_attendees,
     registration_out,
@@ -412,6 +413,8 @@ class PersonalDataExportOperations:
             row_out(add_details(registration_out(registration, None), registration, entry.event.spec), data)
             for registration, data in zip(registrations, decrypted, strict=True)
         ]
+        for row, registration in zip(rows, registrations, strict=True):
+            add_holder_balance(row, entry.event, registration)
         if only is not None:  # by its link
             hide_other_attendees(rows[0], decrypted[0], only)
         registration_ids = {registration.id for registration in registrations} | {

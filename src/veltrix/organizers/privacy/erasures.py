@@ -31,10 +31,13 @@ from veltrix.domain.commands import (
 )
 from veltrix.domain.credentials import Signer
 from veltrix.domain.decider import ATTENDEES_RULES
+from veltrix.domain.event import Event
 from veltrix.domain.facts import ADDRESS_CORRECTED, NumberedFact
 from veltrix.domain.identifiers import REGISTRATION, is_id
+from veltrix.domain.money.orders import order_of
 from veltrix.domain.outcomes import Decision, split_keys
 from veltrix.domain.registration import Registration
+from veltrix.domain.statement import statement_of
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.encoding.wire import WireError, decode_command
 from veltrix.events.operations import load_own_event
@@ -46,6 +49,7 @@ from veltrix.ports.access import Scope
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.registrations.attendee_lookup import EmailMatcher, email_matcher, small_batches
+from veltrix.registrations.transfers import follow_transfers
 from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
 from veltrix.schemas.registration_requests import Email, email_spellings
 from veltrix.schemas.registration_responses import Erased, KeptInvoice, NotReturned
@@ -221,8 +225,35 @@ class ErasureOperations:
             Filter(entry.event.id, person=person), -1, limits.PAGE_MAX_ROWS
         )
         erased.kept_invoices = await self._kept_invoices(registrations) or UNSET
-        erased.not_returned = list(_refunds_due(registrations)) or UNSET
+        erased.not_returned = await self._refunds_due(entry.event, person, registrations) or UNSET
         return json_response(erased, response.status, response.headers)
+
+    async def _refunds_due(
+        self, event: Event, person: str, held: Sequence[Registration]
+    ) -> list[NotReturned]:
+        """The person's refunds that are not on their way yet, also for tickets that they transferred."""
+        queries = self._ports.queries
+        registrations = {registration.id: registration for registration in held}
+        async for decision, _ in self._history(event.id, person):
+            is_new = decision.subject not in registrations and is_id(REGISTRATION, decision.subject)
+            if is_new and (registration := await queries.registration(decision.subject)) is not None:
+                registrations[registration.id] = registration
+        for origin in list(registrations.values()):
+            registrations |= {target.id: target for target in await follow_transfers(queries, origin)}
+        orders = {
+            order for registration in registrations.values() for order in _orders_of(person, registration)
+        }
+        refunds = []
+        for registration in registrations.values():
+            statement = statement_of(event, registration)
+            amount_minor = sum(
+                line.refundable_minor - line.sending_minor
+                for line in statement.payments
+                if line.payment.payer in orders
+            )
+            if amount_minor and not registration.is_practice:
+                refunds.append(NotReturned(registration.id, amount_minor, statement.currency))
+        return refunds
 
     async def _kept_invoices(self, registrations: Sequence[Registration]) -> list[KeptInvoice]:
         """Delete pending invoice requests, and list the issued invoices, which have their own keys and must
@@ -373,14 +404,10 @@ class ErasureOperations:
         )
 
 
-def _refunds_due(registrations: Sequence[Registration]) -> Iterator[NotReturned]:
-    """The refunds that are still due for these registrations."""
-    for registration in registrations:
-        paid_minor = 0 if registration.payment is UNSET else registration.payment.paid_minor
-        if paid_minor > registration.total_minor() and not registration.is_practice:
-            yield NotReturned(
-                registration.id, paid_minor - registration.total_minor(), registration.seats[0].currency
-            )
+def _orders_of(person: str, registration: Registration) -> Iterator[str]:
+    if registration.person == person:
+        yield order_of(registration)
+    yield from (former.order for former in registration.former_holders or () if former.person == person)
 
 
 def _without_attendee(person: Person, matches: EmailMatcher) -> Person:

@@ -10,7 +10,7 @@ from typing import Final
 from veltrix.commands.booked_occurrences import BookedOccurrence, total_amount_due
 from veltrix.domain.commands import RecordPayment
 from veltrix.domain.registration import Money, MoneySource, Registration, RegistrationStatus
-from veltrix.payments.bank.match_suggestions import owes_minor
+from veltrix.domain.statement import payable_minor
 from veltrix.payments.bank.unmatched_payments import BankPayerDetails
 from veltrix.ports.access import ApiKey
 from veltrix.ports.queries import Queries
@@ -35,7 +35,7 @@ class BookingTransferAllocator:
 
     async def owes_minor(self, key: ApiKey, found: Registration) -> int:
         """What money could be used for, with the dates that were booked together."""
-        return owes_minor(found) + total_amount_due(await self._others(key, found))
+        return payable_minor(found) + total_amount_due(await self._others(key, found))
 
     async def amounts_by_hand(self, key: ApiKey, found: Registration) -> set[int]:
         """The amounts that were perhaps recorded by hand, and not from a file. Of a payment for several dates

@@ -9,13 +9,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-from msgspec import UNSET
-
-from veltrix.domain.registration import SEATED, Registration, RegistrationStatus
+from veltrix.domain.registration import Registration
 from veltrix.formatting.name_matching import phonetic_key
 from veltrix.payments.bank.unmatched_payments import Part
 
-_WANTS_SEATS: Final = (RegistrationStatus.WAITLISTED, RegistrationStatus.EXPIRED)
 _INVOICE_DIGITS: Final = range(9, 3, -1)
 _NUMBER: Final = re.compile(r"[0-9]{4,}")
 
@@ -36,16 +33,6 @@ class Debtor:
     registration: Registration
     owes_minor: int
     words: frozenset[str]
-
-
-def owes_minor(registration: Registration) -> int:
-    """The amount that a payment could be used for: seats that it has, waits for, or had until it expired."""
-    paid_minor = 0 if registration.payment is UNSET else registration.payment.paid_minor
-    if registration.status in SEATED:
-        return max(0, registration.total_minor() - paid_minor)
-    if registration.status not in _WANTS_SEATS:
-        return 0
-    return max(0, sum(seat.price_minor for seat in registration.active_seats()) - paid_minor)
 
 
 def split_amount(amount_minor: int, due: Iterable[tuple[str, int]]) -> tuple[Part, ...]:

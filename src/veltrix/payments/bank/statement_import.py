@@ -13,6 +13,7 @@ import msgspec
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.statement import statement_of
 from veltrix.observability.logging import get_logger
 from veltrix.payments.bank.statement_history import SeenPaymentStore
 from veltrix.payments.bank.statement_matching import Balance
@@ -170,7 +171,9 @@ class StatementImporter:
             return
         report.result = "recorded"
         if updated is not None:
-            report.status, report.balance = updated.status.value, balance_out(updated)
+            event = (await self._recorder.require_rules(updated.event)).event
+            report.status = updated.status.value
+            report.balance = balance_out(updated, statement_of(event, updated))
 
     async def _ask(self, request: HttpRequest, plan: Plan) -> None:
         payment, parts = plan.payment, plan.suggestion.parts

@@ -9,16 +9,15 @@ from collections.abc import AsyncIterator, Iterable
 from dataclasses import dataclass
 from typing import Final
 
-from msgspec import UNSET
-
 from veltrix.commands.booked_occurrences import BookingLookup
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
 from veltrix.domain.event import EventStatus
 from veltrix.domain.registration import PaymentState, Registration, RegistrationStatus
+from veltrix.domain.statement import payable_minor, statement_of
 from veltrix.formatting.name_matching import phonetic_key
 from veltrix.payments.bank.booking_payments import BookingTransferAllocator
-from veltrix.payments.bank.match_suggestions import Debtor, DebtorIndex, owes_minor
+from veltrix.payments.bank.match_suggestions import Debtor, DebtorIndex
 from veltrix.payments.bank.statement_scope import StatementScope, currency_of
 from veltrix.payments.bank.statements.reader import StatementPayment
 from veltrix.ports.queries import Filter, Queries
@@ -144,10 +143,11 @@ class PaymentMatcher:
 
     async def _balance(self, scope: StatementScope, registration: Registration) -> Balance:
         transferred = await follow_transfers(self._queries, registration)
+        event = (await self._event_cache.find(registration.event)).event
         return Balance(
             await self._paid_together(scope, registration),
-            await self._allocator.owes_minor(scope.key, registration) + sum(map(owes_minor, transferred)),
-            0 if registration.payment is UNSET else registration.payment.paid_minor,
+            await self._allocator.owes_minor(scope.key, registration) + sum(map(payable_minor, transferred)),
+            statement_of(event, registration).paid_minor,
             await self._allocator.amounts_by_hand(scope.key, registration),
         )
 

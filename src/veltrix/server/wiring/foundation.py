@@ -183,7 +183,9 @@ class Foundation:
             reserve,
             RandomBytes(ports.entropy),
             Announcer(RefundChecks(self.stores.payments, ports.clock), self.stores.visits),
-            DecisionResponses(ports.queries, ports.vault, self.signer, self.links, self.waitlists),
+            DecisionResponses(
+                ports.queries, ports.vault, self.signer, self.links, self.waitlists, self.event_cache
+            ),
             self.links,
             ports.clock,
         )

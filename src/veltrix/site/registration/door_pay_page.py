@@ -7,7 +7,7 @@ from veltrix.commands.consistent_reads import ConsistentReads
 from veltrix.commands.feature_interfaces import OnlineSales
 from veltrix.domain.credentials import Signer
 from veltrix.domain.registration import RegistrationStatus
-from veltrix.door.cash_payments import amount_due_minor
+from veltrix.domain.statement import statement_of
 from veltrix.formatting.formats import amount
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.ports.queries import Queries
@@ -93,7 +93,8 @@ class DoorPayPages:
         self, request: HttpRequest, subject: RegistrationAccess, problem: Problem | None = None
     ) -> HttpResponse:
         event, registration = self._pages.translated(request, subject.entry.event), subject.registration
-        language, due = self._pages.language(request), amount_due_minor(subject.registration)
+        language = self._pages.language(request)
+        due = statement_of(subject.entry.event, subject.registration).due_minor
         online, open_payment = (
             await self._online_sales.accepts_real_payments(event),
             await self._payments.opened(event.organizer, registration),

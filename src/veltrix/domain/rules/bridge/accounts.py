@@ -22,6 +22,7 @@ from veltrix.domain.account import (
     ReceivedPayment,
     Refund,
     RefundStatus,
+    SeatCharge,
 )
 from veltrix.domain.amounts import in_turn
 from veltrix.domain.event import EventSpec
@@ -42,6 +43,41 @@ def account_of(spec: EventSpec, registration: Registration) -> Account:
     """The account of any registration; an empty one if it costs nothing and has no money."""
     if registration.account is not UNSET:
         return registration.account
+    return _plain_account(spec, registration) or _derived_account(spec, registration)
+
+
+def _plain_account(spec: EventSpec, registration: Registration) -> Account | None:
+    """A shortcut for lists and totals: most registrations are unpaid, or exactly paid by one payment."""
+    order, charged_order = order_of(registration), _charged_order(registration)
+    charges, total_minor = [], 0
+    for seat in registration.seats:
+        if seat.kept_minor or seat.addon is not UNSET:
+            return None
+        if seat.price_minor and is_charged(registration, seat):
+            rates = rates_of(spec.category(seat.category))
+            charges.append(
+                SeatCharge(seat.number, charged_order, Pot.PRICE, seat.price_minor, seat.category, rates)
+            )
+            total_minor += seat.price_minor
+    payment = registration.payment
+    if payment is UNSET or not (payment.paid_minor or payment.returned):
+        return Account(order, tuple(charges))
+    if payment.returned or not payment.money or payment.paid_minor != total_minor:
+        return None
+    money = payment.money[0]
+    if money.amount_minor != total_minor or money.of_giver:
+        return None
+    identity = _payment_id(registration, money)
+    received = ReceivedPayment(
+        identity, order, money.source, money.reference, money.at_ms or 0, money.day or "", total_minor
+    )
+    funds = [
+        Funds(identity, Pot.PRICE, charge.seat, charged_order, "", charge.amount_minor) for charge in charges
+    ]
+    return Account(order, tuple(charges), tuple(funds), (received,))
+
+
+def _derived_account(spec: EventSpec, registration: Registration) -> Account:
     books, order = Bookkeeper(Account(order_of(registration))), _charged_order(registration)
     for seat in registration.seats:
         books.rates[seat.number] = seat.category, rates_of(spec.category(seat.category))
@@ -71,7 +107,7 @@ def open_account(spec: EventSpec, before: Registration, after: Registration) -> 
         if opened is not UNSET and opened.of_giver:
             opened = replace(opened, of_giver=UNSET, payer=previous_order(before))
         after.payment = replace(after.payment, money=UNSET, returned=UNSET, opened=opened)
-    promised = _promised_minor(spec, before) if has_money else {}
+    promised = unrecorded_promises(spec, before) if has_money else {}
     after.seats = tuple(
         replace(seat, paid_by=UNSET, promised_minor=promised.get(seat.number, seat.promised_minor))
         for seat in after.seats
@@ -104,7 +140,7 @@ def _charged_order(registration: Registration) -> str:
     return order_of(registration) if booking is UNSET else order_of_purchase(booking)
 
 
-def _promised_minor(spec: EventSpec, registration: Registration) -> dict[int, int]:
+def unrecorded_promises(spec: EventSpec, registration: Registration) -> dict[int, int]:
     """What was promised for cancelled seats that did not record it, by seat."""
     percent = refunds.promised_for_gone(spec, registration)
     if not percent or registration.checked_in() or spec.sells_cards:

@@ -60,6 +60,7 @@ def for_old_rules(command: Command) -> Command:
         command.registration, command.person, -command.amount_minor, command.reference, command.source
     )
     if isinstance(command, ReversePayment):
+        debit = replace(debit, accept_less=command.accept_less or UNSET)
         return replace(debit, moved=True) if command.announced else replace(debit, mistaken=True)
     debit = replace(debit, told=command.announced or UNSET)
     if isinstance(command, RecordRefund):
@@ -82,7 +83,9 @@ def for_current_rules(command: RecordPayment) -> RecordPayment | RecordRefund | 
         return command
     amount_minor, reference = -command.amount_minor, command.reference
     if command.mistaken or command.moved:
-        return ReversePayment(*who, amount_minor, source, reference, announced=bool(command.moved))
+        return ReversePayment(
+            *who, amount_minor, source, reference, bool(command.moved), bool(command.accept_less)
+        )
     return RecordRefund(
         *who, amount_minor, source, reference,
         accept_less=bool(command.accept_less), day=command.day or "", announced=bool(command.told),

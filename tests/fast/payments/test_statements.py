@@ -1,0 +1,202 @@
+"""What the API and the console say about money, to organizers and to holders."""
+
+from datetime import timedelta
+
+import pytest
+
+from tests.support.console.browsing import a_console
+from tests.support.house import a_house, local_today, person, strong_key
+from tests.support.payments.transfers import TERMS, begin_bank_refund
+
+BOB = {"name": "Bob", "email": "bob@example.org"}
+PRICES = {"std": 4000, "vip": 7000, "kid": 2000}
+HALF = {"refund_steps": [{"hours": 24, "percent": 50}]}
+
+
+async def open_event(house, **changes):
+    categories = [
+        {"key": key, "pools": ["main"], "price": {"amount_minor": minor, "currency": "EUR"}}
+        for key, minor in PRICES.items()
+    ]
+    event = await house.open_event(**TERMS | changes)
+    changed = await house.organizer.patch(f"/v1/events/{event}", json={"categories": categories})
+    assert changed.is_success, changed.text
+    return event
+
+
+async def act(house, ref, action, **body):
+    """The registration after a request by the organizer or, with a link, by the holder."""
+    client = house.organizer if ref.startswith("reg_") else house.public
+    response = await client.post(
+        f"/v1/registrations/{ref}/{action}", json=body, headers={"idempotency-key": strong_key()}
+    )
+    assert response.status_code == 200, response.text
+    return response.json()["registration"]
+
+
+async def order(house, event, seats=1, category="std", *, paid=True):
+    """The id and the link of Ada's new registration."""
+    body = (await house.register(event, person("Ada", seats, category, payment="transfer"))).json()
+    registration = body["registration"]
+    if paid:
+        await act(
+            house, registration["id"], "payments", amount_minor=PRICES[category] * seats, reference="Ada's"
+        )
+    return registration["id"], body["link"]
+
+
+async def read(house, ref):
+    return (await house.organizer.get(f"/v1/registrations/{ref}")).json()["registration"]
+
+
+async def items(house, path):
+    return (await house.organizer.get(path)).json()["items"]
+
+
+def amounts(registration):
+    """The amounts that are not 0, by their names without the unit."""
+    payment = registration["payment"]
+    return {
+        name.removesuffix("_minor"): minor
+        for name, minor in payment.items()
+        if name.endswith("_minor") and minor
+    }
+
+
+async def test_instalments_with_one_reference_are_listed_on_their_own_days():
+    """Each is a payment of its own, and only the newest can be reversed."""
+    async with a_house() as house:
+        event = await open_event(house)
+        ada, _ = await order(house, event, paid=False)
+        days = [(local_today() - timedelta(days=ago)).isoformat() for ago in (40, 5)]
+        for day in days:
+            await act(house, ada, "payments", amount_minor=2000, reference="rate", day=day)
+        rows = await items(house, f"/v1/events/{event}/payments")
+        assert [(row["day"], row["amount_minor"]) for row in rows] == [(days[1], 2000), (days[0], 2000)]
+        payment = (await read(house, ada))["payment"]
+        assert [money["id"] for money in payment["money"]] == [rows[1]["id"], rows[0]["id"]]
+        assert payment["reversible_minor"] == 2000
+
+        too_much = {"amount_minor": -2001, "mistaken": True}
+        refused = await house.organizer.post(f"/v1/registrations/{ada}/payments", json=too_much)
+        assert refused.status_code == 422
+        await act(house, ada, "payments", amount_minor=-2000, mistaken=True)
+        assert [row["day"] for row in await items(house, f"/v1/events/{event}/payments")] == days[:1]
+        history = await items(house, f"/v1/registrations/{ada}/history")
+        moved = [(entry.get("reason"), entry["amount_minor"]) for entry in history if "amount_minor" in entry]
+        assert moved == [("mistaken", -2000), (None, 2000), (None, 2000)]
+
+
+@pytest.mark.parametrize(
+    ("terms", "expected"),
+    [
+        ({"returning": False}, {"total": 7000, "fee": 5000}),
+        (HALF, {"total": 4500, "fee": 2500, "due": -2500, "refund": 2500}),
+        ({}, {"total": 2000, "due": -5000, "refund": 5000, "undecided": 5000}),
+    ],
+)
+async def test_a_change_to_a_cheaper_ticket_follows_the_refund_terms(terms, expected):
+    """The difference is a fee, is refunded in part, or waits for the organizer."""
+    async with a_house() as house:
+        _, link = await order(house, await open_event(house, **terms), category="vip")
+        assert amounts(await act(house, link, "move", seat=1, category="kid")) == expected | {"paid": 7000}
+
+
+@pytest.mark.parametrize(
+    ("action", "expected", "said"),
+    [
+        ("keep", {"total": 7000, "fee": 5000}, "Of that, fees"),
+        ("return", {"total": 2000, "due": -5000, "refund": 5000}, "€50.00 to give back"),
+    ],
+)
+async def test_the_organizer_decides_about_the_difference(action, expected, said):
+    """The person's page offers both decisions, also for money that came by bank transfer."""
+    async with a_console() as (house, _, browser):
+        event = await open_event(house)
+        ada, link = await order(house, event, category="vip")
+        await act(house, link, "move", seat=1, category="kid")
+        owner, path = await browser(), f"/console/events/{event}/people/{ada}"
+        text = await owner.open(path)
+        assert "Decide what goes back of €50.00" in text
+        assert "Grant the refund" in text
+        assert "To the file for the bank" not in text
+        await owner.send({"action": action, "sure": "yes"})
+        assert amounts(await read(house, link)) == expected | {"paid": 7000}
+        assert said in await owner.open(path)
+
+
+async def test_a_transferred_ticket_takes_only_its_own_money():
+    """The buyer's debt stays with her, and her payment is still listed once."""
+    async with a_house() as house:
+        event = await open_event(house)
+        ada, link = await order(house, event, 2)
+        await act(house, ada, "move", seat=1, category="vip")
+        await act(house, link, "transfer", seat=2, contact=BOB)
+        people = await items(house, f"/v1/events/{event}/registrations")
+        assert {row["contact"]["name"]: row["payment"]["due_minor"] for row in people} == {
+            "Ada": 3000,
+            "Bob": 0,
+        }
+        assert len({row["order"] for row in people}) == 2
+        rows = await items(house, f"/v1/events/{event}/payments")
+        assert [(row["name"], row["amount_minor"]) for row in rows] == [("Ada", 8000)]
+        (money,) = (await read(house, people[1]["id"]))["payment"]["money"]
+        assert (money["id"], money["amount_minor"], money["paid_by"]["name"]) == (rows[0]["id"], 4000, "Ada")
+
+
+async def test_a_new_holder_sees_nothing_of_the_buyers_fee_and_refund():
+    """The organizer sees all, and learns whose refund it is."""
+    async with a_console() as (house, _, browser):
+        event = await open_event(house, **HALF)
+        ada, link = await order(house, event, 3)
+        await act(house, link, "cancel", seat=3)
+        await act(house, ada, "payments", amount_minor=-500, reference="to Ada")
+        await act(house, link, "transfer", contact=BOB)
+        bobs_link = house.service.base.signer.link(ada, 2)
+        seen = await read(house, bobs_link)
+        assert (amounts(seen), seen["external_ref"]) == ({"total": 8000, "paid": 8000}, None)
+        assert "order" not in seen
+        assert amounts(await read(house, ada)) == {
+            "total": 10_000, "fee": 2000, "paid": 11_500, "returned": 500, "due": -1500, "refund": 1500,
+            "previous_holders": 1500,
+        }  # fmt: skip
+        assert amounts(await act(house, bobs_link, "cancel", seat=2)) == {"total": 4000, "paid": 4000}
+        owner = await browser()
+        assert "€35.00 belongs to Ada" in await owner.open(f"/console/events/{event}/people/{ada}")
+
+        for email, expected in ((BOB["email"], []), (person("Ada")["contact"]["email"], [3500])):
+            erased = await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": email})
+            assert [refund["amount_minor"] for refund in erased.json().get("not_returned", ())] == expected
+
+
+async def test_nothing_is_due_for_a_cancelled_event():
+    """Neither for the holder, nor in the organizer's list and totals."""
+    async with a_house() as house:
+        event = await open_event(house)
+        ada, link = await order(house, event, paid=False)
+
+        async def due():
+            (row,) = await items(house, f"/v1/events/{event}/registrations")
+            summary = (await house.organizer.get(f"/v1/events/{event}/summary")).json()
+            balances = [view["payment"] for view in (await read(house, ada), await read(house, link), row)]
+            return {balance["due_minor"] for balance in (*balances, summary["payments"])}
+
+        assert await due() == {4000}
+        assert (await house.organizer.post(f"/v1/events/{event}/cancel")).is_success
+        assert await due() == {0}
+
+
+async def test_money_that_is_being_sent_is_not_refunded_by_hand():
+    """The page does not ask for it, the API says why, and the history omits the bookkeeping."""
+    async with a_console() as (house, _, browser):
+        event = await open_event(house)
+        ada, _ = await order(house, event)
+        await act(house, ada, "payments", amount_minor=500)
+        history = await items(house, f"/v1/registrations/{ada}/history")
+        await begin_bank_refund(house, ada, 500)
+        assert await items(house, f"/v1/registrations/{ada}/history") == history
+        text = await (await browser()).open(f"/console/events/{event}/people/{ada}")
+        assert "Being refunded" in text
+        assert "I have sent it back" not in text
+        refused = await house.organizer.post(f"/v1/registrations/{ada}/payments", json={"amount_minor": -500})
+        assert (refused.status_code, refused.json()["refusal"]) == (409, "refund_in_progress")
