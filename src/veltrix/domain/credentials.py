@@ -20,6 +20,7 @@ _TAG_BYTES: Final = 10
 _ID_BYTES: Final = 16
 LINK_PREFIX: Final = "r1"
 SEAT_LINK_PREFIX: Final = "s1"
+ORDER_LINK_PREFIX: Final = "c1"
 OFFER_PREFIX: Final = "o1"
 PREVIEW_PREFIX: Final = "p1"
 _BLOCK_BYTES: Final = 64
@@ -136,14 +137,15 @@ class Signer:
     """Creates and verifies all of these strings with one secret of at least 32 bytes."""
 
     __slots__ = (
-        "_bounces", "_choices", "_links", "_offers", "_payers", "_previews", "_receipts", "_seat_links",
-        "_tickets", "secret",
+        "_bounces", "_choices", "_links", "_offers", "_order_links", "_payers", "_previews", "_receipts",
+        "_seat_links", "_tickets", "secret",
     )  # fmt: skip
 
     def __init__(self, secret: bytes) -> None:
         self.secret = secret
         self._links = _Tags(secret, b"link")
         self._seat_links = _Tags(secret, b"seat link")
+        self._order_links = _Tags(secret, b"order link")
         self._offers = _Tags(secret, b"offer")
         self._previews = _Tags(secret, b"preview")
         self._tickets = _Tags(secret, b"ticket")
@@ -185,6 +187,20 @@ class Signer:
         """Whether the link belongs to the current holder of the seat."""
         raw = raw_of(link.registration) + link.seat.to_bytes(4, "big")
         return hmac.compare_digest(link.tag, self._seat_links.of(raw, holder))
+
+    def order_link(self, registration: str, holder: int) -> str:
+        """The link of somebody who transferred the registration, which they held with this holder version. It
+        shows their order, and no tickets."""
+        raw = raw_of(registration)
+        return ORDER_LINK_PREFIX + _encode(raw + self._order_links.of(raw, holder)).lower()
+
+    def read_order_link(self, text: str) -> Link | None:
+        """The content of such a link, or None if the text does not have the format of one."""
+        raw = _decode(text, ORDER_LINK_PREFIX, _ID_BYTES + _TAG_BYTES)
+        return None if raw is None else Link(REGISTRATION + raw[:_ID_BYTES].hex(), raw[_ID_BYTES:])
+
+    def order_link_holds(self, link: Link, holder: int) -> bool:
+        return hmac.compare_digest(link.tag, self._order_links.of(raw_of(link.registration), holder))
 
     def offer(
         self,

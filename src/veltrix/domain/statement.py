@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from msgspec import UNSET
+from msgspec.structs import replace as replace_fields
 
 from veltrix.domain.account import (
     Account,
@@ -39,12 +40,14 @@ class PaymentLine:
     """What became of one payment in one registration. `held_minor` is all of it that is not refunded.
 
     `failed_minor` is the part of `owed_minor` whose refund failed. `by_previous_holder`: the payer is not
-    the registration's present holder.
+    the registration's present holder. `refund_source` is how it is refunded: the way it came, but by bank
+    transfer for tickets that were ordered so, however the organizer recorded the payment.
     """
 
     registration: str
     payment: ReceivedPayment
     by_previous_holder: bool
+    refund_source: MoneySource
     held_minor: int = 0
     undecided_minor: int = 0
     owed_minor: int = 0
@@ -68,7 +71,8 @@ class Statement:
     """Amounts are in minor units, and none is negative but `balance_minor`.
 
     `total_minor` is prices and fees, and `due_minor` their unpaid part. `promised_minor` is the part of
-    `owed_minor` for seats whose fee is still undecided. Payments and refunds are the oldest first.
+    `owed_minor` for seats whose fee is still undecided. Payments and refunds are the oldest first, and a
+    refund has only the parts that belong on this statement.
     `arrivals` are the payments that were recorded for these registrations, wherever their money is now.
     """
 
@@ -216,7 +220,9 @@ def _add(statement: Statement, event: Event, registration: Registration, belongs
         registration = _draft(event, registration)
         account = account_of(event.spec, registration)
     lines = {
-        payment.id: PaymentLine(registration.id, payment, payment.payer != account.order)
+        payment.id: PaymentLine(
+            registration.id, payment, payment.payer != account.order, _refund_source(registration, payment)
+        )
         for payment in account.payments
     }
 
@@ -238,7 +244,7 @@ def _add(statement: Statement, event: Event, registration: Registration, belongs
                 statement.promised_minor += funds.amount_minor
     for refund in account.refunds:
         if parts := [part for part in refund.parts if counts(part, Pot.OWED)]:
-            statement.refunds.append(refund)
+            statement.refunds.append(replace_fields(refund, parts=tuple(parts)))
         for part in parts if refund.status is RefundStatus.SENT else ():
             lines[part.payment].refunded_minor += part.amount_minor
     if event.status is EventStatus.CANCELLED:  # nobody owes for it, even before its accounts are settled
@@ -257,6 +263,11 @@ def _add(statement: Statement, event: Event, registration: Registration, belongs
 
 def _has_undecided_fee(registration: Registration, number: int) -> bool:
     return any(seat.number == number and is_undecided(registration, seat) for seat in registration.seats)
+
+
+def _refund_source(registration: Registration, payment: ReceivedPayment) -> MoneySource:
+    by_bank_transfer = registration.payment and registration.payment.returns_by_transfer(payment.source)
+    return MoneySource.TRANSFER if by_bank_transfer else payment.source
 
 
 def _add_funds(line: PaymentLine, funds: Funds) -> None:

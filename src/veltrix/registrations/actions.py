@@ -36,13 +36,14 @@ from veltrix.domain.commands import (
     ReleaseHold,
     Transfer,
 )
-from veltrix.domain.credentials import SEAT_LINK_PREFIX
+from veltrix.domain.credentials import SEAT_LINK_PREFIX, Link
 from veltrix.domain.event import Form, QuestionScope
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.languages import tag_of
+from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.refunds import may_return_moved
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
+from veltrix.domain.registration import ACTIVE, FormerHolder, Registration, RegistrationStatus
 from veltrix.domain.rules_versions import MONEY_SOURCES, VERSION_7
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.formatting.email_addresses import canonical_email, cleaned_email
@@ -151,6 +152,7 @@ class RegistrationAccess:
     `seat` is set for the link of a single ticket, which gives access to that ticket only. `location`: the URL
     to poll while a request is undecided, if the decision would reveal more than the caller may see.
     `as_contact`: the caller acts as the contact, not as an attendee who offered their ticket for transfer.
+    `former_holder` is set for an order link, which only operations for `Audience.FORMER_HOLDER` accept.
     """
 
     registration: Registration
@@ -160,6 +162,12 @@ class RegistrationAccess:
     seat: int | None = None
     location: str = ""
     as_contact: bool = True
+    former_holder: FormerHolder | None = None
+
+    @property
+    def order(self) -> str:
+        """The order whose money and invoices the link shows. For organizers, that of the present holder."""
+        return order_of(self.registration) if self.former_holder is None else self.former_holder.order
 
     @property
     def person(self) -> str:
@@ -574,7 +582,29 @@ class RegistrationOperations:
                 raise Problem("unknown_registration")
             return RegistrationAccess(registration, cached_event)
         request.key = None
-        return _authorize_link(request, await self.resolve_link(ref, former=former))
+        return await self._resolve_authorized(request, ref, former=former)
+
+    async def _resolve_authorized(
+        self, request: HttpRequest, text: str, *, former: bool = False
+    ) -> RegistrationAccess:
+        admits_order_links = Audience.FORMER_HOLDER in (request.operation.open_to or Audience.NOBODY)
+        if admits_order_links and (link := self._links.signer.read_order_link(text)) is not None:
+            return await self._resolve_order_link(link, text.lower())
+        return _authorize_link(request, await self.resolve_link(text, former=former))
+
+    async def _resolve_order_link(self, link: Link, text: str) -> RegistrationAccess:
+        async def find() -> tuple[Registration, FormerHolder] | None:
+            registration = await self._ports.queries.registration(link.registration)
+            for former in (registration and registration.former_holders) or ():
+                if registration is not None and self._links.signer.order_link_holds(link, former.holder):
+                    return registration, former
+            return None
+
+        if (resolved := await self._reads.find(find)) is None:
+            raise Problem("unknown_registration")
+        registration, former = resolved
+        cached_event = await self._event_cache.find(registration.event)
+        return RegistrationAccess(registration, cached_event, former.holder, text, former_holder=former)
 
     async def check_cancellable_separately(self, subject: RegistrationAccess) -> None:
         """Raise `Problem` if the contact tries to cancel one occurrence of a course, which can only be
@@ -594,7 +624,7 @@ class RegistrationOperations:
     async def resolve_for_page(self, request: HttpRequest) -> RegistrationAccess:
         """Resolve the link in the path of a web page, and limit the page to the event's languages. Raises
         `Problem`."""
-        subject = _authorize_link(request, await self.resolve_link(request.params["link"]))
+        subject = await self._resolve_authorized(request, request.params["link"])
         request.use_event_languages(subject.entry.event.spec)
         return subject
 

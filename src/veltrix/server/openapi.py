@@ -55,9 +55,9 @@ _PATH_PARAMETERS: Final[dict[str, dict[str, Any]]] = {
         "schema": {"type": "string", "pattern": "^evt_[0-9a-f]{32}$"},
     },
     "ref": {
-        "description": "A registration's link (`r1…`), that of a single ticket (`s1…`), or its id (`reg_…`) "
-        "with an organizer's key.",
-        "schema": {"type": "string", "pattern": "^(r1[a-z2-7]{42}|s1[a-z2-7]{48}|reg_[0-9a-f]{32})$"},
+        "description": "A registration's link (`r1…`), that of a single ticket (`s1…`), the order link of "
+        "somebody who passed it on (`c1…`), or its id (`reg_…`) with an organizer's key.",
+        "schema": {"type": "string", "pattern": "^([rc]1[a-z2-7]{42}|s1[a-z2-7]{48}|reg_[0-9a-f]{32})$"},
     },
     "upload": {
         "description": "The id of an uploaded list.",

@@ -29,6 +29,9 @@ class Audience(Flag):
     """The link of a single ticket, until it is transferred. It shows and changes this ticket only."""
     HOLDER = CONTACT | GUEST
     """Either of these two links."""
+    FORMER_HOLDER = auto()
+    """The order link of somebody who transferred a whole registration, until their address is corrected. It
+    shows their order, and neither tickets nor the new holder."""
     SENDER = auto()
     """The receipt of the caller's own request. It shows the response to that request."""
     RECEIVER = auto()
@@ -60,6 +63,7 @@ AUDIENCE_DESCRIPTIONS: Final = {
     Audience.EVERYBODY: "everybody",
     Audience.CONTACT: "whoever has the link of the registration",
     Audience.GUEST: "whoever has the link of a single ticket, for this ticket",
+    Audience.FORMER_HOLDER: "whoever passed the registration on, for their own order",
     Audience.SENDER: "whoever sent the request",
     Audience.RECEIVER: "whoever has the link of the offer",
     Audience.ADDRESSEE: "whoever has the link from the mail",
