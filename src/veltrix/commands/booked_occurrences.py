@@ -1,13 +1,13 @@
 """Finds the occurrences of a booking, and sums their amounts due, refunds and cancellation fees.
 
 A booking is several occurrences of a series that were booked at once, each with a registration of its own; a
-course is a series sold only as a whole. Rebookings are followed to the current registration. Amounts are in
-minor units.
+course is a series sold only as a whole. It is one order: rebookings are followed to the current
+registration, and a ticket that is transferred leaves it. Amounts are in minor units.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from msgspec import UNSET
@@ -18,9 +18,9 @@ from veltrix.commands.rules_versions import RulesVersions
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.money.course_fees import course_fees
-from veltrix.domain.money.refunds import back_minor, may_return, sure_minor, undecided_minor
-from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
-from veltrix.domain.rules_versions import VERSION_10
+from veltrix.domain.money.refunds import may_return, percent_back
+from veltrix.domain.registration import ACTIVE, MoneySource, Registration, RegistrationStatus
+from veltrix.domain.statement import Statement, holder_statement, if_cancelled, statement_of, statement_of_all
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.email_addresses import same_email
 from veltrix.ports.registration import Ports
@@ -49,11 +49,18 @@ class BookedOccurrence(NamedTuple):
         return self.registration.status in ACTIVE and not self.is_event_cancelled
 
     @property
+    def statement(self) -> Statement:
+        return statement_of(self.event, self.registration)
+
+    @property
     def due_minor(self) -> int:
-        """The amount due; negative if a refund is due. Never positive for a cancelled occurrence."""
-        payment = self.registration.payment
-        due_minor = 0 if payment is UNSET else self.registration.total_minor() - payment.paid_minor
-        return min(0, due_minor) if self.is_event_cancelled else due_minor
+        """The amount due; negative if a refund is due. Nothing is collected without payment terms."""
+        return 0 if self.registration.payment is UNSET else self.statement.balance_minor
+
+    @property
+    def was_paid(self) -> bool:
+        """Whether a payment arrived, even if it has been refunded since."""
+        return bool(self.statement.payments)
 
 
 class BookingLookup:
@@ -84,19 +91,21 @@ class BookingLookup:
         booking = await self._original_booking(event.organizer, registration.booking)
         if booking is None or len(booking.value.dates) == 1:
             return only_this
-        occurrences = dict[str, BookedOccurrence]()
-        for entry in booking.value.registrations():
-            other = await self.current_registration(event.organizer, entry.registration)
-            if (
-                other is None
-                or other.is_passed_on
-                or not await is_same_person(self._ports.vault, registration, other)
-            ):
-                continue
-            sibling = registration if other.id == registration.id else other
-            other_event = (await self._event_cache.find(sibling.event)).event
-            occurrences[sibling.id] = BookedOccurrence(sibling, other_event)
-        occurrences.setdefault(registration.id, only_this[0])
+        histories = [
+            await self._rebooking_history(event.organizer, entry.registration)
+            for entry in booking.value.registrations()
+        ]
+        buyers = [
+            history for history in histories if history and not any(step.is_passed_on for step in history)
+        ]
+        if not any(step.id == registration.id for history in buyers for step in history):
+            return only_this  # a new holder has rebooked it
+        occurrences = {
+            current.id: await self._with_event(current)
+            for *_, current in buyers
+            if await is_same_person(self._ports.vault, registration, current)
+        }
+        occurrences[registration.id] = only_this[0]
         return sorted(occurrences.values(), key=lambda occurrence: occurrence.event.spec.starts_ms())
 
     async def cancelled_with(self, registration: Registration) -> list[BookedOccurrence]:
@@ -106,9 +115,7 @@ class BookingLookup:
         whose cancellation fee is equally decided or undecided. For a course without any active occurrence
         they are all cancelled ones, whichever the payment was recorded on. Otherwise only its own.
         """
-        this_occurrence = BookedOccurrence(
-            registration, (await self._event_cache.find(registration.event)).event
-        )
+        this_occurrence = await self._with_event(registration)
         if registration.status is not RegistrationStatus.CANCELLED:
             return [this_occurrence]
         occurrences = await self.occurrences_of(registration)
@@ -118,32 +125,28 @@ class BookingLookup:
             if occurrence.registration.status is RegistrationStatus.CANCELLED
             and occurrence.registration.seats[0].currency == registration.seats[0].currency
         ]
-        paid = [occurrence for occurrence in cancelled if was_paid(occurrence.registration)]
+        paid = [occurrence for occurrence in cancelled if occurrence.was_paid]
         if (
             paid
             and not any(occurrence.is_active for occurrence in occurrences)
             and not await self._series_reader.is_sold_individually(this_occurrence.event)
         ):
             return cancelled
-        undecided = bool(undecided_minor(registration))
+        undecided = bool(this_occurrence.statement.undecided_minor)
         same_state = [
-            occurrence for occurrence in paid if bool(undecided_minor(occurrence.registration)) == undecided
+            occurrence for occurrence in paid if bool(occurrence.statement.undecided_minor) == undecided
         ]
-        return same_state if was_paid(registration) else [this_occurrence]
+        return same_state if this_occurrence.was_paid else [this_occurrence]
 
     async def cancellation_fees(self, occurrences: Sequence[BookedOccurrence], now_ms: int) -> dict[str, int]:
         """Each registration's share of the cancellation fee if all are cancelled now: see `course_fees`.
-        Empty unless they are a course whose rules version supports that."""
+        Empty unless they are a course."""
         fees = course_fees(
             [(occurrence.event.spec, occurrence.registration) for occurrence in occurrences], now_ms
         )
-        if (
-            not fees
-            or await self._series_reader.is_sold_individually(occurrences[0].event)
-            or not await self.have_rules_version(occurrences, VERSION_10)
-        ):
-            return {}
-        return fees
+        return (
+            {} if not fees or await self._series_reader.is_sold_individually(occurrences[0].event) else fees
+        )
 
     async def have_rules_version(self, occurrences: Sequence[BookedOccurrence], version: int) -> bool:
         """Whether the partitions of all these occurrences have adopted at least this rules version."""
@@ -193,27 +196,26 @@ class BookingLookup:
 
     async def current_registration(self, organizer: str, registration_id: str) -> Registration | None:
         """The registration with this id or, if it was rebooked, the one that replaced it."""
-        registration = None
-        for _ in range(_REBOOKINGS_FOLLOWED_MAX):
-            registration = await self._ports.queries.registration(registration_id)
-            if registration is None:
-                return None
-            if BookedOccurrence(
-                registration, (await self._event_cache.find(registration.event)).event
-            ).is_active:
-                return registration
+        history = await self._rebooking_history(organizer, registration_id)
+        return history[-1] if history else None
+
+    async def _rebooking_history(self, organizer: str, registration_id: str) -> list[Registration]:
+        """The registration with this id, followed by those that replaced it one after the other."""
+        history = list[Registration]()
+        while len(history) < _REBOOKINGS_FOLLOWED_MAX and (
+            registration := await self._ports.queries.registration(registration_id)
+        ):
+            history.append(registration)
+            if (await self._with_event(registration)).is_active:
+                break
             rebooking = await self._rebookings.get(organizer, registration.id)
             if rebooking is None or not rebooking.value.registration:
-                return registration
+                break
             registration_id = rebooking.value.registration
-        return registration
+        return history
 
-
-def was_paid(registration: Registration) -> bool:
-    """Whether a payment arrived, even if it has been refunded since."""
-    return registration.payment is not UNSET and bool(
-        registration.payment.paid_minor or registration.payment.returned
-    )
+    async def _with_event(self, registration: Registration) -> BookedOccurrence:
+        return BookedOccurrence(registration, (await self._event_cache.find(registration.event)).event)
 
 
 async def without_cancelled_events(
@@ -234,14 +236,23 @@ async def decrypt_contact(vault: Vault, registration: Registration) -> Person | 
 
 
 async def is_same_person(vault: Vault, registration: Registration, other: Registration) -> bool:
-    """Whether two registrations of a booking still have the same e-mail address, so that the link of one may
-    lead to the other. An address correction reaches them one at a time."""
-    if registration.id == other.id or registration.holder == other.holder == 1:
+    """Whether two related registrations have the same e-mail address, so that the link of one may lead to the
+    other. An address correction reaches them one at a time."""
+    if registration.id == other.id or (
+        registration.holder == other.holder == 1 and _were_booked_together(registration, other)
+    ):
         return True
     contact, other_contact = await decrypt_contact(vault, registration), await decrypt_contact(vault, other)
     return (
         contact is not None and other_contact is not None and same_email(contact.email, other_contact.email)
     )
+
+
+def _were_booked_together(registration: Registration, other: Registration) -> bool:
+    """Whether they began with the same contact: they are of one booking, or a pass and its visit."""
+    passes = {ticket.visit.card for ticket in (registration, other) if ticket.visit is not UNSET}
+    is_one_booking = registration.booking is not UNSET and registration.booking == other.booking
+    return is_one_booking or not passes.isdisjoint((registration.id, other.id))
 
 
 def may_cancel_occurrence(occurrence: BookedOccurrence, now_ms: int) -> bool:
@@ -264,28 +275,39 @@ def refund_and_fee_if_cancelled(
 ) -> tuple[int, int]:
     """The refund and the cancellation fee if these occurrences are cancelled now, as far as they are known.
     The refund includes overpayments. `fees`: see `BookingLookup.cancellation_fees`."""
-    paid, fee = 0, 0
-    for occurrence in occurrences:
-        registration, event = occurrence
-        refund_and_fee = back_minor(
-            event.spec, registration, {seat.number for seat in registration.active_seats()}, now_ms
+    refund_minor = fee_minor = 0
+    for registration, event in occurrences:
+        if not has_refund_terms(BookedOccurrence(registration, event), now_ms):
+            continue
+        cancelled = if_cancelled(
+            event, registration, {seat.number for seat in registration.active_seats()}, now_ms
         )
-        if refund_and_fee is not None:
-            paid += sum(refund_and_fee) + total_refund_due([occurrence]) - undecided_minor(registration)
-            fee += min(sum(refund_and_fee), fees.get(registration.id, refund_and_fee[1]))
-    return paid - fee, fee
+        before, after = holder_statement([(event, registration)]), holder_statement([(event, cancelled)])
+        own_fee_minor = after.fee_minor - before.fee_minor
+        released_minor = own_fee_minor + after.owed_minor - before.owed_minor
+        share_minor = min(released_minor, fees.get(registration.id, own_fee_minor))
+        refund_minor += before.owed_minor + released_minor - share_minor
+        fee_minor += share_minor
+    return refund_minor, fee_minor
+
+
+def has_refund_terms(occurrence: BookedOccurrence, now_ms: int) -> bool:
+    """Whether terms set the refund if the holder cancels now. Otherwise the organizer decides."""
+    registration, event = occurrence
+    return registration.payment is not UNSET and percent_back(event.spec, registration, now_ms) is not None
+
+
+def booking_statement(occurrences: Iterable[BookedOccurrence]) -> Statement:
+    return statement_of_all((event, registration) for registration, event in occurrences)
 
 
 def total_refund_due(occurrences: Sequence[BookedOccurrence]) -> int:
-    return sum(max(0, -occurrence.due_minor) for occurrence in occurrences)
+    return booking_statement(occurrences).refundable_minor
 
 
 def total_retainable(occurrences: Sequence[BookedOccurrence]) -> int:
     """The part of the refund due that the organizer can still decide to retain as a fee."""
-    return sum(
-        undecided_minor(registration) - sure_minor(event.spec, registration)
-        for registration, event in occurrences
-    )
+    return booking_statement(occurrences).undecided_minor
 
 
 def total_amount_due(occurrences: Sequence[BookedOccurrence]) -> int:
@@ -294,16 +316,9 @@ def total_amount_due(occurrences: Sequence[BookedOccurrence]) -> int:
 
 
 def total_reversible_cash(occurrences: Sequence[BookedOccurrence]) -> int:
-    """The cash last recorded for these occurrences, which can be reversed as a mistake."""
-    return sum(paid_minor(occurrence, at_door=True) for occurrence in occurrences)
-
-
-def paid_minor(occurrence: BookedOccurrence, *, at_door: bool) -> int:
-    """The amount paid for an occurrence; with `at_door`, only the cash that was recorded last."""
-    payment = occurrence.registration.payment
-    if payment is UNSET:
-        return 0
-    return payment.last_cash_minor() if at_door else payment.paid_minor
+    """The cash that can be reversed as a mistake: of each occurrence, its last payment if that was cash."""
+    lines = (occurrence.statement.reversible for occurrence in occurrences)
+    return sum(line.held_minor for line in lines if line and line.payment.source is MoneySource.AT_DOOR)
 
 
 def is_active_or_unsettled(occurrence: BookedOccurrence) -> bool:

@@ -17,6 +17,7 @@ from msgspec.structs import replace as replace_fields
 from veltrix.domain.account import (
     Account,
     Funds,
+    Handover,
     MoneySource,
     Pot,
     ReceivedPayment,
@@ -29,6 +30,7 @@ from veltrix.domain.money.allocation import is_undecided, settle
 from veltrix.domain.money.fees import charge_cancellation_fees
 from veltrix.domain.registration import SEATED, PaymentState, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.bridge.accounts import account_of, open_account, unrecorded_promises
+from veltrix.domain.rules.rebooking import hand_over_seats
 from veltrix.domain.rules.refunds import apply_decision
 
 _NOTHING: Final = dict.fromkeys(Pot, 0)
@@ -322,6 +324,12 @@ def if_changed(event: Event, registration: Registration, change: Callable[[Seat]
     after.seats = tuple(map(change, after.seats))
     settle(event, after)
     return after
+
+
+def if_rebooked(event: Event, registration: Registration) -> Handover:
+    """The prices and the money that would go along to another occurrence."""
+    numbers = [seat.number for seat in registration.active_seats()]
+    return hand_over_seats(event, _draft(event, registration), "", numbers)
 
 
 def _draft(event: Event, registration: Registration) -> Registration:

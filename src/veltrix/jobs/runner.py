@@ -144,13 +144,15 @@ class JobKind(Generic[_Params, _Progress]):
     of `progress_type`.
 
     `step` returns the time in ms of the next step, 0 for immediately, None if finished, or `PREVIEWED`.
-    Raising a `Problem` below 500 ends the job with it. After other errors the step is repeated later.
+    Raising a `Problem` below 500 ends the job with it. After other errors the step is repeated later. A job
+    that `must_finish` cannot be stopped, and is repeated however often it takes.
     """
 
     name: str
     params_type: type[_Params] | UnionType
     progress_type: type[_Progress]
     step: Callable[[JobContext[_Params, _Progress]], Awaitable[int | None]]
+    must_finish: bool = False
 
     def params_of(self, job: Job) -> _Params:
         """Raises `msgspec.ValidationError`."""
@@ -289,7 +291,11 @@ class JobRunner:
             record = await self.records.get(organizer, job_id)
             if record is None:
                 raise Problem("unknown_job")
-            if record.value.status in FINAL_JOB_STATUSES or record.value.stopping:
+            if (
+                record.value.status in FINAL_JOB_STATUSES
+                or record.value.stopping
+                or self._must_finish(record)
+            ):
                 return record
             job = deepcopy(record.value)
             job.stopping = True
@@ -299,6 +305,10 @@ class JobRunner:
                 stopped = await self.records.change(record, job)
             if stopped is not None:
                 return stopped
+
+    def _must_finish(self, record: Record[Job]) -> bool:
+        kind = self.kinds.get(record.value.kind)
+        return kind is not None and kind.must_finish
 
     async def run(self) -> None:
         """Run due jobs and delete expired documents, until cancelled."""
@@ -357,7 +367,7 @@ class JobRunner:
             if record.value.kind not in self.kinds:
                 continue
             job = deepcopy(record.value)
-            if job.attempts >= limits.JOB_ATTEMPTS_MAX or job.stopping:
+            if (job.attempts >= limits.JOB_ATTEMPTS_MAX or job.stopping) and not self._must_finish(record):
                 job.problem = job.problem or ("" if job.stopping else "internal")
                 await self._save_inactive(
                     record, job, JobStatus.STOPPED if job.stopping else JobStatus.FAILED
@@ -456,7 +466,7 @@ class JobRunner:
         _log.warning("job_interrupted", job=record.id, kind=record.value.kind, error=error)
         job = deepcopy(record.value)
         job.problem = problem
-        pause_s = min(2.0**job.attempts, limits.JOB_RETRY_MAX_S)
+        pause_s = min(2**job.attempts, limits.JOB_RETRY_MAX_S)
         due_ms = self._clock.now_ms() + round(pause_s * 1000)
         await self._save(record, job, JobStatus.WAITING, due_ms=due_ms)
 

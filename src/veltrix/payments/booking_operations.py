@@ -10,19 +10,16 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.commands.booked_occurrences import (
     BookedOccurrence,
+    booking_statement,
     is_active_or_unsettled,
     total_amount_due,
-    total_refund_due,
-    total_retainable,
 )
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import RandomBytes
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Text
-from veltrix.domain.money.payers import is_owed_by_organizer
-from veltrix.domain.money.refunds import undecided_minor
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.registration import MoneySource, RegistrationStatus
 from veltrix.payments.operations import PaymentBody, earlier_day, read_payment
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
@@ -60,8 +57,8 @@ class DateTogetherOut(msgspec.Struct):
 
 
 class DatesRefundOut(msgspec.Struct):
-    """What is owed back for several dates that were given back. `undecided`: you have not decided about all
-    of it, and can keep `keepable_minor`. `online`: all of it was paid online, and goes back that way."""
+    """The refund for several cancelled dates. `undecided`: you have not decided about all
+    of it, and can keep `keepable_minor`. `online`: all of it was paid online, and is refunded that way."""
 
     refund_minor: int
     undecided: bool
@@ -70,14 +67,14 @@ class DatesRefundOut(msgspec.Struct):
 
 
 class DatesReturnBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Give back what is not decided yet. With `keep`, keep it instead, except what was promised."""
+    """Refund what is not decided yet. With `keep`, keep it instead, except what was promised."""
 
     keep: bool = False
 
 
 class DatesTogetherOut(msgspec.Struct):
     """The dates that somebody booked together, the earliest first, and what they cost. `due_minor` is still
-    to be paid for those that they have. `given_up`: there were several, and all were given back."""
+    to be paid for those that they have. `given_up`: there were several, and all were cancelled."""
 
     dates: list[DateTogetherOut]
     currency: str
@@ -87,13 +84,11 @@ class DatesTogetherOut(msgspec.Struct):
     refund: DatesRefundOut | UnsetType = UNSET
 
 
-_return = msgspec.json.Decoder(DatesReturnBody)
+_decision_decoder = msgspec.json.Decoder(DatesReturnBody)
 _BODY: Final = BodySchema(DatesTogetherOut, meaning="The dates")
 
 
 class BookingPaymentOperations:
-    """Handlers of these operations."""
-
     def __init__(
         self,
         queries: Queries,
@@ -102,7 +97,7 @@ class BookingPaymentOperations:
         signer: Signer,
         random_bytes: RandomBytes,
         registrations: RegistrationOperations,
-        all_dates: BookingActions,
+        actions: BookingActions,
     ) -> None:
         self._queries = queries
         self._clock = clock
@@ -110,7 +105,7 @@ class BookingPaymentOperations:
         self._signer = signer
         self._random_bytes = random_bytes
         self._registrations = registrations
-        self._all = all_dates
+        self._actions = actions
 
     @Operation(
         "GET",
@@ -125,9 +120,8 @@ class BookingPaymentOperations:
         answers={200: _BODY},
     )
     async def read(self, request: HttpRequest) -> HttpResponse:
-        """The dates that belong to a registration."""
         request.query()
-        return json_response(await self._shown(request, await self._registrations.resolve(request)))
+        return json_response(await self._booking_out(request, await self._registrations.resolve(request)))
 
     @Operation(
         "POST",
@@ -141,10 +135,16 @@ class BookingPaymentOperations:
         keyed=True,
         body=(BodySchema(PaymentBody, example={"amount_minor": 28000, "reference": "statement 4, line 17"}),),
         answers={200: BodySchema(DatesTogetherOut, meaning="The dates after the payment")},
-        problems=(*BY_REF, Refusal.PAYMENT_REFUSED, "organizers_only", "upgrade_in_progress", "overloaded"),
+        problems=(
+            *BY_REF,
+            Refusal.PAYMENT_REFUSED,
+            Refusal.REFUND_IN_PROGRESS,
+            "organizers_only",
+            "upgrade_in_progress",
+            "overloaded",
+        ),
     )
     async def pay(self, request: HttpRequest) -> HttpResponse:
-        """Record a payment, or a refund."""
         body = await read_payment(request, self._settings.current.body_max_bytes)
         subject = await self._registrations.resolve(request)
         await self._check_sees_all(request, subject)
@@ -152,8 +152,10 @@ class BookingPaymentOperations:
         payment = SharedPayment(
             "recordPayment", body.amount_minor, body.reference, body.source, body.accept_less, day=day
         )
-        await self._all.pay(request.organizer_key, subject.registration, payment, self._once(request))
-        return json_response(await self._shown(request, subject))
+        await self._actions.pay(
+            request.organizer_key, subject.registration, payment, self._idempotency_key(request)
+        )
+        return json_response(await self._booking_out(request, subject))
 
     @Operation(
         "POST",
@@ -161,7 +163,7 @@ class BookingPaymentOperations:
         "cancelDatesTogether",
         "Cancel all dates that were booked together",
         PUBLIC,
-        "Those that have taken place stay, and others that their event does not let people give back.",
+        "Those that have taken place stay, and others that their event does not let people cancel.",
         scope=Scope.WRITE,
         open_to=Audience.CONTACT,
         keyed=True,
@@ -175,12 +177,11 @@ class BookingPaymentOperations:
         ),
     )
     async def cancel(self, request: HttpRequest) -> HttpResponse:
-        """Give everything back."""
         subject = await self._registrations.resolve(request)
         await self._check_sees_all(request, subject)
         key = None if subject.link is not None else request.organizer_key
-        await self._all.cancel(key, subject.registration, self._once(request))
-        return json_response(await self._shown(request, subject))
+        await self._actions.cancel(key, subject.registration, self._idempotency_key(request))
+        return json_response(await self._booking_out(request, subject))
 
     @Operation(
         "POST",
@@ -197,68 +198,72 @@ class BookingPaymentOperations:
         problems=(*BY_REF, "organizers_only", "upgrade_in_progress", "overloaded"),
     )
     async def decide(self, request: HttpRequest) -> HttpResponse:
-        """Keep the money, or let it go back."""
-        body = await request.json(_return, self._settings.current.body_max_bytes, empty=b"{}")
+        body = await request.json(_decision_decoder, self._settings.current.body_max_bytes, empty=b"{}")
         subject = await self._registrations.resolve(request)
         await self._check_sees_all(request, subject)
-        await self._all.decide_refund(
-            request.organizer_key, subject.registration, self._once(request), keep=body.keep
+        await self._actions.decide_refund(
+            request.organizer_key, subject.registration, self._idempotency_key(request), keep=body.keep
         )
-        return json_response(await self._shown(request, subject))
+        return json_response(await self._booking_out(request, subject))
 
-    def _once(self, request: HttpRequest) -> str:
+    def _idempotency_key(self, request: HttpRequest) -> str:
         return request.idempotency_key() or self._random_bytes.token(16).hex()
 
     async def _check_sees_all(self, request: HttpRequest, subject: RegistrationAccess) -> None:
-        """Raise `Problem` if a key is only for some of the dates."""
+        """Raise `Problem` if the key is limited to some of the occurrences."""
         if subject.link is None and request.key is not None:
-            dates = await self._all.dates.occurrences_of(subject.registration)
-            if not all(request.key.sees(each.event.id) for each in dates):
+            occurrences = await self._actions.dates.occurrences_of(subject.registration)
+            if not all(request.key.sees(booked.event.id) for booked in occurrences):
                 raise Problem("forbidden", params={"scope": Scope.WRITE.value})
 
-    async def _shown(self, request: HttpRequest, subject: RegistrationAccess) -> DatesTogetherOut:
-        """The dates that whoever asks may see, as they are now."""
-        signer, queries = self._signer, self._queries
-        own = await queries.registration(subject.registration.id) or subject.registration
-        found = theirs = await self._all.dates.occurrences_of(own)
+    async def _booking_out(self, request: HttpRequest, subject: RegistrationAccess) -> DatesTogetherOut:
+        """The present state of the occurrences that the caller may see."""
+        registration = await self._queries.registration(subject.registration.id) or subject.registration
+        visible = occurrences = await self._actions.dates.occurrences_of(registration)
         if subject.link is None and request.key is not None:
-            found = [each for each in found if request.key.sees(each.event.id)]
-        dates = []
-        for each in found:
-            registration, spec = each.registration, each.event.spec
-            if not is_active_or_unsettled(each) and registration.id != own.id:
-                continue
-            shown = DateTogetherOut(
-                registration.id,
-                registration.event,
-                _text(spec.title),
-                spec.starts_local,
-                registration.status,
-                registration.total_minor(),
-                each.due_minor,
-                each.is_event_cancelled,
-                spec.ends_ms() <= self._clock.now_ms(),
-            )
-            if subject.link is not None:
-                shown.link = signer.link(registration.id, registration.holder)
-            dates.append(shown)
-        total_minor = sum(each.registration.total_minor() for each in found if each.is_active)
-        currency = own.seats[0].currency
-        made = DatesTogetherOut(dates, currency, total_minor, total_amount_due(found))
-        if len(found) == len(theirs) > 1:
-            made.given_up = all_cancelled(found) or UNSET
-            made.refund = _refund_out(await self._all.dates.cancelled_with(own))
-        return made
+            visible = [booked for booked in occurrences if request.key.sees(booked.event.id)]
+        body = DatesTogetherOut(
+            [
+                self._occurrence_out(booked, with_link=subject.link is not None)
+                for booked in visible
+                if is_active_or_unsettled(booked) or booked.registration.id == registration.id
+            ],
+            registration.seats[0].currency,
+            booking_statement(booked for booked in visible if booked.is_active).total_minor,
+            total_amount_due(visible),
+        )
+        if len(visible) == len(occurrences) > 1:
+            body.given_up = all_cancelled(visible) or UNSET
+            body.refund = _refund_out(await self._actions.dates.cancelled_with(registration))
+        return body
+
+    def _occurrence_out(self, booked: BookedOccurrence, *, with_link: bool) -> DateTogetherOut:
+        registration, spec = booked.registration, booked.event.spec
+        return DateTogetherOut(
+            registration.id,
+            registration.event,
+            _text(spec.title),
+            spec.starts_local,
+            registration.status,
+            booked.statement.total_minor,
+            booked.due_minor,
+            booked.is_event_cancelled,
+            spec.ends_ms() <= self._clock.now_ms(),
+            self._signer.link(registration.id, registration.holder) if with_link else UNSET,
+        )
 
 
-def _refund_out(dates: list[BookedOccurrence]) -> DatesRefundOut | UnsetType:
-    if len(dates) == 1 or not total_refund_due(dates):
+def _refund_out(cancelled: list[BookedOccurrence]) -> DatesRefundOut | UnsetType:
+    statement = booking_statement(cancelled)
+    if len(cancelled) == 1 or not statement.refundable_minor:
         return UNSET
+    is_online = all(
+        line.payment.source is MoneySource.PROVIDER and not line.failed_minor
+        for line in statement.payments
+        if line.refundable_minor
+    )
     return DatesRefundOut(
-        total_refund_due(dates),
-        any(undecided_minor(each.registration) for each in dates),
-        total_retainable(dates),
-        not any(is_owed_by_organizer(each.registration) for each in dates),
+        statement.refundable_minor, bool(statement.undecided_minor), statement.undecided_minor, is_online
     )
 
 

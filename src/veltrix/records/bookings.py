@@ -7,6 +7,7 @@ from enum import StrEnum
 from typing import Final
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from veltrix.domain.credentials import Signer
 from veltrix.ports.documents import Documents
@@ -57,10 +58,12 @@ class Booking(msgspec.Struct):
 
 
 class RebookingRecord(msgspec.Struct):
-    """The event that a registration is rebooked `to`, and the new registration once it exists."""
+    """The event that a registration is rebooked `to`, and the new registration once it exists. `job` is
+    the only job that may do it; the legacy job leaves it unset."""
 
     to: str
     registration: str = ""
+    job: str | UnsetType = UNSET
 
 
 def booking_records(documents: Documents, signer: Signer, entropy: Entropy) -> RecordStore[Booking]:

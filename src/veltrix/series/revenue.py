@@ -7,7 +7,7 @@ import asyncio
 import msgspec
 from msgspec import UNSET
 
-from veltrix.commands.booked_occurrences import BookedOccurrence, total_retainable
+from veltrix.commands.booked_occurrences import BookedOccurrence
 from veltrix.domain import limits
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Filter, Queries
@@ -17,9 +17,9 @@ from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 
 class SeriesSum(msgspec.Struct):
-    """The money of all dates in one currency. `paid_minor` is what arrived, less `returned_minor`, which was
-    given back. `due_minor` is still to come, and `refund_minor` still to go back. Of that, you have not
-    decided about `undecided_minor`."""
+    """The money of all dates in one currency. `paid_minor` is what arrived, less the refunds in
+    `returned_minor`. `due_minor` is still to be paid, and `refund_minor` to be refunded. Of that, you have
+    not decided about `undecided_minor`."""
 
     currency: str
     paid_minor: int = 0
@@ -74,10 +74,10 @@ def _add_to_totals(sums: dict[str, SeriesSum], booked: BookedOccurrence) -> None
     registration = booked.registration
     if registration.payment is UNSET or registration.is_practice:
         return
-    currency = registration.seats[0].currency
-    total = sums.setdefault(currency, SeriesSum(currency))
-    total.paid_minor += registration.payment.paid_minor
-    total.due_minor += max(0, booked.due_minor)
-    total.refund_minor += max(0, -booked.due_minor)
-    total.undecided_minor += total_retainable([booked])
-    total.returned_minor += sum(refund.amount_minor for refund in registration.payment.returned or ())
+    statement = booked.statement
+    total = sums.setdefault(statement.currency, SeriesSum(statement.currency))
+    total.paid_minor += statement.paid_minor
+    total.due_minor += statement.due_minor
+    total.refund_minor += statement.refundable_minor
+    total.undecided_minor += statement.undecided_minor
+    total.returned_minor += statement.refunded_minor

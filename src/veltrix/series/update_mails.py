@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from msgspec import UNSET
 
-from veltrix.commands.booked_occurrences import was_paid
+from veltrix.domain.statement import statement_of
 from veltrix.formatting.formats import format_event_time, format_instant, format_local_datetime
 from veltrix.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
 from veltrix.messaging.direct_mail_rendering import DirectMail
@@ -85,7 +85,8 @@ class SeriesUpdateMails:
         mail: DirectMail
         if what is What.CANCEL:
             refunded = any(
-                occurrence.refunds and was_paid(occurrence.registration) for occurrence in occurrences
+                occurrence.refunds and statement_of(occurrence.view.event, occurrence.registration).payments
+                for occurrence in occurrences
             )
             mail = SeriesCancelledMail(
                 language, title, [_cancelled(occurrence, language) for occurrence in occurrences], refunded
@@ -108,14 +109,12 @@ def _cancelled(occurrence: AttendeeOccurrence, language: str) -> CancelledOccurr
 def _changed(occurrence: AttendeeOccurrence, language: str, now_ms: int) -> ChangedOccurrence:
     spec, payment = occurrence.view.event.spec, occurrence.registration.payment
     offer, full_refund_until, paid_by_other = spec.full_refund, "", False
-    if (
-        offer is not None
-        and now_ms < offer.until_ms
-        and payment is not UNSET
-        and occurrence.registration.total_minor()
-    ):
+    statement = statement_of(occurrence.view.event, occurrence.registration)
+    if offer is not None and now_ms < offer.until_ms and payment is not UNSET and statement.total_minor:
         full_refund_until = format_instant(offer.until_ms, spec.time_zone, language)
-        paid_by_other = occurrence.guest or payment.goes_to_giver()
+        paid_by_other = occurrence.guest or any(
+            line.by_previous_holder and line.held_minor for line in statement.payments
+        )
     return ChangedOccurrence(
         url=occurrence.link,
         when=format_event_time(spec, language),

@@ -94,6 +94,13 @@ STORED = {
             {},
         ),
     ],
+    "series-rebooking": [
+        (
+            {"registration": "reg_1", "holder": 1, "to": "evt_2"},
+            {"new_registration": "reg_2", "refused_joins": 1}
+            | {"departure": {"version": 2, "old_seats": [1], "new_seats": [7], "confirm": True}},
+        )
+    ],
     "series-date": [
         (
             {"registration": "reg_1", "to": "evt_2"},
@@ -102,7 +109,7 @@ STORED = {
         )
     ],
 }  # fmt: skip
-"""The `order` and `state` of jobs as 0.7.0 stores them, by kind."""
+"""The `order` and `state` of jobs as releases store them, by kind."""
 
 OLDER = [
     ("action", {"action": "cancel", "tag": "", "people": {}}, {"chosen": "c1"}),  # 0.3.0

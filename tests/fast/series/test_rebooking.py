@@ -15,7 +15,7 @@ from tests.support.payments.transfers import TERMS
 from tests.support.series.date_changes import a_course, registration, take, told
 from tests.support.series.series import a_series, dates, settled
 from veltrix.domain import limits
-from veltrix.series import rebooking
+from veltrix.series.rebooking import offers
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
@@ -232,10 +232,10 @@ async def test_it_is_too_late_or_not_allowed(hours):
         assert (await registration(house, link))["status"] == "confirmed"
 
 
-async def test_the_invoice_goes_along(monkeypatch):
+async def test_the_invoice_goes_along_under_rules_10(monkeypatch):
     """The one for the first date is cancelled, and the new one names the same buyer, also if it lacks their
     address."""
-    async with a_house() as house:
+    async with a_house(rules_version=10) as house:
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         priced = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
         _, events = await a_course(house, categories=priced, **TERMS)
@@ -257,7 +257,7 @@ async def test_the_invoice_goes_along(monkeypatch):
 @pytest.mark.parametrize("terms", [{}, TERMS, TERMS | {"waitlist": None}])
 async def test_a_refused_date_can_be_chosen_again(monkeypatch, terms):
     """Somebody else was faster, and later gave the place back."""
-    monkeypatch.setattr(rebooking, "_can_take", lambda *_: True)  # as their page said
+    monkeypatch.setattr(offers, "_can_take", lambda *_: True)  # as their page said
     async with a_house() as house:
         _, events = await a_course(
             house, **terms | {"pools": [{"key": "main", "capacity": 1}], "returning": True}

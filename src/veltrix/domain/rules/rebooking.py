@@ -7,14 +7,14 @@ the same order.
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from msgspec import UNSET
 
-from veltrix.domain.account import Buyer, Pot
+from veltrix.domain.account import Buyer, Handover, Pot
 from veltrix.domain.commands import JoinOccurrence, LeaveOccurrence
-from veltrix.domain.event import EventStatus
+from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.facts import DATE_CHANGED, FactKind
 from veltrix.domain.money.allocation import bookkeeper_of, rates_of, settle
 from veltrix.domain.money.bookkeeper import Bookkeeper, Claim
@@ -23,6 +23,7 @@ from veltrix.domain.registration import Registration, RegistrationStatus
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import find_active_registration, find_for_payment, next_version, payment_of
 from veltrix.domain.rules.settlement import granted_addon, settle_payment
+from veltrix.domain.seating import hold_s
 
 
 def leave_occurrence(context: Context, body: LeaveOccurrence) -> Decided:
@@ -35,35 +36,41 @@ def leave_occurrence(context: Context, body: LeaveOccurrence) -> Decided:
         return registration
     if context.by_registrant or (registration.account is not UNSET and registration.account.rebooked):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a registration is rebooked once, by its series")
-    seats = {seat.number: seat for seat in registration.active_seats()}
-    if sorted(body.seats) != sorted(seats):
+    if sorted(body.seats) != sorted(seat.number for seat in registration.active_seats()):
         return refused(Refusal.VERSION_CONFLICT, "its seats have changed")
     if registration.checked_in():
         return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be rebooked")
     event, after = context.event.event, next_version(context, registration)
-    settle(event, after)
-    books, kind = bookkeeper_of(after), FactKind.REGISTRATION_CANCELLED
-    if event.status is EventStatus.CANCELLED:
-        kind = FactKind.REGISTRATION_PAYMENT_RECORDED
-        _revive_prices(context, after, books, seats)
-    else:
-        after.status, after.hold_deadline_ms = RegistrationStatus.CANCELLED, None
-    prices_minor = {number: seats[number].price_minor for number in body.seats}
-    books.rebooked = books.hand_over(body.to, prices_minor, Buyer(books.order, after.id, after.holder))
-    after.seats = tuple(
-        replace(seat, kept_minor=0) if seat.number in seats and seat.price_minor else seat
-        for seat in after.seats
-    )
-    settle(event, after, books)
+    hand_over_seats(event, after, body.to, body.seats)
+    is_cancelled = after.status is RegistrationStatus.CANCELLED
+    kind = FactKind.REGISTRATION_CANCELLED if is_cancelled else FactKind.REGISTRATION_PAYMENT_RECORDED
     return accepted(context.fact(kind, after, reason=DATE_CHANGED))
 
 
-def _revive_prices(context: Context, after: Registration, books: Bookkeeper, seats: Collection[int]) -> None:
+def hand_over_seats(event: Event, after: Registration, to: str, numbers: Sequence[int]) -> Handover:
+    """End these seats of a registration's new version, and take their prices and money out of its account."""
+    settle(event, after)
+    books, seats = bookkeeper_of(after), {seat.number: seat for seat in after.seats}
+    if event.status is EventStatus.CANCELLED:
+        _revive_prices(event, after, books, numbers)
+    else:
+        after.status, after.hold_deadline_ms = RegistrationStatus.CANCELLED, None
+    prices_minor = {number: seats[number].price_minor for number in numbers}
+    books.rebooked = books.hand_over(to, prices_minor, Buyer(books.order, after.id, after.holder))
+    after.seats = tuple(
+        replace(seat, kept_minor=0) if seat.number in numbers and seat.price_minor else seat
+        for seat in after.seats
+    )
+    settle(event, after, books)
+    return books.rebooked
+
+
+def _revive_prices(event: Event, after: Registration, books: Bookkeeper, seats: Collection[int]) -> None:
     """Let all that was paid for a cancelled occurrence pay its seats again, unless it is being refunded."""
     for seat in after.seats:
         if seat.number not in seats or seat.kept_minor is UNSET:
             continue
-        category = context.event.event.spec.category(seat.category)
+        category = event.spec.category(seat.category)
         books.rates.setdefault(seat.number, (seat.category, rates_of(category)))
         room_minor, fee_minor = seat.price_minor, seat.kept_minor
         for position, amount_minor in list(books.funds.items()):
@@ -78,7 +85,10 @@ def _revive_prices(context: Context, after: Registration, books: Bookkeeper, sea
 
 
 def join_occurrence(context: Context, body: JoinOccurrence) -> Decided:
-    """Give the seats their former prices and money, whatever has become of the registration meanwhile."""
+    """Give the seats their former prices and money, whatever has become of the registration meanwhile.
+
+    That ends the job's hold: the registration is confirmed, or is held like any other until it is paid.
+    """
     registration = find_for_payment(context, body.registration)
     if isinstance(registration, Decided):
         return registration
@@ -97,11 +107,14 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> Decided:
         after.payment = payment_of(after)
     kind, reason = FactKind.REGISTRATION_PAYMENT_RECORDED, None
     if event.status is not EventStatus.CANCELLED:
-        if body.confirm and after.status is RegistrationStatus.HELD:
+        is_held = after.status is RegistrationStatus.HELD
+        if is_held and (body.confirm or hold_s(context.event, after) is None):
             kind, after.status = FactKind.REGISTRATION_CONFIRMED, RegistrationStatus.CONFIRMED
             after.set_seats(
                 tuple(seat if seat.held_until_ms is None else granted_addon(seat) for seat in after.seats)
             )
+        elif is_held:
+            kind, after.booking = FactKind.REGISTRATION_HELD, UNSET
         elif moved_minor := sum(funds.amount_minor for funds in handover.funds):
             kind, reason = settle_payment(context, after, moved_minor, body.person)
     settle(event, after, books)

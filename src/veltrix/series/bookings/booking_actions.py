@@ -8,7 +8,7 @@ saves each registration's share and then submits one command for each.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass
 from typing import ClassVar, Final, Literal
 
 import msgspec
@@ -17,22 +17,33 @@ from msgspec import UNSET, UnsetType
 from veltrix.commands.booked_occurrences import (
     BookedOccurrence,
     BookingLookup,
+    has_refund_terms,
     may_cancel_occurrence,
-    paid_minor,
     total_amount_due,
+    total_retainable,
+    total_reversible_cash,
 )
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, fingerprint_content
 from veltrix.domain import limits
-from veltrix.domain.commands import Actor, Cancel, Command, Envelope, RecordPayment, ReturnMoney
+from veltrix.domain.commands import (
+    Actor,
+    Cancel,
+    Command,
+    Envelope,
+    RecordPayment,
+    RecordRefund,
+    ReturnMoney,
+    ReversePayment,
+)
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.course_fees import never_paid_minor
-from veltrix.domain.money.refunds import back_minor, undecided_minor
+from veltrix.domain.money.orders import payment_id
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import MoneySource, Registration, RegistrationStatus
-from veltrix.domain.rules_versions import VERSION_7
+from veltrix.domain.rules_versions import VERSION_10
 from veltrix.jobs.runner import Job, JobContext, JobKind, JobRunner, JobStatus
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.queries import Queries
@@ -201,7 +212,7 @@ class BookingActions:
         else:
             updated = await self._cancel_all(context, progress.parts)
         paid_minor = params.amount_minor if isinstance(params, PayParams) else 0
-        # Dates that somebody still has get their own mails about a refund.
+        # Active occurrences get their own mails about a refund.
         refunds = isinstance(params, PayParams) and paid_minor < 0 and not params.undo
         if self._mails is not None and progress.one_refund_mail:
             await self._mails.notify_refund(context.organizer, context.id, occurrences, -paid_minor)
@@ -245,7 +256,7 @@ class BookingActions:
         progress = context.progress
         if progress.undecided is UNSET:
             occurrences = await self.dates.cancelled_with(registration)
-            undecided = any(undecided_minor(booked.registration) for booked in occurrences)
+            undecided = total_retainable(occurrences)
             progress.undecided = [booked.registration.id for booked in occurrences if undecided]
             return 0
         updated, combined_mail = list[BookedOccurrence](), len(progress.undecided) > 1
@@ -269,32 +280,19 @@ class BookingActions:
         rest_minor, updated = 0, dict[str, Registration]()
         for number, (registration_id, amount_minor) in enumerate(parts):
             registration = await self._load_registration(registration_id)
-            command = self._payment_command(params, registration, amount_minor, len(parts))
-            command = replace(command, told=context.progress.one_refund_mail or UNSET)
+            command = _share_command(context, params, registration, amount_minor)
             settled = await self._submit(context, registration, command, f"{number}")
             if settled.decision.outcome is Outcome.ACCEPTED:
                 updated[registration_id] = _registration_after(settled, registration)
                 continue
             if registration_id == parts[0][0]:
-                raise Problem(Refusal.PAYMENT_REFUSED.value)
+                is_sending = settled.decision.refusal is Refusal.REFUND_IN_PROGRESS
+                raise Problem((Refusal.REFUND_IN_PROGRESS if is_sending else Refusal.PAYMENT_REFUSED).value)
             rest_minor += amount_minor
         if rest_minor:
-            await self._submit(
-                context, first, self._payment_command(params, first, rest_minor, len(parts)), "rest"
-            )
+            await self._submit(context, first, _share_command(context, params, first, rest_minor), "rest")
         await self.dates.schedule_check(first)
         return updated
-
-    def _payment_command(
-        self, params: PayParams, registration: Registration, amount_minor: int, share_count: int
-    ) -> RecordPayment:
-        command = RecordPayment(
-            registration.id, registration.person, amount_minor, params.reference, params.source,
-            params.accept_less or UNSET, day=params.day or UNSET,
-        )  # fmt: skip
-        if share_count > 1 and (params.undo or amount_minor >= 0):
-            return replace(command, moved=True)  # one mail covers all occurrences
-        return replace(command, mistaken=True) if params.undo else command
 
     async def _cancel_all(
         self, context: _Context, parts: Sequence[tuple[str, int]]
@@ -322,11 +320,9 @@ class BookingActions:
         """Whether the combined mail states this registration's refund. If the organizer decides on it later,
         a separate mail follows then."""
         event = (await self._event_cache.latest(registration.event)).event
-        now_ms, numbers = self._clock.now_ms(), {seat.number for seat in registration.active_seats()}
-        cancelled_by_holder = _is_by_registrant(context.params) and may_cancel_occurrence(
-            BookedOccurrence(registration, event), now_ms
-        )
-        return cancelled_by_holder and back_minor(event.spec, registration, numbers, now_ms) is not None
+        booked, now_ms = BookedOccurrence(registration, event), self._clock.now_ms()
+        is_cancelled_by_holder = _is_by_registrant(context.params) and may_cancel_occurrence(booked, now_ms)
+        return is_cancelled_by_holder and has_refund_terms(booked, now_ms)
 
     async def _load_registration(self, registration_id: str) -> Registration:
         registration = await self._queries.registration(registration_id)
@@ -341,7 +337,7 @@ class BookingActions:
         step is retried."""
         job, params = context.job, context.params
         entry = await self._event_cache.latest(registration.event)
-        await self._submitter.rules.require(entry.partition, VERSION_7)
+        await self._submitter.rules.require(entry.partition, VERSION_10)
         by_registrant = _is_by_registrant(params)
         actor = Actor.REGISTRANT if by_registrant else Actor.ORGANIZER
         request = RequestIdentity(_ROUTE, job.by, f"{context.id}/{name}", generated_key=False, actor=actor)
@@ -361,6 +357,25 @@ class BookingActions:
             decided = msgspec.json.encode({"decision": decision_ref(settled.decision)})
             self._audit_log.add(params.operation, context.key, registration.id, registration.event, decided)
         return settled
+
+
+def _share_command(
+    context: _Context, params: PayParams, registration: Registration, amount_minor: int
+) -> RecordPayment | RecordRefund | ReversePayment:
+    """The command for one registration's share. The shares of a payment have the same payment id."""
+    whose, is_shared = (registration.id, registration.person), len(context.progress.parts or ()) > 1
+    if amount_minor >= 0:
+        return RecordPayment(
+            *whose, amount_minor, params.reference, params.source, params.accept_less or UNSET,
+            moved=is_shared or UNSET, day=params.day or UNSET,
+            payment=payment_id(params.identity or context.id),
+        )  # fmt: skip
+    if params.undo:
+        return ReversePayment(*whose, -amount_minor, params.source, params.reference, announced=is_shared)
+    return RecordRefund(
+        *whose, -amount_minor, params.source, params.reference,
+        accept_less=params.accept_less, day=params.day, announced=bool(context.progress.one_refund_mail),
+    )  # fmt: skip
 
 
 def _is_by_registrant(params: BookingParams) -> bool:
@@ -390,13 +405,18 @@ def split_payment(
     occurrences = [booked for booked in occurrences if booked.registration.seats[0].currency == currency]
     parts, remaining_minor = {first: 0}, abs(amount_minor)
     if amount_minor > 0 and all_cancelled(occurrences):  # a late payment covers the cancellation fees first
-        unpaid = [(booked, never_paid_minor(booked.registration)) for booked in occurrences]
+        unpaid = [(booked, _never_paid_minor(booked)) for booked in occurrences]
         rounds = [[(booked, minor[index]) for booked, minor in unpaid] for index in (0, 1)]
     elif amount_minor >= 0:
         rounds = [[(booked, booked.due_minor if booked.is_active else 0) for booked in occurrences]]
-    else:  # refund overpayments first, then the latest occurrences
-        overpaid = [(booked, 0 if undo else -booked.due_minor) for booked in occurrences]
-        rounds = [overpaid, [(booked, paid_minor(booked, at_door=undo)) for booked in reversed(occurrences)]]
+    elif undo:
+        rounds = [[(booked, total_reversible_cash([booked])) for booked in reversed(occurrences)]]
+    else:  # what is owed first, then the latest occurrences
+        limits_minor = [(booked, _refund_limits_minor(booked)) for booked in occurrences]
+        rounds = [
+            [(booked, owed_minor) for booked, (owed_minor, _) in limits_minor],
+            [(booked, most_minor) for booked, (_, most_minor) in reversed(limits_minor)],
+        ]
     for caps in rounds:
         for booked, cap_minor in caps:
             registration_id = booked.registration.id
@@ -407,6 +427,19 @@ def split_payment(
     parts[first] += remaining_minor
     sign = 1 if amount_minor >= 0 else -1
     return [(registration_id, sign * part) for registration_id, part in parts.items()]
+
+
+def _never_paid_minor(booked: BookedOccurrence) -> tuple[int, int]:
+    statement = booked.statement
+    return never_paid_minor(booked.registration, statement.paid_minor + statement.refunded_minor)
+
+
+def _refund_limits_minor(booked: BookedOccurrence) -> tuple[int, int]:
+    """What can be refunded of the money that pays for nothing, and in all. While a refund is being sent, no
+    other money can be."""
+    statement = booked.statement
+    free_minor = statement.owed_minor + statement.undecided_minor
+    return free_minor, free_minor if statement.sending_minor else statement.paid_minor
 
 
 def _require_success(job: Record[Job]) -> None:

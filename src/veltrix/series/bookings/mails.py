@@ -10,11 +10,15 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.commands.booked_occurrences import BookedOccurrence, is_same_person, without_cancelled_events
+from veltrix.commands.booked_occurrences import (
+    BookedOccurrence,
+    booking_statement,
+    is_same_person,
+    without_cancelled_events,
+)
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.domain.event import EventSpec
-from veltrix.domain.money.refunds import undecided_minor
 from veltrix.domain.passes import cards_of
 from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.rules.bookings import awaits_payment
@@ -42,7 +46,7 @@ from veltrix.series.bookings.mail_values import (
     OccurrenceTerms,
     RefundSummary,
 )
-from veltrix.series.bookings.refund_methods import describe_refunds_due, refunds_due_by_method
+from veltrix.series.bookings.refund_methods import describe_refunds_due, refundable_by_method
 from veltrix.series.bookings.refund_terms import BookedSpec, occurrence_refund_terms
 from veltrix.web.links import Links
 
@@ -156,6 +160,12 @@ class BookingMails:
         mail = await compose(booked, mail_language(person.locale, spec))
         await self._mailer.send(organizer, person.email, person.name, mail, once=once)
 
+    async def _with_events(self, booked: BookedRegistrations) -> list[BookedOccurrence]:
+        return [
+            BookedOccurrence(registration, (await self._event_cache.find(registration.event)).event)
+            for registration, _ in booked
+        ]
+
     async def _details(self, booked: BookedRegistrations, language: str) -> BookingDetails:
         now_ms = self._clock.now_ms()
         methods = {
@@ -163,10 +173,7 @@ class BookingMails:
             for registration, _ in booked
             if registration.payment is not UNSET and registration.total_minor()
         }
-        occurrences = [
-            BookedOccurrence(registration, (await self._event_cache.find(registration.event)).event)
-            for registration, _ in booked
-        ]
+        occurrences = await self._with_events(booked)
         booked_specs = [BookedSpec(*pair) for pair in booked]
         first = (
             None if await self._series_reader.is_sold_individually(occurrences[0].event) else booked_specs[0]
@@ -207,7 +214,7 @@ class BookingMails:
             language,
             title=_titles(booked, language),
             days=_format_starts(cancelled, language),
-            refund=_refund_summary(cancelled, language),
+            refund=_refund_summary(await self._with_events(cancelled), language),
             url=self._page_url(booked[0][0]),
         )
 
@@ -215,23 +222,26 @@ class BookingMails:
         title, url = _titles(booked, language), self._page_url(booked[0][0])
         if sent_minor:
             return BookingRefundedMail(language, title, _amount(sent_minor, booked, language), url)
-        return BookingRefundDecidedMail(language, title, _refund_summary(booked, language), url)
+        refund = _refund_summary(await self._with_events(booked), language)
+        return BookingRefundDecidedMail(language, title, refund, url)
 
     async def _payment_request_mail(self, booked: BookedRegistrations, language: str) -> DirectMail:
         first, spec = booked[0]
+        total_minor = booking_statement(await self._with_events(booked)).total_minor
         deadline_ms = min(registration.hold_deadline_ms or 0 for registration, _ in booked)
         return BookingHeldMail(
             language,
             title=_titles(booked, language),
             days=_format_starts(booked, language),
             deadline=format_instant(deadline_ms, spec.time_zone, language),
-            total=_amount(_total_minor(booked), booked, language),
+            total=_amount(total_minor, booked, language),
             url=self._page_url(first),
             details=await self._details(booked, language),
         )
 
     async def _confirmation_mail(self, booked: BookedRegistrations, language: str) -> DirectMail:
-        venues_differ, total_minor = len(_venues(booked, language)) > 1, _total_minor(booked)
+        venues_differ = len(_venues(booked, language)) > 1
+        total_minor = booking_statement(await self._with_events(booked)).total_minor
         occurrences = [
             ConfirmedOccurrence(
                 url=self._page_url(registration),
@@ -281,20 +291,14 @@ def _format_starts(booked: BookedRegistrations, language: str) -> list[str]:
     return [format_local_datetime(spec.starts_local, language) for _, spec in booked]
 
 
-def _refund_summary(cancelled: BookedRegistrations, language: str) -> RefundSummary:
-    registrations = [registration for registration, _ in cancelled]
-    if not registrations or any(undecided_minor(registration) for registration in registrations):
+def _refund_summary(cancelled: Sequence[BookedOccurrence], language: str) -> RefundSummary:
+    statement = booking_statement(cancelled)
+    if not cancelled or statement.undecided_minor:
         return RefundSummary()
-    currency = registrations[0].seats[0].currency
-    kept_minor = sum(registration.kept_minor() for registration in registrations)
     return RefundSummary(
-        kept=amount(kept_minor, currency, language) if kept_minor else "",
-        methods=describe_refunds_due(refunds_due_by_method(registrations), currency, language),
+        kept=amount(statement.fee_minor, statement.currency, language) if statement.fee_minor else "",
+        methods=describe_refunds_due(refundable_by_method(cancelled), statement.currency, language),
     )
-
-
-def _total_minor(booked: BookedRegistrations) -> int:
-    return sum(registration.total_minor() for registration, _ in booked)
 
 
 def _amount(minor: int, booked: BookedRegistrations, language: str) -> str:

@@ -7,13 +7,18 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from datetime import date
+from typing import Final
 
 from msgspec import UNSET
 
+from veltrix.commands.booked_occurrences import BookedOccurrence
 from veltrix.domain.money.payers import going_back
 from veltrix.domain.registration import Money, MoneySource, PaymentMethod, Registration
+from veltrix.domain.statement import holder_statement
 from veltrix.formatting.formats import amount, local_day
 from veltrix.texts import texts
+
+_METHODS: Final = {MoneySource.PROVIDER: "online", MoneySource.TRANSFER: "transfer"}
 
 
 def refund_method(registration: Registration) -> str:
@@ -35,6 +40,15 @@ def refunds_due_by_method(registrations: Iterable[Registration]) -> Mapping[str,
             amounts[refund_method(registration)] += max(
                 0, registration.payment.paid_minor - registration.total_minor()
             )
+    return +amounts
+
+
+def refundable_by_method(occurrences: Iterable[BookedOccurrence]) -> Mapping[str, int]:
+    """What the holder is refunded `online`, by bank `transfer` and `by_hand`, in minor units."""
+    amounts = Counter[str]()
+    for registration, event in occurrences:
+        for line in holder_statement([(event, registration)]).payments:
+            amounts[_METHODS.get(line.refund_source, "by_hand")] += line.refundable_minor
     return +amounts
 
 

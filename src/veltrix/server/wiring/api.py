@@ -59,7 +59,7 @@ from veltrix.registrations.reports import ReportOperations
 from veltrix.registrations.summaries import SummaryOperations
 from veltrix.series.exports import SeriesExportOperations
 from veltrix.series.operations import SeriesOperations
-from veltrix.series.rebooking_operations import RebookingOperations
+from veltrix.series.rebooking.operations import RebookingOperations
 from veltrix.series.revenue import SeriesRevenueOperations
 from veltrix.series.update_operations import SeriesUpdateOperations
 from veltrix.server.health import ProbeOperations
@@ -127,9 +127,7 @@ def _events(base: Foundation, features: Features) -> list[object]:
             base.stores.series,
             series.updates,
         ),
-        RebookingOperations(
-            base.ports.queries, base.ports.vault, base.settings, base.links, actions, series.rebooking
-        ),
+        RebookingOperations(base.ports.vault, base.settings, base.links, actions, series.rebooking),
         features.bookings.operations,
         BookingPaymentOperations(
             base.ports.queries,

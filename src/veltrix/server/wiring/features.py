@@ -54,7 +54,11 @@ from veltrix.series.passes.operations import PassOperations
 from veltrix.series.passes.sales import PassSaleOperations
 from veltrix.series.passes.sync import PassSaleSync
 from veltrix.series.passes.visits import PassVisits
-from veltrix.series.rebooking import Rebookings
+from veltrix.series.rebooking.job import RebookingJob
+from veltrix.series.rebooking.offers import Rebookings
+from veltrix.series.rebooking.rebooking_legacy import FindBuyer, LegacyRebookingJob
+from veltrix.series.rebooking.replacement import Replacements
+from veltrix.series.records import SeriesStore
 from veltrix.series.update_mails import SeriesUpdateMails
 from veltrix.series.updates import SeriesUpdates
 from veltrix.server.wiring.console import Console
@@ -207,17 +211,8 @@ class SeriesParts:
             self.generator,
             mails.series,
         )
-        self.rebooking = Rebookings(
-            base.ports,
-            base.signer,
-            base.event_cache,
-            base.submitter,
-            base.system_commands,
-            base.stores.refund_accounts,
-            runner,
-            self.generator,
-            registrations.register,
-            invoices.buyer,
+        self.rebooking = _rebookings(
+            base, runner, self.generator.store, registrations.register, invoices.buyer
         )
 
         self.pass_sales = PassSaleOperations(
@@ -471,6 +466,7 @@ class Features:
             series.generator.job_kind,
             series.updates.job_kind,
             series.rebooking.job_kind,
+            series.rebooking.legacy_job_kind,
             self.bookings.actions.job_kind,
             self.bookings.email_sync.job_kind,
             series.pass_sales.job_kind,
@@ -596,3 +592,14 @@ def _answer_retention(base: Foundation, jobs: JobParts) -> AnswerRetention:
         jobs.runner,
         jobs.files.delete_for_event,
     )
+
+
+def _rebookings(
+    base: Foundation, runner: JobRunner, store: SeriesStore, register: RegisterHandler, find_buyer: FindBuyer
+) -> Rebookings:
+    clock, cache, gateway = base.ports.clock, base.event_cache, base.submitter.gateway
+    commands, accounts = base.system_commands, base.stores.refund_accounts
+    replacements = Replacements(base.ports, base.signer, cache, base.submitter, store, register)
+    job = RebookingJob(clock, cache, gateway, commands, accounts, replacements)
+    legacy_job = LegacyRebookingJob(clock, cache, commands, accounts, replacements, find_buyer)
+    return Rebookings(base.ports, cache, gateway, runner, store, replacements, job, legacy_job)

@@ -220,7 +220,6 @@ def _series_pages(
     occurrences = SeriesPages(base.ports.queries, base.ports.clock, base.settings, pages, base.stores.series)
     return [
         RebookingPages(
-            base.ports.queries,
             base.signer,
             base.submitter,
             base.system_commands,

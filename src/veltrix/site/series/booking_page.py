@@ -18,11 +18,10 @@ from msgspec import UNSET
 from veltrix.commands.booked_occurrences import (
     BookedOccurrence,
     BookingLookup,
+    booking_statement,
     may_cancel_occurrence,
     refund_and_fee_if_cancelled,
     total_amount_due,
-    total_refund_due,
-    was_paid,
 )
 from veltrix.commands.event_cache import PUBLIC, EventCache
 from veltrix.commands.feature_interfaces import SeriesReader
@@ -32,7 +31,7 @@ from veltrix.domain.commands import Actor
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventSpec
 from veltrix.domain.identifiers import SERIES
-from veltrix.domain.money.refunds import Course, may_return_moved, undecided_minor
+from veltrix.domain.money.refunds import Course, may_return_moved
 from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.rules.bookings import awaits_payment, is_incomplete
 from veltrix.formatting.formats import amount, format_local_datetime, format_price
@@ -384,7 +383,7 @@ class BookingPart:
     ) -> list[str]:
         """The total, the amount due, and the refund and fee for `cancellable`; each is empty if zero."""
         sums = (
-            sum(occurrence.registration.total_minor() for occurrence in occurrences if occurrence.is_active),
+            booking_statement(occurrence for occurrence in occurrences if occurrence.is_active).total_minor,
             total_amount_due(occurrences),
             *refund_and_fee_if_cancelled(
                 cancellable, await self._booked_occurrences.cancellation_fees(cancellable, now_ms), now_ms
@@ -409,24 +408,17 @@ class BookingPart:
             for occurrence in occurrences
             if occurrence.registration.status is RegistrationStatus.CANCELLED
         ]
-        paid = [occurrence.registration for occurrence in cancelled if was_paid(occurrence.registration)]
-        if not paid:
+        statement = booking_statement(cancelled)
+        if not statement.payments:
             return None
-        refunds = [
-            refund
-            for registration in paid
-            if registration.payment
-            for refund in registration.payment.returned or ()
-        ]
         sums = {
-            "kept": sum(registration.kept_minor() for registration in paid),
-            "sent_back": sum(refund.amount_minor for refund in refunds),
-            "undecided" if any(map(undecided_minor, paid)) else "refund": total_refund_due(cancelled),
+            "kept": statement.fee_minor,
+            "sent_back": statement.refunded_minor,
+            "undecided" if statement.undecided_minor else "refund": statement.refundable_minor,
         }
-        currency = paid[0].seats[0].currency
         return CancelledOccurrencesView(
             [self._occurrence_link(occurrence, language) for occurrence in cancelled],
-            [(name, amount(minor, currency, language)) for name, minor in sums.items() if minor],
+            [(name, amount(minor, statement.currency, language)) for name, minor in sums.items() if minor],
         )
 
     async def _pay_button(
@@ -444,7 +436,7 @@ class BookingPart:
             payable = [occurrence for occurrence in occurrences if occurrence.registration in unpaid]
         if not payable:
             return ""
-        due = amount(sum(occurrence.due_minor for occurrence in payable), payer.seats[0].currency, language)
+        due = amount(total_amount_due(payable), payer.seats[0].currency, language)
         words = texts(language, "pages")
         return str(
             words["several_pay_now" if len(payable) > 1 else "pay_now"].format(amount=due, count=len(payable))

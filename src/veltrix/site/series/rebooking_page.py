@@ -13,16 +13,16 @@ from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain.commands import ReturnMoney
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import EventStatus
-from veltrix.domain.money.refunds import returnable_minor, undecided_minor
 from veltrix.domain.registration import ACTIVE
 from veltrix.domain.rules_versions import VERSION_7
+from veltrix.domain.statement import if_decided, statement_of
 from veltrix.formatting.formats import amount, format_local_datetime, format_short_weekday_instant
 from veltrix.jobs.system_commands import SystemCommands
-from veltrix.ports.queries import Queries
 from veltrix.ports.vault import Vault
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.series.occupancy import occupancy_of
-from veltrix.series.rebooking import Rebookings, due_again_minor
+from veltrix.series.rebooking.offers import Rebookings
+from veltrix.series.rebooking.replacement import due_again_minor
 from veltrix.site.common.pages import Pages
 from veltrix.site.registration.refund_status import RefundStatus
 from veltrix.site.registration.registration_page import RegistrationRenderer
@@ -86,9 +86,11 @@ class RebookingPart:
             )
             for occurrence in alternatives
         ]
-        due_minor = due_again_minor(subject.registration)
+        due_minor = due_again_minor(event, subject.registration)
         due = amount(due_minor, subject.registration.seats[0].currency, language) if due_minor else ""
-        from_ms = await self._rebookings.refunds_from_ms(subject.registration, subject.entry.event)
+        from_ms = await self._rebookings.replacements.refunds_from_ms(
+            subject.registration, subject.entry.event
+        )
         return {
             "dates": dates,
             "instead": None,
@@ -134,18 +136,18 @@ class RebookingPart:
         registration, event = subject.registration, subject.entry.event
         if subject.seat is not None or event.status is not EventStatus.CANCELLED or not event.spec.is_date:
             return 0
+        statement = statement_of(event, registration)
         used = any(seat.checked_in_ms is not None for seat in registration.seats)
-        if used or registration.status not in ACTIVE or undecided_minor(registration):
+        if used or registration.status not in ACTIVE or statement.undecided_minor:
             return 0
         if await self._refunds.refundable_after_chargeback_minor(subject) is not None:
             return 0
-        return returnable_minor(registration, cancelled=True)
+        return statement_of(event, if_decided(event, registration)).owed_minor - statement.owed_minor
 
 
 class RebookingPages:
     def __init__(
         self,
-        queries: Queries,
         signer: Signer,
         submitter: CommandSubmitter,
         system_commands: SystemCommands,
@@ -155,7 +157,6 @@ class RebookingPages:
         rebookings: Rebookings,
         part: RebookingPart,
     ) -> None:
-        self._queries = queries
         self._signer = signer
         self._submitter = submitter
         self._system_commands = system_commands
@@ -185,14 +186,11 @@ class RebookingPages:
         if subject.seat is not None:
             raise Problem("organizers_only")
         try:
-            new_id = await self._rebookings.rebook(
+            new_registration = await self._rebookings.rebook(
                 subject.registration, subject.entry.event, values.get("date", "")
             )
         except Problem as problem:
             return await self._registration_pages.page(request, subject, problem=problem)
-        new_registration = await self._queries.registration(new_id)
-        if new_registration is None:
-            raise Problem("overloaded").retry_after(1)
         link = self._signer.link(new_registration.id, new_registration.holder)
         return self._pages.redirect(request, f"/r/{link}", "&done=date")
 

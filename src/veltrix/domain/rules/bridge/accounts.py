@@ -159,6 +159,11 @@ def _payment_id(registration: Registration, money: Money) -> str:
     return payment_id(registration.event, scope, money.source, money.reference, str(money.at_ms or 0))
 
 
+def is_converted(registration: Registration, payment: ReceivedPayment) -> bool:
+    """Whether old rules recorded the payment. Its shares at other occurrences then have other ids."""
+    return payment.id == _payment_id(registration, Money(payment.source, 0, payment.reference, payment.at_ms))
+
+
 def _by_payment(registration: Registration, parts: Iterable[Money], total_minor: int = 0) -> Counter[str]:
     """The parts by payment id. What they lack of `total_minor` is money without a source."""
     amounts = Counter[str]()

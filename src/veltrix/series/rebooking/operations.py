@@ -13,11 +13,10 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain.identifiers import EVENT
 from veltrix.domain.registration import Registration
 from veltrix.ports.access import Scope
-from veltrix.ports.queries import Queries
 from veltrix.ports.vault import Vault
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.series.occupancy import occupancy_of
-from veltrix.series.rebooking import Rebookings
+from veltrix.series.rebooking.offers import Rebookings
 from veltrix.web.authorization import Audience
 from veltrix.web.links import Links
 from veltrix.web.operations import BY_REF, PUBLIC, BodySchema, Operation
@@ -61,14 +60,12 @@ _decoder = msgspec.json.Decoder(OtherDateIn)
 class RebookingOperations:
     def __init__(
         self,
-        queries: Queries,
         vault: Vault,
         settings: LiveSettings,
         links: Links,
         registrations: RegistrationOperations,
         rebookings: Rebookings,
     ) -> None:
-        self._queries = queries
         self._vault = vault
         self._settings = settings
         self._links = links
@@ -125,10 +122,7 @@ class RebookingOperations:
             raise Problem("date_taken")
         replacement = await self._rebookings.find_replacement(event.organizer, registration)
         if replacement is None or replacement.event != body.event:
-            new_id = await self._rebookings.rebook(registration, event, body.event)
-            replacement = await self._queries.registration(new_id)
-        if replacement is None:
-            raise Problem("overloaded").retry_after(1)
+            replacement = await self._rebookings.rebook(registration, event, body.event)
         return json_response(await self._out(subject, replacement))
 
     async def _out(self, subject: RegistrationAccess, replacement: Registration) -> NewDateOut:

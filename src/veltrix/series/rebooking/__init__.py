@@ -1,0 +1,1 @@
+"""Rebooking: moving a registration to another occurrence of its series."""

@@ -1,0 +1,211 @@
+"""The job that rebooks a registration, so that a crash leaves nobody with both occurrences or neither.
+
+It holds seats at the new occurrence, leaves the old one, and joins the new one with the prices and the money
+that were handed over (`domain/rules/rebooking.py`). Until it has left, it can fail and change nothing. After
+that it never gives up, because the money is in transit.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import partial
+from typing import NoReturn
+
+import msgspec
+from msgspec import UNSET
+
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.gateway import CommandGateway, DecidedCommand
+from veltrix.domain import limits
+from veltrix.domain.commands import (
+    Actor,
+    Command,
+    Envelope,
+    JoinOccurrence,
+    LeaveOccurrence,
+    ReleaseHold,
+)
+from veltrix.domain.identifiers import command_id
+from veltrix.domain.money.orders import order_of
+from veltrix.domain.outcomes import Decision, Outcome, Refusal
+from veltrix.domain.registration import (
+    SEATED,
+    Registration,
+    Seat,
+)
+from veltrix.domain.rules.lookup import addon_seats
+from veltrix.jobs.runner import JobContext, JobKind
+from veltrix.jobs.system_commands import SystemCommands
+from veltrix.observability.logging import get_logger
+from veltrix.ports.system import Clock
+from veltrix.records.bookings import (
+    RebookingRecord,
+)
+from veltrix.records.refund_accounts import RefundAccountStore
+from veltrix.series.rebooking.replacement import ROUTE, Replacements, keeps_confirmation, rebooking_booking_id
+from veltrix.web.problems import Problem
+
+_log = get_logger("registration")
+
+
+class RebookingParams(msgspec.Struct):
+    """The registration to rebook, the version of the `holder` who asked, and the new occurrence's event."""
+
+    registration: str
+    holder: int
+    to: str
+
+
+class Departure(msgspec.Struct):
+    """How to leave the old registration while it has this `version`. The seats correspond one by one."""
+
+    version: int
+    old_seats: tuple[int, ...]
+    new_seats: tuple[int, ...]
+    confirm: bool
+
+
+class RebookingProgress(msgspec.Struct, omit_defaults=True):
+    new_registration: str = ""
+    departure: Departure | None = None
+    refused_joins: int = 0
+
+
+_Context = JobContext[RebookingParams, RebookingProgress]
+
+
+class RebookingJob:
+    def __init__(
+        self,
+        clock: Clock,
+        event_cache: EventCache,
+        gateway: CommandGateway,
+        system_commands: SystemCommands,
+        refund_accounts: RefundAccountStore,
+        replacements: Replacements,
+    ) -> None:
+        self._clock = clock
+        self._event_cache = event_cache
+        self._gateway = gateway
+        self._commands = system_commands
+        self._refund_accounts = refund_accounts
+        self._replacements = replacements
+        self.job_kind = JobKind(
+            "series-rebooking", RebookingParams, RebookingProgress, self.step, must_finish=True
+        )
+
+    async def step(self, context: _Context) -> int | None:
+        """Hold the new seats, plan the departure, then leave and join. Each step is idempotent."""
+        progress = context.progress
+        old = await self._replacements.load(context.params.registration)
+        if not progress.new_registration:
+            progress.new_registration = (await self._hold_seats(context, old)).id
+            return 0
+        new = await self._replacements.load(progress.new_registration)
+        if progress.departure is None:
+            progress.departure = await self._plan_departure(context, old, new)
+            return 0
+        left = await self._leave(context, old, progress.departure)
+        if left.decision.refusal is Refusal.VERSION_CONFLICT:
+            progress.departure = None
+            return 0
+        if left.decision.outcome is not Outcome.ACCEPTED:
+            await self._abort(context, new)
+        try:
+            return await self._join(context, progress.departure, new)
+        except Problem as problem:  # none may end the job now
+            raise Problem("overloaded") from problem
+
+    async def _hold_seats(self, context: _Context, old: Registration) -> Registration:
+        to, booking = context.params.to, rebooking_booking_id(context.id)
+        await self._replacements.claim(context.organizer, old, RebookingRecord(to, job=context.id))
+        try:
+            return await self._replacements.register(
+                context, old, to, partial(replace, booking=booking, order=order_of(old))
+            )
+        except Problem as problem:
+            if not problem.is_retryable:
+                await self._release_claim(context)
+            raise
+
+    async def _plan_departure(self, context: _Context, old: Registration, new: Registration) -> Departure:
+        """Raises `Problem` if the new registration does not have what the old one has now."""
+        old_seats, new_seats = _seats_by_ticket(old), _seats_by_ticket(new)
+        if (
+            new.status not in SEATED
+            or not all(seat.has_place for seat in new_seats)
+            or [seat.category for seat in old_seats] != [seat.category for seat in new_seats]
+        ):
+            await self._abort(context, new)
+        event = (await self._event_cache.latest(old.event)).event
+        return Departure(
+            old.version,
+            tuple(seat.number for seat in old_seats),
+            tuple(seat.number for seat in new_seats),
+            keeps_confirmation(event, old),
+        )
+
+    async def _leave(self, context: _Context, old: Registration, departure: Departure) -> DecidedCommand:
+        entry, name = await self._event_cache.latest(old.event), f"{context.id}/leave-{departure.version}"
+        envelope = Envelope(
+            command_id((context.organizer, ROUTE, old.event, name)),
+            context.organizer,
+            old.event,
+            LeaveOccurrence(old.id, old.person, context.progress.new_registration, departure.old_seats),
+            Actor.SYSTEM,
+            self._clock.now_ms(),
+            entry.hashes.request(name.encode()),
+            holder=context.params.holder,
+            version=departure.version,
+        )
+        outcome = await self._gateway.append_and_wait(envelope, entry.partition, limits.WAIT_DEFAULT_S, "")
+        if not isinstance(outcome, DecidedCommand):
+            raise Problem("overloaded")
+        return outcome
+
+    async def _join(self, context: _Context, departure: Departure, new: Registration) -> int | None:
+        organizer, progress, replacements = context.organizer, context.progress, self._replacements
+        old = await replacements.load(context.params.registration)
+        assert old.account is not UNSET and old.account.rebooked is not None, "it has left"
+        claim = await replacements.claim(organizer, old, RebookingRecord(new.event, job=context.id))
+        await replacements.claims.change(claim, RebookingRecord(new.event, new.id, context.id))
+        await replacements.add_to_booking(organizer, old, new)
+        await self._refund_accounts.copy_to_rebooking(organizer, old, new, self._clock.now_ms())
+        command = JoinOccurrence(
+            new.id, new.person, departure.new_seats, old.account.rebooked, departure.confirm
+        )
+        decision = await self._submit(context, new, command, f"join-{progress.refused_joins}")
+        if decision.outcome is Outcome.ACCEPTED:
+            return None
+        _log.warning("job_interrupted", job=context.id, kind=self.job_kind.name, error=decision.detail)
+        progress.refused_joins += 1
+        return self._clock.now_ms() + round(limits.JOB_RETRY_MAX_S * 1000)
+
+    async def _abort(self, context: _Context, new: Registration) -> NoReturn:
+        """Release the new seats, and end the job with a problem."""
+        await self._submit(context, new, ReleaseHold(new.id), "release")
+        await self._release_claim(context)
+        raise Problem("date_taken")
+
+    async def _release_claim(self, context: _Context) -> None:
+        claims = self._replacements.claims
+        claim = await claims.get(context.organizer, context.params.registration)
+        if claim is not None and claim.value.job == context.id:
+            await claims.remove(context.organizer, claim.id)
+
+    async def _submit(self, context: _Context, new: Registration, command: Command, name: str) -> Decision:
+        """Raises `Problem` if the command is not decided yet, so that the step is retried."""
+        entry = await self._event_cache.latest(new.event)
+        decided = await self._commands.submit_named(entry, command, ROUTE, f"{context.id}/{name}")
+        if decided is None:
+            raise Problem("overloaded")
+        return decided.decision
+
+
+def _seats_by_ticket(registration: Registration) -> list[Seat]:
+    """Each active ticket, followed by its add-ons."""
+    return [
+        seat
+        for ticket in registration.tickets()
+        for seat in (ticket, *addon_seats(registration, ticket.number))
+    ]

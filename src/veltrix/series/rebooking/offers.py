@@ -1,0 +1,184 @@
+"""Finds the occurrences that a registration can be rebooked to, and starts the job that does it."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Final
+
+from msgspec import UNSET
+
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.gateway import CommandGateway
+from veltrix.domain import limits
+from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.money.refunds import may_return_moved
+from veltrix.domain.registration import (
+    ACTIVE,
+    Registration,
+)
+from veltrix.domain.rules.bookings import is_incomplete
+from veltrix.formatting.email_addresses import canonical_email
+from veltrix.jobs.runner import FINAL_JOB_STATUSES, Job, JobRunner, JobStatus
+from veltrix.ports.queries import EventView, Filter
+from veltrix.ports.registration import Ports
+from veltrix.records.store import Record
+from veltrix.schemas.personal_data import decrypt_registrations
+from veltrix.series.occupancy import occupancy_of
+from veltrix.series.occurrence_generator import series_api_key, upcoming_occurrences
+from veltrix.series.rebooking.job import RebookingJob, RebookingParams
+from veltrix.series.rebooking.rebooking_legacy import LegacyParams, LegacyRebookingJob
+from veltrix.series.rebooking.replacement import Replacements
+from veltrix.series.records import Series, SeriesStore
+from veltrix.web.problems import Problem
+
+_CANDIDATES_MAX: Final = 60
+_OFFERS_MAX: Final = 20
+_ATTEMPTS_MAX: Final = 20
+"""How often a holder can try to rebook to the same occurrence."""
+
+
+class Rebookings:
+    def __init__(
+        self,
+        ports: Ports,
+        event_cache: EventCache,
+        gateway: CommandGateway,
+        jobs: JobRunner,
+        series_store: SeriesStore,
+        replacements: Replacements,
+        job: RebookingJob,
+        legacy_job: LegacyRebookingJob,
+    ) -> None:
+        self._ports = ports
+        self._event_cache = event_cache
+        self._gateway = gateway
+        self._jobs = jobs
+        self._store = series_store
+        self._claims = replacements.claims
+        self.replacements = replacements
+        self.job_kind = job.job_kind
+        self.legacy_job_kind = legacy_job.job_kind
+
+    async def series_if_allowed(self, registration: Registration, event: Event) -> Series | None:
+        """The series, if this registration may be rebooked now. In a course, only a cancelled occurrence can
+        be replaced."""
+        if event.spec.series is None or registration.status not in ACTIVE:
+            return None
+        series = await self._store.get_cached(event.organizer, event.spec.series.id)
+        if series is None or series.occurrence_of(event.id) is None:
+            return None
+        if series.only_together and event.status is not EventStatus.CANCELLED:
+            return None
+        return series if _may_rebook(series, registration, event, self._ports.clock.now_ms()) else None
+
+    async def alternatives(self, registration: Registration, event: Event) -> list[EventView] | None:
+        """The next occurrences with room for the registration; None if it cannot be rebooked at all."""
+        now_ms, series = self._ports.clock.now_ms(), await self.series_if_allowed(registration, event)
+        if series is None or registration.is_practice or registration.visit is not UNSET:
+            return None
+        if await self._claims.get(event.organizer, registration.id) is not None:
+            return None
+        (decrypted,) = await decrypt_registrations(self._ports.vault, [registration])
+        email = "" if decrypted.person is None else canonical_email(decrypted.person.email) or ""
+        views = list[EventView]()
+        for occurrence in [
+            occurrence
+            for occurrence in upcoming_occurrences(series, now_ms)
+            if occurrence.event and occurrence.event != event.id
+        ][:_CANDIDATES_MAX]:
+            view = await self._ports.queries.event(occurrence.event)
+            if (
+                view is not None
+                and _can_take(view, registration, now_ms)
+                and not await self._is_registered(occurrence.event, email)
+            ):
+                views.append(view)
+            if len(views) == _OFFERS_MAX:
+                break
+        return views if views or not series.only_together else None
+
+    async def find_replacement(self, organizer: str, registration: Registration) -> Registration | None:
+        """The registration that replaced this one by rebooking."""
+        claim = await self._claims.get(organizer, registration.id)
+        if claim is None or not claim.value.registration:
+            return None
+        return await self._ports.queries.registration(claim.value.registration)
+
+    async def _is_registered(self, event: str, email: str) -> bool:
+        """Whether this address already has an active registration for the event."""
+        entry = await self._event_cache.find(event)
+        query = Filter(event, ACTIVE, entry.hashes.person(email))
+        return bool(await self._ports.queries.registrations(query, -1, 1))
+
+    async def rebook(self, registration: Registration, event: Event, to: str) -> Registration:
+        """Rebook a registration to the event `to`, and return the new registration. Raises `Problem`."""
+        job = await self._running_job(event.organizer, registration, to)
+        if job is None:
+            offered = await self.alternatives(registration, event)
+            if offered is None or to not in [view.event.id for view in offered]:
+                raise Problem("date_taken")
+            job = await self._start_job(registration, event, to)
+        job = await self._jobs.wait_for(job, limits.WAIT_MAX_S)
+        if job.value.status in (JobStatus.FAILED, JobStatus.STOPPED):
+            raise Problem(job.value.problem or "date_taken")
+        replacement = await self.find_replacement(event.organizer, registration)
+        if job.value.status is not JobStatus.DONE or replacement is None:
+            raise Problem("overloaded").retry_after(5)
+        return replacement
+
+    async def _running_job(self, organizer: str, registration: Registration, to: str) -> Record[Job] | None:
+        """The unfinished job of an earlier request for the same rebooking."""
+        claim = await self._claims.get(organizer, registration.id)
+        if claim is None or claim.value.to != to or claim.value.job is UNSET:
+            return None
+        job = await self._jobs.records.get(organizer, claim.value.job)
+        return None if job is None or job.value.status in FINAL_JOB_STATUSES else job
+
+    async def _start_job(self, registration: Registration, event: Event, to: str) -> Record[Job]:
+        assert event.spec.series is not None, "occurrences were offered"
+        key = series_api_key(event.organizer, event.spec.series.id)
+        partitions = [(await self._event_cache.find(event_id)).partition for event_id in (event.id, to)]
+        if all([await self._gateway.has_journal(partition) for partition in partitions]):
+            params = RebookingParams(registration.id, registration.holder, to)
+            start = partial(self._jobs.start, key, self.job_kind, params)
+            once = f"{registration.id} {registration.holder} {to}"
+        else:
+            start = partial(self._jobs.start, key, self.legacy_job_kind, LegacyParams(registration.id, to))
+            once = f"{registration.id} {to}"
+        job = await start(event=event.id, once=once)
+        for attempt in range(1, _ATTEMPTS_MAX):
+            if job.value.status is not JobStatus.FAILED:
+                break  # a failed attempt found no room, but now there is some
+            job = await start(event=event.id, once=f"{once} {attempt}")
+        return job
+
+
+def _may_rebook(series: Series, registration: Registration, event: Event, now_ms: int) -> bool:
+    """Whether the series allows rebooking and its deadline has not passed. Neither matters if the occurrence
+    was cancelled or moved. Tickets that were checked in or transferred are never rebooked."""
+    if is_incomplete(registration):  # it is paid together with the rest of its booking
+        return False
+    if any(seat.checked_in_ms is not None or seat.passed_on is not UNSET for seat in registration.seats):
+        return False
+    if event.status is EventStatus.CANCELLED or may_return_moved(event.spec, registration, now_ms):
+        return True
+    if event.status is EventStatus.ENDED or series.changeable_until is None:
+        return False
+    return now_ms < event.spec.starts_ms() - series.changeable_until * 3_600_000
+
+
+def _can_take(view: EventView, registration: Registration, now_ms: int) -> bool:
+    """Whether an occurrence takes registrations, has room for all seats, and has the same prices."""
+    spec, seats = view.event.spec, [seat for seat in registration.seats if seat.active]
+    if view.event.status is not EventStatus.OPEN or spec.starts_ms() <= now_ms or view.waiting:
+        return False
+    if spec.windows and not any(window.contains(now_ms) for window in spec.windows):
+        return False
+    free = {pool.key: pool.free for pool in view.pools}
+    for seat in seats:
+        category = spec.category(seat.category)
+        if category is None or category.price_minor != seat.price_minor or category.currency != seat.currency:
+            return False
+        for pool in category.pools:
+            free[pool] = free.get(pool, 0) - 1
+    return bool(seats) and min(free.values(), default=0) >= 0 and occupancy_of(view).free > 0

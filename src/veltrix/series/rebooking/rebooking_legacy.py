@@ -1,0 +1,199 @@
+"""Rebooking as release 0.7.0 does it, for the jobs that it began and for partitions that have no journal.
+
+The job holds seats at the new occurrence, moves each payment by a debit and a credit, confirms the hold,
+requests an invoice, and cancels the old registration. Release 0.7.0 must be able to continue it at any step.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from dataclasses import replace
+
+import msgspec
+from msgspec import UNSET, UnsetType
+
+from veltrix.commands.event_cache import EventCache
+from veltrix.domain.commands import (
+    Cancel,
+    Command,
+    ConfirmHold,
+    IssueInvoice,
+    RecordPayment,
+    Register,
+)
+from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.outcomes import Outcome
+from veltrix.domain.registration import (
+    ACTIVE,
+    SEATED,
+    InvoiceWish,
+    MoneySource,
+    PaymentMethod,
+    Registration,
+    RegistrationStatus,
+)
+from veltrix.domain.statement import statement_of
+from veltrix.formatting.formats import local_day
+from veltrix.jobs.runner import JobContext, JobKind
+from veltrix.jobs.system_commands import SystemCommands
+from veltrix.ports.system import Clock
+from veltrix.records.bookings import (
+    RebookingRecord,
+)
+from veltrix.records.refund_accounts import RefundAccountStore
+from veltrix.schemas.registration_requests import Buyer
+from veltrix.series.rebooking.replacement import ROUTE, Replacements, keeps_confirmation, rebooking_booking_id
+from veltrix.web.problems import Problem
+
+FindBuyer = Callable[[Registration], Awaitable[Buyer | None]]
+"""Finds the buyer on a registration's invoice, if an invoice was issued or requested."""
+
+
+class LegacyParams(msgspec.Struct):
+    """The registration to rebook, and the event of the new occurrence."""
+
+    registration: str
+    to: str
+
+
+class LegacyProgress(msgspec.Struct, omit_defaults=True):
+    """The first step saves the `new_registration`, and whether it is to be `confirmed`. The second saves the
+    `payments` to move as source, amount and reference, their `days`, and the indexes of those that a previous
+    holder made."""
+
+    confirmed: bool | UnsetType = UNSET
+    new_registration: str = msgspec.field(default="", name="made")
+    payments: list[tuple[MoneySource, int, str]] | UnsetType = msgspec.field(default=UNSET, name="money")
+    of_previous_holder: list[int] | UnsetType = msgspec.field(default=UNSET, name="of_giver")
+    days: list[str] | UnsetType = UNSET
+
+
+_Context = JobContext[LegacyParams, LegacyProgress]
+
+
+class LegacyRebookingJob:
+    def __init__(
+        self,
+        clock: Clock,
+        event_cache: EventCache,
+        system_commands: SystemCommands,
+        refund_accounts: RefundAccountStore,
+        replacements: Replacements,
+        find_buyer: FindBuyer,
+    ) -> None:
+        self._clock = clock
+        self._event_cache = event_cache
+        self._commands = system_commands
+        self._refund_accounts = refund_accounts
+        self._replacements = replacements
+        self._find_buyer = find_buyer
+        self.job_kind = JobKind("series-date", LegacyParams, LegacyProgress, self.step, must_finish=True)
+
+    async def step(self, context: _Context) -> int | None:
+        """Register at the new occurrence, note the payments, then move them and cancel the old registration.
+        Each of these three steps is saved and idempotent."""
+        progress = context.progress
+        old = await self._replacements.load(context.params.registration)
+        event = (await self._event_cache.latest(old.event)).event
+        if not progress.new_registration:
+            progress.confirmed = keeps_confirmation(event, old)
+            progress.new_registration = (await self._claim_and_register(context, old)).id
+            return 0
+        if progress.payments is UNSET:
+            self._note_payments(progress, event, old)
+            return 0
+        new = await self._replacements.load(progress.new_registration)
+        await self._move_payments(context, old, new)
+        new = await self._replacements.load(new.id)
+        await self._refund_accounts.copy_to_rebooking(context.organizer, old, new, self._clock.now_ms())
+        if progress.confirmed and new.status is RegistrationStatus.HELD:
+            await self._submit(context, new, ConfirmHold(new.id), "confirm")
+        if (request := new.invoice_wish) is not UNSET and request.together:
+            command = IssueInvoice(new.id, request.prefix, request.language, request.box)
+            await self._submit(context, new, command, "invoice")
+        if event.status is not EventStatus.CANCELLED and old.status in ACTIVE:
+            await self._submit(context, old, Cancel(old.id, moved=True), "cancel")
+        return None
+
+    async def _claim_and_register(self, context: _Context, old: Registration) -> Registration:
+        organizer, to, replacements = context.organizer, context.params.to, self._replacements
+        claim = await replacements.claim(organizer, old, RebookingRecord(to))
+
+        def complete(command: Register) -> Register:
+            if not context.progress.confirmed:
+                return command
+            return replace(
+                command, booking=rebooking_booking_id(context.id), invoice=_deferred_invoice(command, old)
+            )
+
+        try:
+            buyer = await self._find_buyer(old) if _is_invoice_recipient(old) else None
+            new = await replacements.register(context, old, to, complete, buyer)
+            if new.status not in SEATED:
+                await self._submit(context, new, Cancel(new.id), "leave")
+                raise Problem("date_taken")
+        except Problem as problem:
+            if not problem.is_retryable:
+                await replacements.claims.remove(organizer, old.id)
+            raise
+        await replacements.claims.change(claim, RebookingRecord(to, new.id))
+        await replacements.add_to_booking(organizer, old, new)
+        return new
+
+    def _note_payments(self, progress: LegacyProgress, event: Event, old: Registration) -> None:
+        """Note what is left of each payment, and the day on which it arrived unless that is today."""
+        zone, now_ms = event.spec.time_zone, self._clock.now_ms()
+        today = local_day(now_ms, zone).isoformat()
+        lines = [line for line in statement_of(event, old).payments if line.held_minor > line.sending_minor]
+        progress.payments = [
+            (line.payment.source, line.held_minor - line.sending_minor, line.payment.reference)
+            for line in lines
+        ]
+        progress.of_previous_holder = [index for index, line in enumerate(lines) if line.by_previous_holder]
+        days = [
+            line.payment.day or local_day(line.payment.at_ms or now_ms, zone).isoformat() for line in lines
+        ]
+        progress.days = ["" if day == today else day for day in days]
+
+    async def _move_payments(self, context: _Context, old: Registration, new: Registration) -> None:
+        """Debit the newest payment first, because a debit without a reference takes the newest money. A
+        payment that is being refunded right now is not moved."""
+        progress, credit_commands = context.progress, dict[int, RecordPayment]()
+        for index, (source, amount_minor, reference) in reversed(list(enumerate(progress.payments or ()))):
+            debit = RecordPayment(old.id, old.person, -amount_minor, reference, source, moved=True)
+            if await self._submit(context, old, debit, f"money-{index}"):
+                credit_commands[index] = RecordPayment(
+                    new.id, new.person, amount_minor, reference, source, moved=True,
+                    day=(progress.days[index] if progress.days else "") or UNSET,
+                    of_giver=index in (progress.of_previous_holder or ()) or UNSET,
+                )  # fmt: skip
+        for index in sorted(credit_commands):
+            await self._submit(context, new, credit_commands[index], f"money-{index}")
+
+    async def _submit(
+        self, context: _Context, registration: Registration, command: Command, name: str
+    ) -> bool:
+        """Submit a system command, and return whether it was accepted. Raises `Problem` if it is not decided
+        yet, so that the step is retried."""
+        entry = await self._event_cache.latest(registration.event)
+        settled = await self._commands.submit_named(entry, command, ROUTE, f"{context.id}/{name}")
+        if settled is None:
+            raise Problem("overloaded")
+        return settled.decision.outcome is Outcome.ACCEPTED
+
+
+def _is_invoice_recipient(registration: Registration) -> bool:
+    """Whether the registration's invoice, or the request for one, is its present holder's."""
+    if not registration.invoices:
+        return not registration.is_passed_on
+    last = registration.invoices[-1]
+    return not last.received and registration.is_theirs(last.holder)
+
+
+def _deferred_invoice(command: Register, old: Registration) -> InvoiceWish | UnsetType:
+    """Defer the invoice until the payments have been moved. For a bank transfer it would otherwise be issued
+    during the hold, and demand the money again."""
+    request, has_price = command.invoice, any(seat.price_minor for seat in old.active_seats())
+    if request is UNSET or request.receipt or command.payment is not PaymentMethod.TRANSFER or not has_price:
+        return request
+    return replace(request, together=True)

@@ -1,0 +1,242 @@
+"""Makes the registration that replaces another one in a rebooking: the same attendees, tickets, answers and
+refund deadlines at another occurrence."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, Final
+
+import msgspec
+from msgspec import UNSET
+
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.gateway import DecidedCommand
+from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
+from veltrix.domain import limits
+from veltrix.domain.commands import (
+    Actor,
+    Envelope,
+    Register,
+)
+from veltrix.domain.credentials import Signer
+from veltrix.domain.event import Event, EventSpec, EventStatus
+from veltrix.domain.money.refunds import percent_back
+from veltrix.domain.outcomes import Outcome
+from veltrix.domain.registration import (
+    Registration,
+    RegistrationStatus,
+    Source,
+)
+from veltrix.domain.rules.lookup import addon_seats
+from veltrix.domain.rules_versions import VERSION_10
+from veltrix.domain.statement import if_rebooked, statement_of
+from veltrix.encoding.encryption import DateBefore, EntryBefore, Person
+from veltrix.jobs.runner import AnyJobContext
+from veltrix.ports.registration import Ports
+from veltrix.records.bookings import (
+    BOOKING,
+    Booking,
+    BookingEntry,
+    BookingStage,
+    RebookingRecord,
+    booking_records,
+    rebooking_records,
+)
+from veltrix.records.store import Record
+from veltrix.registrations.register import RegisterHandler
+from veltrix.schemas.personal_data import PersonalData, decrypt_registrations
+from veltrix.schemas.registration_requests import Buyer, RegisterBody
+from veltrix.series.records import SeriesStore
+from veltrix.web.problems import Problem
+
+ROUTE: Final = "another date"
+_FULL_REFUND_PERCENT: Final = 100
+
+
+class Replacements:
+    """`claims` has one record for each rebooked registration, so that it cannot be rebooked twice."""
+
+    def __init__(
+        self,
+        ports: Ports,
+        signer: Signer,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        series_store: SeriesStore,
+        register: RegisterHandler,
+    ) -> None:
+        self._ports = ports
+        self._event_cache = event_cache
+        self._submitter = submitter
+        self._series_store = series_store
+        self._register = register
+        self._bookings = booking_records(ports.documents, signer, ports.entropy)
+        self.claims = rebooking_records(ports.documents, signer, ports.entropy)
+
+    async def claim(
+        self, organizer: str, old: Registration, wanted: RebookingRecord
+    ) -> Record[RebookingRecord]:
+        """Reserve a registration for one rebooking. Idempotent. Raises `Problem` if another one has it."""
+        record = self.claims.new(organizer, old.id, wanted, self._ports.clock.now_ms(), event=old.event)
+        (added,) = await self.claims.add(record)
+        stored = record if added else await self.claims.get(organizer, old.id)
+        if stored is None or (stored.value.to, stored.value.job) != (wanted.to, wanted.job):
+            raise Problem("date_taken")
+        return stored
+
+    async def register(
+        self,
+        context: AnyJobContext,
+        old: Registration,
+        to: str,
+        complete: Callable[[Register], Register],
+        buyer: Buyer | None = None,
+    ) -> Registration:
+        """Register at the event `to`, once for each job, which may `complete` the command. With a `buyer`, an
+        invoice is requested. Raises `Problem`."""
+        entry = await self._event_cache.find(to)
+        request = RequestIdentity(
+            ROUTE, context.job.by, f"{context.id}-register", generated_key=False, actor=Actor.ORGANIZER
+        )
+        earlier = await self._ports.queries.decision(self._submitter.command_id(request, entry))
+        if earlier is None:
+            envelope = await self._build_envelope(request, old, entry, buyer)
+            assert isinstance(envelope.body, Register)
+            envelope.body = complete(envelope.body)
+            outcome = await self._submitter.gateway.append_and_wait(
+                envelope, entry.partition, limits.WAIT_DEFAULT_S, ""
+            )
+            if not isinstance(outcome, DecidedCommand):
+                raise Problem("overloaded")
+            decision = outcome.decision
+        else:
+            decision, _ = earlier
+        if decision.outcome is not Outcome.ACCEPTED:
+            raise Problem("date_taken")
+        return await self.load(decision.subject)
+
+    async def load(self, registration_id: str) -> Registration:
+        """The latest version of a registration that exists. Raises `Problem` so that the step is retried."""
+        await self._ports.queries.barrier()
+        registration = await self._ports.queries.registration(registration_id)
+        if registration is None:
+            raise Problem("overloaded")
+        return registration
+
+    async def add_to_booking(self, organizer: str, old: Registration, new: Registration) -> None:
+        """Let the new registration lead to the rest of the old one's booking, if its buyer is rebooking."""
+        if old.booking is UNSET or old.is_passed_on or new.booking is UNSET:
+            return
+        old_booking = await self._bookings.get(organizer, old.booking)
+        original = old.booking if old_booking is None else old_booking.value.instead_of or old.booking
+        booking = Booking([BookingEntry(new.event, "", new.id)], BookingStage.CONFIRMED, original)
+        await self._bookings.add(
+            self._bookings.new(organizer, new.booking, booking, self._ports.clock.now_ms())
+        )
+
+    async def refunds_from_ms(self, registration: Registration, event: Event) -> int | None:
+        """The start time from which refund deadlines still count after rebooking, so that a later occurrence
+        does not restore a refund that has lapsed. None if nothing has lapsed. In a course, they always count
+        from the first occurrence."""
+        if registration.payment is UNSET or event.spec.series is None or due_again_minor(event, registration):
+            return None
+        from_ms = event.spec.starts_ms() - (registration.payment.lead_ms or 0)
+        series = await self._series_store.get_cached(event.organizer, event.spec.series.id)
+        if series is not None and series.only_together:
+            return from_ms
+        if not statement_of(event, registration).paid_minor or event.status is EventStatus.CANCELLED:
+            return None
+        percent = percent_back(event.spec, registration, self._ports.clock.now_ms())
+        return None if percent in (None, _FULL_REFUND_PERCENT) else from_ms
+
+    async def _build_envelope(
+        self, request: RequestIdentity, old: Registration, target: CachedEvent, buyer: Buyer | None
+    ) -> Envelope:
+        (decrypted,) = await decrypt_registrations(self._ports.vault, [old])
+        person = decrypted.person
+        if person is None:
+            raise Problem("person_erased")
+        await self._submitter.rules.require(target.partition, VERSION_10)
+        old_event = (await self._event_cache.latest(old.event)).event
+        body = _request_body(old, decrypted, person, old_event.spec)
+        if buyer is not None:
+            body["invoice"] = msgspec.to_builtins(buyer)
+        envelope = await self._register.build_envelope(
+            request, target, msgspec.convert(body, RegisterBody), Source.ORGANIZER, person.locale,
+            instead_of=DateBefore(old_event.spec.starts_local, person.booked_with_others(old)),
+            entry_before=await self._calendar_entry(old, person),
+        )  # fmt: skip
+        assert isinstance(envelope.body, Register)
+        from_ms, starts_ms = await self.refunds_from_ms(old, old_event), target.event.spec.starts_ms()
+        if from_ms is not None and from_ms < starts_ms:
+            envelope.body.lead_ms = starts_ms - from_ms
+        return envelope
+
+    async def _calendar_entry(self, registration: Registration, person: Person) -> EntryBefore | None:
+        """The holder's calendar entry for the old occurrence; None if the event's cancellation has removed
+        it."""
+        entry = await self._event_cache.latest(registration.event)
+        head = await self._ports.queries.head(entry.partition)
+        if entry.event.status is EventStatus.CANCELLED or head is None:
+            return None
+        return EntryBefore(*person.calendar_uid_and_sequence(registration.id, head.next_seq))
+
+
+def rebooking_booking_id(job: str) -> str:
+    """The id of the booking that keeps the new registration on hold until the money has moved."""
+    return BOOKING + job.partition("_")[2]
+
+
+def due_again_minor(event: Event, registration: Registration) -> int:
+    """The amount due at another occurrence because money for a cancelled one is refunded or being sent."""
+    statement = statement_of(event, registration)
+    if event.status is not EventStatus.CANCELLED or not (statement.refunded_minor or statement.sending_minor):
+        return 0
+    handover = if_rebooked(event, registration)
+    return sum(handover.prices_minor) - sum(funds.amount_minor for funds in handover.funds)
+
+
+def keeps_confirmation(event: Event, registration: Registration) -> bool:
+    """Whether the new registration is confirmed even if it is not fully paid."""
+    return registration.status is RegistrationStatus.CONFIRMED and not due_again_minor(event, registration)
+
+
+def _request_body(
+    registration: Registration, decrypted: PersonalData, person: Person, spec: EventSpec
+) -> dict[str, Any]:
+    """Build the request body that registers the same attendees with the same tickets."""
+    seats = []
+    for index, seat in enumerate(registration.seats):
+        if not seat.active or seat.addon is not UNSET:
+            continue
+        guest = decrypted.seats.get(seat.number)
+        attendee = person.attendees[index] if index < len(person.attendees) else None
+        answers = person.seat_answers[index] if index < len(person.seat_answers) else None
+        seat_body: dict[str, Any] = {"category": seat.category}
+        if guest is not None:
+            seat_body |= {"attendee": {"name": guest.name, "email": guest.email}, "answers": guest.answers}
+        else:
+            if attendee is not None:
+                seat_body["attendee"] = {"name": attendee.name} | (
+                    {"email": attendee.email} if attendee.email else {}
+                )
+            if answers:
+                seat_body["answers"] = answers
+        if addons := [addon.category for addon in addon_seats(registration, seat.number)]:
+            seat_body["addons"] = addons
+        seats.append(seat_body)
+    request_body = {
+        "contact": {"name": person.name, "email": person.email, "locale": person.locale},
+        "seats": seats,
+        "answers": person.answers,
+        "metadata": person.metadata,
+        "consents": [
+            {"key": consent.key, "version": consent.version}
+            | ({"time": consent.time} if consent.time else {})
+            for consent in person.consents
+            if consent.withdrawn is None
+        ],
+    }
+    if registration.payment is not UNSET and spec.payment is not None:
+        request_body["payment"] = registration.payment.method
+    return request_body
