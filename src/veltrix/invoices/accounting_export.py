@@ -14,31 +14,23 @@ from itertools import chain
 from typing import Annotated, Any, Final
 
 import msgspec
-from msgspec import UNSET, Meta
+from msgspec import Meta
 
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
-from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event, EventStatus
-from veltrix.domain.registration import Invoice, Registration, RegistrationStatus
+from veltrix.domain.registration import Invoice
 from veltrix.formatting.formats import language_of
+from veltrix.invoices.accounting_reader import BooksReader
 from veltrix.invoices.accounting_workbook import sheets_of
-from veltrix.invoices.content import read_texts
 from veltrix.invoices.layout import sheet_of
-from veltrix.invoices.monthly_report import MonthlyReport, ReportDocument
+from veltrix.invoices.monthly_report import ReportDocument
 from veltrix.invoices.operations import InvoiceOperations
 from veltrix.invoices.pdf import InvoiceRenderInput, draw
-from veltrix.invoices.uninvoiced_sales import needs_history
 from veltrix.jobs.files import TemporaryFiles
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.organizers.bulk.job_operations import AccountingProgress, JobOut, job_out
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
-from veltrix.ports.queries import Filter
-from veltrix.ports.registration import Ports
-from veltrix.records.bookings import rebooking_records
-from veltrix.registrations.history import facts_about
-from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.spreadsheets import xlsx_export
 from veltrix.web.operations import ORGANIZER, BodySchema, Operation
 from veltrix.web.requests import HttpRequest, HttpResponse, json_response
@@ -58,25 +50,23 @@ _decoder = msgspec.json.Decoder(BooksBody)
 
 
 class AccountingExport:
-    """Starts the jobs that write the books, and does them."""
+    """Starts and runs the jobs that write the books."""
 
     def __init__(
         self,
-        ports: Ports,
         settings: LiveSettings,
-        signer: Signer,
+        reader: BooksReader,
         jobs: JobRunner,
         files: TemporaryFiles,
         isolation: Isolation,
         operations: InvoiceOperations,
     ) -> None:
-        self._ports = ports
+        self._reader = reader
         self._settings = settings
         self._jobs = jobs
         self._files = files
         self._isolation = isolation
         self._operations = operations
-        self._taken = rebooking_records(ports.documents, signer, ports.entropy)
         self.job_kind = JobKind("invoice_books", BooksBody, AccountingProgress, self.step)
 
     @Operation(
@@ -86,14 +76,14 @@ class AccountingExport:
         "Write the books of a month",
         ORGANIZER,
         "All invoices and cancellations of all your events, with the payments and refunds of the month. When "
-        "the job is done, `getJobFile` downloads the file.",
+        "the job is done, `getJobFile` downloads the file. This closes a month that is over: its books never "
+        "change, and what is recorded for it later counts in the first open month.",
         scope=Scope.ADMIN,
         keyed=True,
         body=(BodySchema(BooksBody, example={"month": "2027-05"}),),
         answers={201: BodySchema(JobOut, meaning="The job")},
     )
     async def start(self, request: HttpRequest) -> HttpResponse:
-        """Start the job."""
         body = await request.json(_decoder, self._settings.current.body_max_bytes)
         started = await self._jobs.start(
             request.organizer_key,
@@ -109,94 +99,54 @@ class AccountingExport:
 
     async def step(self, context: _Context) -> int | None:
         """Write the whole file. If the process dies, another begins again."""
-        params, progress = context.params, context.progress
-        month = await self.read(context.organizer, params.month, context)
-        context.job.done, context.job.total = 0, len(month.documents)
-        taxes, unpaid = month.taxes(), month.open(language_of(context.job.language))
-        progress.taxes, progress.taxes_uninvoiced = taxes.invoiced, taxes.uninvoiced
-        progress.taxes_together = taxes.together
-        progress.open_invoices = unpaid[: limits.OPEN_INVOICES_LISTED]
-        workbook = await xlsx_export.write_workbook(
-            self._isolation, *sheets_of(month, language_of(context.job.language))
-        )
+        params, progress, language = context.params, context.progress, language_of(context.job.language)
+        books = await self._reader.read(context.organizer, params.month, context.give_way)
+        if books is None:
+            return 0
+        report = books.report
+        context.job.done, context.job.total = 0, len(report.documents)
+        progress.taxes, progress.taxes_uninvoiced, progress.taxes_together = report.taxes()
+        listed = report.open_invoices(language)[: limits.OPEN_INVOICES_LISTED]
+        progress.open_invoices = [summary for _, summary in listed]
+        workbook = await xlsx_export.write_workbook(self._isolation, *sheets_of(books, language))
         with workbook:
             if params.files:
                 name, content_type = f"{params.month}.zip", _ZIP
-                content: AsyncIterator[bytes] = self._archive(context, params.month, month, workbook.read())
+                content: AsyncIterator[bytes] = self._archive(context, report.documents, workbook.read())
             else:
                 name, content_type = f"{params.month}.xlsx", xlsx_export.XLSX
                 content = xlsx_export.chunks(workbook)
             progress.file = await self._files.write(context.organizer, "", name, content_type, content)
         return None
 
-    async def read(self, organizer: str, month: str, context: _Context) -> MonthlyReport:
-        """All documents and movements of a month, by event and number."""
-        queries, found = self._ports.queries, MonthlyReport(month)
-        after = ""
-        while views := await queries.events(organizer, after, limits.PAGE_MAX_ROWS):
-            for view in views:
-                if not context.key.sees(view.event.id):
-                    continue
-                arrival = -1
-                while page := await queries.registrations(
-                    Filter(view.event.id), arrival, limits.PAGE_MAX_ROWS
-                ):
-                    arrival = page[-1].arrival
-                    await self._add(found, view.event, page)
-                    await context.give_way()
-            after = views[-1].event.id
-        found.sort()
-        payers = list({each.registration.id: each.registration for each in found.movements}.values())
-        for begin in range(0, len(payers), limits.PAGE_MAX_ROWS):
-            some = payers[begin : begin + limits.PAGE_MAX_ROWS]
-            opened = await decrypt_registrations(self._ports.vault, some)
-            for each, data in zip(some, opened, strict=True):
-                found.names[each.id] = "" if data.person is None else data.person.name
-            await context.give_way()
-        return found
-
-    async def _add(self, found: MonthlyReport, event: Event, page: Sequence[Registration]) -> None:
-        invoiced = [each for each in page if each.invoices]
-        said = await read_texts(self._ports.vault, invoiced)
-        texts = {each.id: theirs for each, theirs in zip(invoiced, said, strict=True)}
-        for each in page:
-            facts = await facts_about(self._ports.queries, each) if needs_history(event, each) else []
-            history = [then for numbered in facts if (then := numbered.fact.registration) is not None]
-            found.add(event, each, texts.get(each.id, ()), history)
-            gone = event.status is EventStatus.CANCELLED or each.status is RegistrationStatus.CANCELLED
-            if gone and event.spec.series is not None and each.payment is not UNSET:
-                taken = await self._taken.get(event.organizer, each.id)
-                if taken is not None and taken.value.registration:
-                    found.add_change(event, each, taken.value.registration, taken.document.created_ms)
-
     async def _archive(
-        self, context: _Context, name: str, month: MonthlyReport, workbook: bytes
+        self, context: _Context, documents: Sequence[ReportDocument], workbook: bytes
     ) -> AsyncIterator[bytes]:
-        """The workbook, and the files of all documents. Two processes draw at the same time."""
+        """The workbook, and the files of all documents. Two processes render concurrently."""
         sink = _Sink()
         with zipfile.ZipFile(sink, "w") as archive:
-            archive.writestr(f"{name}.xlsx", workbook)
-            for some in _portions(month.documents):
+            archive.writestr(f"{context.params.month}.xlsx", workbook)
+            for batches in _batches(documents):
                 await context.give_way()
-                drawings = [await _sheets(part) for part in some]
-                looks = await self._operations.looks(some[0][0].event, chain(*drawings))
-                drawn = await asyncio.gather(
-                    *(draw(self._isolation, looks, part, background=True) for part in drawings)
+                inputs = [await _render_inputs(batch) for batch in batches]
+                looks = await self._operations.looks(batches[0][0].event, chain(*inputs))
+                rendered = await asyncio.gather(
+                    *(draw(self._isolation, looks, sheets, background=True) for sheets in inputs)
                 )
-                for part, sheets, pdfs in zip(some, drawings, drawn, strict=True):
-                    kept = [each.invoice for each in part if each.texts is not None]
-                    await _add_files(archive, kept, sheets, pdfs)
-                    context.job.done += len(part)
+                for batch, sheets, pdfs in zip(batches, inputs, rendered, strict=True):
+                    retained = [document.invoice for document in batch if document.texts is not None]
+                    await _add_files(archive, retained, sheets, pdfs)
+                    context.job.done += len(batch)
                 yield sink.taken()
         yield sink.taken()
 
 
-async def _sheets(documents: Sequence[ReportDocument]) -> list[InvoiceRenderInput]:
-    """What to draw. Registrations come in between."""
+async def _render_inputs(documents: Sequence[ReportDocument]) -> list[InvoiceRenderInput]:
+    """Yields to other tasks after each document."""
     sheets = []
-    for each in documents:
-        if each.texts is not None:
-            sheets.append(sheet_of(each.invoice, each.texts))
+    for document in documents:
+        if document.texts is not None:
+            sheets.append(sheet_of(document.invoice, document.texts))
             await asyncio.sleep(0)
     return sheets
 
@@ -222,11 +172,9 @@ class _Sink(io.RawIOBase):
         self._waiting = bytearray()
 
     def writable(self) -> bool:
-        """An archive asks for this."""
         return True
 
     def write(self, part: Any) -> int:
-        """Keep a part."""
         self._waiting += part
         return len(part)
 
@@ -236,13 +184,12 @@ class _Sink(io.RawIOBase):
         return waiting
 
 
-def _portions(documents: Sequence[ReportDocument]) -> Iterator[list[list[ReportDocument]]]:
-    """Documents of one event at a time, in two parts that are drawn together."""
-    together, begin = limits.INVOICES_TOGETHER, 0
+def _batches(documents: Sequence[ReportDocument]) -> Iterator[list[list[ReportDocument]]]:
+    """Documents of one event at a time, in up to two batches that are rendered concurrently."""
+    begin = 0
     while begin < len(documents):
-        some = [
-            each for each in documents[begin : begin + 2 * together] if each.event is documents[begin].event
-        ]
-        begin += len(some)
-        half = (len(some) + 1) // 2
-        yield [part for part in (some[:half], some[half:]) if part]
+        candidates = documents[begin : begin + 2 * limits.INVOICES_TOGETHER]
+        of_event = [document for document in candidates if document.event is candidates[0].event]
+        begin += len(of_event)
+        half = (len(of_event) + 1) // 2
+        yield [batch for batch in (of_event[:half], of_event[half:]) if batch]

@@ -3,15 +3,16 @@ totals of both."""
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterator, Mapping
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping
+from itertools import islice
 from typing import Any, Final
 
+from veltrix.domain import limits
 from veltrix.domain.money.invoicing import rate_sums
-from veltrix.domain.money.payment_reference import payment_reference
+from veltrix.invoices.accounting_payments import CashLine
+from veltrix.invoices.accounting_reader import Books
 from veltrix.invoices.content import gift_minor
 from veltrix.invoices.monthly_report import MonthlyReport, ReportDocument
-from veltrix.invoices.uninvoiced_sales import CashMovement, as_on_the_account
-from veltrix.organizers.bulk.job_operations import OpenInvoice
 from veltrix.spreadsheets.xlsx_export import Sheet
 from veltrix.spreadsheets.xlsx_writer import Column, ColumnType, SheetSpec
 from veltrix.texts import texts
@@ -41,82 +42,73 @@ _SUMMED: Final = (
 )
 
 
-def sheets_of(month: MonthlyReport, language: str) -> Iterator[Sheet]:
-    """The sheets."""
-    words = texts(language, "invoices")["books"]
-    payments = texts(language, "console")["payments"]
+def sheets_of(books: Books, language: str) -> Iterator[Sheet]:
+    words, report = texts(language, "invoices")["books"], books.report
 
-    def sheet(title: str, columns: Mapping[str, ColumnType], rows: list[list[Any]]) -> Sheet:
-        made = [Column(name, kind, words[name]) for name, kind in columns.items()]
-        return Sheet(SheetSpec(made, "UTC", title=words[title]), _once(rows))
+    def sheet(title: str, types: Mapping[str, ColumnType], rows: Iterable[list[Any]]) -> Sheet:
+        columns = [Column(name, kind, words[name]) for name, kind in types.items()]
+        return Sheet(SheetSpec(columns, "UTC", title=words[title]), _pages(rows))
 
-    yield sheet("documents", _DOCUMENTS, [row for each in month.documents for row in _rows(each, language)])
-    moved = as_on_the_account(month.movements, month.booking_of)
-    yield sheet("money", _MONEY, [_row(each, month, language, payments) for each in moved])
+    documents = (row for document in report.documents for row in _document_rows(report, document, language))
+    yield sheet("documents", _DOCUMENTS, documents)
+    yield sheet("money", _MONEY, (_cash_row(report, line, language) for line in books.cash_lines))
     taxes = [
-        [
-            words[f"{of}_taxes"],
-            each.currency,
-            each.tax_percent,
-            each.net_minor,
-            each.tax_minor,
-            each.total_minor,
-        ]
-        for of, some in month.taxes()._asdict().items()
-        for each in some
+        [words[f"{kind}_taxes"], tax.currency, tax.tax_percent, tax.net_minor, tax.tax_minor, tax.total_minor]
+        for kind, totals in report.taxes()._asdict().items()
+        for tax in totals
     ]
     yield sheet("taxes", _TAXES, taxes)
-    sums = month.sums()
+    sums = report.sums()
     rows = [
         [words[kind], currency, sums[currency, kind]]
         for currency in sorted({currency for currency, _ in sums})
         for kind in (*_SUMMED, *(["gifts"] if sums[currency, "gifts"] else []))
     ]
     yield sheet("sums", _SUMS, rows)
-    yield sheet("open", _OPEN, [_open_row(month, each) for each in month.open(language) if each.open_minor])
+    yield sheet("open", _OPEN, _open_rows(report, language))
 
 
-def _rows(document: ReportDocument, language: str) -> Iterator[list[Any]]:
-    """A row for each tax rate of a document."""
-    event, invoice, said = document
-    buyer = ["", "", ""] if said is None else [said.buyer.name, said.buyer.country, said.buyer.vat_id]
-    sign = -1 if invoice.cancels else 1
-    sums = rate_sums(invoice.lines)
-    for each in sums:
+def _document_rows(report: MonthlyReport, document: ReportDocument, language: str) -> Iterator[list[Any]]:
+    """A row for each VAT rate of a document."""
+    invoice, content = document.invoice, document.texts
+    buyer = None if content is None else content.buyer
+    for index, rate in enumerate(rate_sums(invoice.lines)):
         yield [
             invoice.name,
             invoice.date,
-            event.spec.title.best(language),
-            *buyer,
+            report.title(document.event.id, language),
+            *(("", "", "") if buyer is None else (buyer.name, buyer.country, buyer.vat_id)),
             invoice.about or "",
-            sign * gift_minor(invoice, said) if said is not None and each is sums[0] else 0,
-            each.tax_bp / 100,
+            document.signed(gift_minor(invoice, content)) if content is not None and index == 0 else 0,
+            rate.tax_bp / 100,
             invoice.currency,
-            sign * each.net_minor,
-            sign * each.tax_minor,
-            sign * each.gross_minor,
+            *map(document.signed, (rate.net_minor, rate.tax_minor, rate.gross_minor)),
         ]
 
 
-def _open_row(month: MonthlyReport, each: OpenInvoice) -> list[Any]:
-    said = month.last[each.registration].texts
-    buyer = "" if said is None else said.buyer.name
-    return [each.number, each.date, each.due or "", each.event_title, buyer, each.currency, each.open_minor]
+def _open_rows(report: MonthlyReport, language: str) -> Iterator[list[Any]]:
+    for document, invoice in report.open_invoices(language):
+        if invoice.open_minor:
+            buyer = "" if document.texts is None else document.texts.buyer.name
+            dates = invoice.date, invoice.due or ""
+            yield [invoice.number, *dates, invoice.event_title, buyer, invoice.currency, invoice.open_minor]
 
 
-def _row(movement: CashMovement, month: MonthlyReport, language: str, words: Mapping[str, Any]) -> list[Any]:
-    found = movement.registration
+def _cash_row(report: MonthlyReport, line: CashLine, language: str) -> list[Any]:
+    words = texts(language, "console")["payments"]
     return [
-        movement.day,
-        movement.event.spec.title.best(language),
-        month.names.get(found.id) or words["erased_person"],
-        ", ".join(month.invoice_names(found)),
-        words["sources"][movement.source],
-        movement.reference or payment_reference(found),
-        found.seats[0].currency,
-        movement.amount_minor,
+        line.entry.day,
+        report.title(line.row.event, language),
+        line.details.payer or words["erased_person"],
+        ", ".join(report.invoice_names(line.orders)),
+        words["sources"][line.entry.source],
+        line.details.reference or line.details.own_reference,
+        line.row.currency,
+        line.amount_minor,
     ]
 
 
-async def _once(rows: list[list[Any]]) -> AsyncIterator[list[list[Any]]]:
-    yield rows
+async def _pages(rows: Iterable[list[Any]]) -> AsyncIterator[list[list[Any]]]:
+    remaining = iter(rows)
+    while page := list(islice(remaining, limits.PAGE_MAX_ROWS)):
+        yield page

@@ -1,327 +1,262 @@
-"""Aggregates one month for the accounting export: invoices and credit notes, payments and refunds, VAT by
-rate, and the items still open at the month's end."""
+"""Adds up one month from documents and the journal: VAT by rate, the sums of both sides, and open invoices.
+
+VAT is due on an invoice's date, and for orders without an invoice when money moves. In the month of an
+order's first invoice, its earlier sales are taken back.
+"""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
-from msgspec import UNSET
-
-from veltrix.domain.event import Event, EventStatus
-from veltrix.domain.money.invoicing import other_lines, rate_sums, tax_in
-from veltrix.domain.registration import Invoice, Registration
-from veltrix.formatting.formats import local_day
+from veltrix.domain.account import Pot
+from veltrix.domain.event import Event, Text
+from veltrix.domain.journal import Charge, Entry, EntryKind
+from veltrix.domain.money.invoicing import rate_sums, tax_in
+from veltrix.domain.registration import Invoice
+from veltrix.invoices.accounting_payments import CASH_SIGNS, CashEntry, FactPosition
+from veltrix.invoices.closed_months import ClosedMonths, Closing
 from veltrix.invoices.content import InvoiceTexts, gift_minor, lacks_address
-from veltrix.invoices.uninvoiced_sales import CashMovement, with_sales
+from veltrix.invoices.uninvoiced_sales import Sale, SalesFold
 from veltrix.organizers.bulk.job_operations import OpenInvoice, TaxSum
-
-_MONTH: Final = len("2027-05")
-_DAY: Final = len("2027-05-31")
+from veltrix.ports.journal import JournalRow
 
 
 class ReportDocument(NamedTuple):
-    """A document of the month. `texts` is None after the legal period."""
+    """An invoice or credit note. `texts` is None after the legal retention period."""
 
     event: Event
+    registration: str
+    order: str
     invoice: Invoice
     texts: InvoiceTexts | None
 
+    def signed(self, amount_minor: int) -> int:
+        return -amount_minor if self.invoice.cancels else amount_minor
+
 
 class VatTotals(NamedTuple):
-    """VAT by currency and rate: of documents, of money without an invoice, and of both."""
+    """VAT by currency and rate: of documents, of sales without an invoice, and of both."""
 
     invoiced: list[TaxSum]
     uninvoiced: list[TaxSum]
     together: list[TaxSum]
 
 
-class _PassedOn(NamedTuple):
-    """A ticket of this event that came from a booking."""
-
-    booking: str
-    event: str
-
-
-_Key = str | tuple[str, int] | _PassedOn
-"""A booking, an event with the number of an invoice, or a ticket of a booking."""
-
-
-class _Earlier(NamedTuple):
-    """Money of an earlier month, and what it sold by tax rate."""
-
-    payer: str
-    key: _Key | None
-    amount_minor: int
-    currency: str
-    sold: Mapping[int, int]
-
-
 @dataclass(slots=True)
-class MonthlyReport:
-    """Collects registrations, then adds up.
+class _InvoicedOrder:
+    """An order at the end of the month. `since` is the month of its first document, and `unpaid_minor` is
+    what the month itself invoiced, less its money."""
 
-    Money belongs to the invoice that it pays for: `_owners` has the registration of each invoice, because a
-    ticket that was passed on stays on that of whoever bought it, and `_together` that of dates which were
-    booked together. `_givers` leads from the corrections of such a ticket to that invoice.
-    `last` has the last document of each registration at the end of the month, `_since` the month of its
-    first, and `names` who paid. `_given_up` has the dates that people had into the month or beyond, with the
-    month in which they changed, by the registration that they took instead. `_lowered` has what the first
-    correction after the month takes off an invoice for several dates, by its registration and their days.
-    `_going_on` has the bookings with a date that is not cancelled.
+    since: str
+    currency: str
+    documents: list[ReportDocument] = field(default_factory=list)
+    charged_minor: int = 0
+    paid_minor: int = 0
+    unpaid_minor: int = 0
+
+    def invoices(self) -> list[ReportDocument]:
+        return [document for document in self.documents if not document.invoice.cancels]
+
+    def valid_invoices(self) -> list[ReportDocument]:
+        """Those that no credit note cancels completely."""
+        invoices = (document.invoice for document in self.documents)
+        cancelled = {invoice.about for invoice in invoices if invoice.cancels and not invoice.partly}
+        return [document for document in self.invoices() if document.invoice.name not in cancelled]
+
+    def open_minor(self) -> int:
+        """Nobody owes more than is charged, even while the credit note for it is pending."""
+        invoiced_minor = sum(document.signed(document.invoice.total_minor()) for document in self.documents)
+        return max(0, min(invoiced_minor, self.charged_minor) - self.paid_minor)
+
+
+class MonthlyReport:
+    """Takes all of an organizer's documents, and then the facts of the journal up to `position`.
+
+    `shares`: under rules 10 or earlier, a transferred ticket got an order of its own, but stayed on the
+    previous holder's invoice. This has the order of that invoice for each such order.
     """
 
-    name: str
-    documents: list[ReportDocument] = field(default_factory=list)
-    movements: list[CashMovement] = field(default_factory=list)
-    last: dict[str, ReportDocument] = field(default_factory=dict)
-    names: dict[str, str] = field(default_factory=dict)
-    _owners: dict[tuple[str, int], str] = field(default_factory=dict)
-    _givers: dict[str, tuple[str, int]] = field(default_factory=dict)
-    _together: dict[str, Registration] = field(default_factory=dict)
-    _charged: Counter[str] = field(default_factory=Counter)
-    _earlier: list[_Earlier] = field(default_factory=list)
-    _given_up: dict[str, tuple[Registration, str]] = field(default_factory=dict)
-    _since: dict[str, str] = field(default_factory=dict)
-    _lowered: Counter[tuple[str, str]] = field(default_factory=Counter)
-    _going_on: set[str] = field(default_factory=set)
-
-    def add(
+    def __init__(
         self,
-        event: Event,
-        found: Registration,
-        said: Sequence[InvoiceTexts | None],
-        history: Sequence[Registration],
+        month: str,
+        closed: ClosedMonths,
+        position: Mapping[int, int],
+        titles: Mapping[str, Text],
+        documents: Iterable[ReportDocument],
+        shares: Mapping[str, str],
     ) -> None:
-        """Add a registration with the texts of its invoices. `history`: see `with_sales`."""
-        if found.booking is not UNSET and self._goes_on(event):
-            self._going_on.add(found.booking)
-        for invoice, texts in zip(found.invoices or (), said, strict=True):
-            if invoice.received:
-                self._givers[found.id] = event.id, invoice.number
-                continue
-            self._owners[event.id, invoice.number] = found.id
-            self._since.setdefault(found.id, invoice.date[:_MONTH])
-            if found.booking is not UNSET and other_lines(invoice, found):
-                self._together[found.booking] = found
-            document = ReportDocument(event, invoice, texts)
-            if invoice.date[:_MONTH] == self.name:
-                self.documents.append(document)
-            if invoice.date[:_MONTH] <= self.name:
-                if not (invoice.cancels and invoice.partly):
-                    self.last[found.id] = document
-                self._charged[found.id] += _signed(invoice, invoice.total_minor())
-        later = [
-            each for each in found.invoices or () if not each.received and each.date[:_MONTH] > self.name
-        ]
-        for invoice in later:
-            for line in invoice.lines:
-                if line.day and invoice.date == later[0].date:
-                    self._lowered[found.id, line.day[:_DAY]] -= _signed(
-                        invoice, line.price_minor * len(line.seats)
-                    )
-        for each in with_sales(event, found, history):
-            if each.day[:_MONTH] == self.name:
-                self.movements.append(each)
-            elif each.day[:_MONTH] < self.name and (_key(found) or event.spec.series is not None):
-                currency = found.seats[0].currency
-                self._earlier.append(_Earlier(found.id, _key(found), each.amount_minor, currency, each.sold))
+        self.month = month
+        self.documents: list[ReportDocument] = []
+        """Those of the month, by event and number."""
+        self.cash_entries: list[CashEntry] = []
+        self._closed = closed
+        self._position = position
+        self._titles = titles
+        self._shares = shares
+        self._orders: dict[str, _InvoicedOrder] = {}
+        self._sales = SalesFold()
+        self._origins: dict[tuple[str, str], FactPosition] = {}
+        self._sums = Counter[tuple[str, str]]()
+        self._uninvoiced = Counter[tuple[str, int]]()
+        for document in sorted(documents, key=lambda document: (document.event.id, document.invoice.number)):
+            self._add_document(document)
+        for order in self._orders.values():
+            order.documents.sort(key=lambda document: document.invoice.date)
 
-    def _goes_on(self, event: Event) -> bool:
-        """Whether an event was not cancelled by the end of the month."""
-        changed = local_day(event.changed_ms, event.spec.time_zone).isoformat()[:_MONTH]
-        return event.status is not EventStatus.CANCELLED or changed > self.name
+    def _add_document(self, document: ReportDocument) -> None:
+        invoice = document.invoice
+        month = self._closed.month_of_document(invoice.date, document.event.id, invoice.number)
+        if month > self.month:
+            return
+        order_id = self._shares.get(document.order, document.order)
+        order = self._orders.setdefault(order_id, _InvoicedOrder(month, invoice.currency))
+        order.since = min(order.since, month)
+        order.documents.append(document)
+        if month == self.month:
+            self.documents.append(document)
+            total_minor = document.signed(invoice.total_minor())
+            order.unpaid_minor += total_minor
+            self._sums[invoice.currency, "cancellations" if invoice.cancels else "invoices"] += total_minor
+            if document.texts is not None:
+                self._sums[invoice.currency, "gifts"] += document.signed(gift_minor(invoice, document.texts))
 
-    def add_change(self, event: Event, found: Registration, instead: str, at_ms: int) -> None:
-        """Somebody took another date, and their money went along. Until then, it paid for this one."""
-        month = local_day(at_ms, event.spec.time_zone).isoformat()[:_MONTH]
-        if month >= self.name:
-            self._given_up[instead] = found, month
+    def add_fact(self, rows: Sequence[JournalRow]) -> None:
+        """Add all rows of one fact. Its sales count on the day on which its money moved, if any did."""
+        fact = rows[0]
+        if fact.seq > self._position.get(fact.partition, 0):
+            return
+        charges = [row.row for row in rows if isinstance(row.row, Charge)]
+        entries = [row.row for row in rows if isinstance(row.row, Entry)]
+        day = next((entry.day for entry in entries if entry.kind in CASH_SIGNS), fact.row.day)
+        for charge in charges:
+            if (order := self._invoiced(charge.order)) and self._month_of(fact, charge.day) <= self.month:
+                order.charged_minor += charge.amount_minor
+        for row in rows:
+            if isinstance(row.row, Entry):
+                self._add_entry(row, row.row)
+        for sale in self._sales.apply(fact.registration, charges, entries):
+            self._add_sale(fact, self._month_of(fact, day), sale)
 
-    def booking_of(self, found: Registration) -> str:
-        """The booking that a registration's money came for, also if it went along to another date since."""
-        while found.id in self._given_up:
-            found = self._given_up[found.id][0]
-        return found.booking or ""
-
-    def invoice_names(self, found: Registration) -> list[str]:
-        """The invoices that a registration's money is for: its own, or those of all its dates."""
-        while (given := self._given_up.get(found.id)) and given[1] > self.name:
-            found = given[0]
-        owner = (
-            found if found.invoices else self._together.get(found.booking or found.from_booking or "", found)
+    def _add_entry(self, row: JournalRow, entry: Entry) -> None:
+        if entry.kind is EntryKind.ALLOCATION:
+            return
+        origin = self._origins.setdefault(
+            (row.registration, entry.refund or entry.payment), FactPosition(row.partition, row.seq)
         )
-        return [each.name for each in owner.invoices or () if not each.cancels]
+        is_leaving = entry.to_pot in (Pot.OUTSIDE, Pot.TRANSIT)
+        amount_minor = -entry.amount_minor if is_leaving else entry.amount_minor
+        month, order = self._month_of(row, entry.day), self._invoiced(entry.order)
+        if order is not None and month <= self.month:
+            order.paid_minor += amount_minor
+        if month != self.month:
+            return
+        if order is not None:
+            order.unpaid_minor -= amount_minor
+        else:
+            self._sums[row.currency, "overpaid"] += amount_minor
+        if entry.kind is EntryKind.MOVE:  # these add up to zero, unless money is in transit at midnight
+            self._sums[row.currency, "overpaid"] -= amount_minor
+        else:
+            self._sums[row.currency, "refunds" if entry.refund else "payments"] += amount_minor
+            self.cash_entries.append(CashEntry(row, entry, origin))
 
-    def sort(self) -> None:
-        """Bring everything into its order: documents by event and number, money by day."""
-        self.documents.sort(key=lambda each: (each.event.id, each.invoice.number))
-        self.movements.sort(key=lambda each: each.day)
+    def _add_sale(self, fact: JournalRow, month: str, sale: Sale) -> None:
+        order = self._invoiced(sale.order)
+        if order is None:
+            if month == self.month:
+                self._uninvoiced[fact.currency, sale.tax_bp] += sale.amount_minor
+                self._sums[fact.currency, "overpaid"] -= sale.amount_minor
+        elif month < order.since and self._month_of(fact, order.since) == self.month:
+            self._uninvoiced[fact.currency, sale.tax_bp] -= sale.amount_minor
+            order.unpaid_minor -= sale.amount_minor
+
+    def _month_of(self, fact: JournalRow, day: str) -> str:
+        return self._closed.month_of_fact(day, fact.partition, fact.seq)
+
+    def _invoiced(self, order_id: str) -> _InvoicedOrder | None:
+        return self._orders.get(self._shares.get(order_id, order_id))
+
+    def title(self, event: str, language: str) -> str:
+        return self._titles[event].best(language)
+
+    def invoice_names(self, order_ids: Iterable[str]) -> list[str]:
+        """The invoices that these orders had at the end of the month."""
+        orders = filter(None, map(self._invoiced, order_ids))
+        return list(dict.fromkeys(document.invoice.name for order in orders for document in order.invoices()))
 
     def sums(self) -> Counter[tuple[str, str]]:
-        """What all of a kind add up to, by currency and kind. Cancellations and refunds are negative. Of
-        payments and refunds, `uninvoiced` is the part of people who have no invoice. `unpaid` and `overpaid`
-        are the rest of the difference between both sides. `open` is what all open invoices add up to."""
-        sums, open_minor = Counter[tuple[str, str]](), Counter[tuple[str, str]]()
-        for event, invoice, said in self.documents:
-            total_minor = _signed(invoice, invoice.total_minor())
-            sums[invoice.currency, "gifts"] += (
-                0 if said is None else _signed(invoice, gift_minor(invoice, said))
-            )
-            sums[invoice.currency, "cancellations" if invoice.cancels else "invoices"] += total_minor
-            open_minor[invoice.currency, self._buyer(self._owners[event.id, invoice.number])] += total_minor
-        for each in self.movements:
-            currency, owner = (
-                each.registration.seats[0].currency,
-                self._paid_for(each.registration.id, _key(each.registration)),
-            )
-            sums[currency, "payments" if each.amount_minor > 0 else "refunds"] += each.amount_minor
-            if owner:
-                open_minor[currency, owner] -= each.amount_minor
-            else:
-                sums[currency, "uninvoiced"] += each.sold_minor
-                sums[currency, "overpaid"] += each.amount_minor - each.sold_minor
-        for owner, earlier in self._invoiced_later():
-            sums[earlier.currency, "uninvoiced"] -= sum(earlier.sold.values())
-            open_minor[earlier.currency, owner] -= sum(earlier.sold.values())
-        for (currency, _), minor in open_minor.items():
-            sums[currency, "unpaid" if minor > 0 else "overpaid"] += abs(minor)
-        for unpaid in self.open():
-            sums[unpaid.currency, "open"] += unpaid.open_minor
+        """The totals by currency and kind; `cancellations` and `refunds` are negative.
+
+        Documents and `uninvoiced` sales differ from the money by `unpaid` less `overpaid`. `open` is the sum
+        of all open invoices.
+        """
+        sums = self._sums.copy()
+        for (currency, _), amount_minor in self._uninvoiced.items():
+            sums[currency, "uninvoiced"] += amount_minor
+        for order in self._orders.values():
+            if unpaid_minor := order.unpaid_minor:
+                sums[order.currency, "unpaid" if unpaid_minor > 0 else "overpaid"] += abs(unpaid_minor)
+            if open_minor := order.open_minor():
+                sums[order.currency, "open"] += open_minor
         return sums
 
-    def open(self, language: str = "") -> list[OpenInvoice]:
-        """The invoices that were not paid at the end of the month, or that lack the buyer's address, also
-        earlier ones, the oldest first. For a cancelled event, nobody owes anything, unless its invoice is
-        also for dates that take place."""
-        left_minor = Counter[str]()
-        for registration, charged_minor in self._charged.items():
-            left_minor[self._buyer(registration)] += charged_minor
-        paid = [(each.registration.id, _key(each.registration), each.amount_minor) for each in self.movements]
-        paid += [(each.payer, each.key, each.amount_minor) for each in self._earlier]
-        for payer, key, amount_minor in paid:
-            if owner := self._paid_for(payer, key):
-                left_minor[owner] -= amount_minor
-        left_minor.subtract(self._not_corrected_yet())
-        shared = {first.id for booking, first in self._together.items() if booking in self._going_on}
-        found = []
-        for registration, (event, invoice, said) in self.last.items():
-            lacks = said is not None and lacks_address(invoice, said)
-            takes_place = self._goes_on(event) or registration in shared
-            is_open = left_minor[registration] > 0 and takes_place
-            if is_open or lacks:
-                found.append(
-                    OpenInvoice(
-                        event.id,
-                        event.spec.title.best(language),
-                        registration,
-                        invoice.name,
-                        invoice.date,
-                        invoice.due or None,
-                        left_minor[registration] if is_open else 0,
-                        invoice.currency,
-                        lacks,
-                    )
-                )
-        return sorted(found, key=lambda each: (each.due or each.date, each.number))
+    def open_invoices(self, language: str) -> list[tuple[ReportDocument, OpenInvoice]]:
+        """The invoices of this and earlier months that were unpaid at its end, or that lack the buyer's
+        address; the longest overdue first."""
+        listed = []
+        for order_id, order in self._orders.items():
+            valid, open_minor = order.valid_invoices(), order.open_minor()
+            if not valid and not open_minor:
+                continue
+            own = [document for document in valid if document.order == order_id]
+            document = (own or valid or order.invoices())[-1]
+            event, registration, _, invoice, texts = document
+            needs_address = texts is not None and lacks_address(invoice, texts)
+            if open_minor or needs_address:
+                summary = OpenInvoice(
+                    event.id, self.title(event.id, language), registration, invoice.name, invoice.date,
+                    invoice.due or None, open_minor, invoice.currency, needs_address,
+                )  # fmt: skip
+                listed.append((document, summary))
+        return sorted(listed, key=lambda pair: (pair[1].due or pair[1].date, pair[1].number))
 
     def taxes(self) -> VatTotals:
-        """The VAT of the month. Sales without an invoice count when their money comes or goes back,
-        and are taken back in the month in which they get one."""
-        invoiced, others = dict[tuple[str, int], TaxSum](), Counter[tuple[str, int]]()
-        for _, invoice, _ in self.documents:
-            for each in rate_sums(invoice.lines):
-                amounts = each.net_minor, each.tax_minor, each.gross_minor
-                signed = [_signed(invoice, minor) for minor in amounts]
-                _add(invoiced, invoice.currency, each.tax_bp, *signed)
-        for moved in self.movements:
-            if not self._paid_for(moved.registration.id, _key(moved.registration)):
-                for tax_bp, minor in moved.sold.items():
-                    others[moved.registration.seats[0].currency, tax_bp] += minor
-        for _, earlier in self._invoiced_later():
-            for tax_bp, minor in earlier.sold.items():
-                others[earlier.currency, tax_bp] -= minor
-        uninvoiced, together = dict[tuple[str, int], TaxSum](), dict[tuple[str, int], TaxSum]()
-        for (currency, tax_bp), gross_minor in others.items():
+        invoiced, uninvoiced, together = (dict[tuple[str, int], TaxSum]() for _ in range(3))
+        for document in self.documents:
+            for rate in rate_sums(document.invoice.lines):
+                amounts = document.signed(rate.gross_minor), document.signed(rate.tax_minor)
+                for totals in (invoiced, together):
+                    _add_tax(totals, document.invoice.currency, rate.tax_bp, *amounts)
+        for (currency, tax_bp), gross_minor in self._uninvoiced.items():
             tax_minor = tax_in(abs(gross_minor), tax_bp) * (1 if gross_minor > 0 else -1)
-            _add(uninvoiced, currency, tax_bp, gross_minor - tax_minor, tax_minor, gross_minor)
-        for sums in (invoiced, uninvoiced):
-            for (currency, tax_bp), one in sums.items():
-                _add(together, currency, tax_bp, one.net_minor, one.tax_minor, one.total_minor)
-        return VatTotals(*([sums[of] for of in sorted(sums)] for sums in (invoiced, uninvoiced, together)))
+            for totals in (uninvoiced, together):
+                _add_tax(totals, currency, tax_bp, gross_minor, tax_minor)
+        return VatTotals(
+            *([totals[key] for key in sorted(totals)] for totals in (invoiced, uninvoiced, together))
+        )
 
-    def _not_corrected_yet(self) -> Counter[str]:
-        """Refunds that an invoice for several dates shows only after the month, by its registration. Nobody
-        owes them."""
-        refunded, found = Counter[tuple[str, str]](), Counter[str]()
-        for each in self.movements:
-            owner = self._paid_for(each.registration.id, _key(each.registration)) or ""
-            if each.amount_minor < 0 and owner in self.last and each.day >= self.last[owner].invoice.date:
-                refunded[owner, each.event.spec.starts_local[:_DAY]] -= each.amount_minor
-        for (owner, _), minor in (refunded & self._lowered).items():
-            found[owner] += minor
-        return found
-
-    def _invoiced_later(self) -> Iterator[tuple[str, _Earlier]]:
-        """Money that earlier months count as without an invoice, and whose invoice of this month it pays."""
-        for each in self._earlier:
-            owner = self._paid_for(each.payer, each.key)
-            if owner and not self._paid_for(each.payer, each.key, at_start=True):
-                yield owner, each
-
-    def _paid_for(self, payer: str, key: _Key | None, *, at_start: bool = False) -> str | None:
-        """The registration whose invoice the money of this one was for at the month's end, or its start."""
-
-        def passed(month: str) -> bool:
-            return month < self.name if at_start else month <= self.name
-
-        before, changed = self._given_up.get(payer, (None, ""))
-        if (
-            before
-            and not passed(changed)
-            and (owner := self._paid_for(before.id, _key(before), at_start=at_start))
-        ):
-            return owner
-        owner = self._owner(key)
-        return owner if owner and passed(self._since[owner]) else None
-
-    def _owner(self, key: _Key | None) -> str | None:
-        """The registration whose invoice money is for."""
-        if isinstance(key, _PassedOn):
-            # One of the first date has its own part of the invoice, if it is on it.
-            first = self._together.get(key.booking)
-            return None if first is None or first.event == key.event else self._buyer(first.id)
-        if isinstance(key, tuple):
-            owner = self._owners.get(key)
-            return owner and self._buyer(owner)
-        found = self._together.get(key or "")
-        return None if found is None else self._buyer(found.id)
-
-    def _buyer(self, registration: str) -> str:
-        """The registration that had the first invoice for the tickets of this one."""
-        giver = self._givers.get(registration)
-        return (giver and self._owner(giver)) or registration
+    def closing(self) -> Closing:
+        """What is needed to make the same report again."""
+        numbers: dict[str, set[int]] = {}
+        for document in self.documents:
+            numbers.setdefault(document.event.id, set()).add(document.invoice.number)
+        events = {*numbers, *(cash.row.event for cash in self.cash_entries)}
+        events.update(summary.event for _, summary in self.open_invoices(""))
+        return Closing(
+            self.month,
+            dict(self._position),
+            {event: frozenset(event_numbers) for event, event_numbers in numbers.items()},
+            {event: self._titles[event] for event in sorted(events)},
+        )
 
 
-def _key(found: Registration) -> _Key | None:
-    """What leads to the invoice that a registration's money is for: one of its own, or of a booking."""
-    if found.invoices:
-        return found.event, found.invoices[0].number
-    if found.from_booking is not UNSET:
-        return _PassedOn(found.from_booking, found.event)
-    return found.booking or None
-
-
-def _signed(invoice: Invoice, minor: int) -> int:
-    return -minor if invoice.cancels else minor
-
-
-def _add(
-    sums: dict[tuple[str, int], TaxSum], currency: str, tax_bp: int, net: int, tax: int, gross: int
+def _add_tax(
+    totals: dict[tuple[str, int], TaxSum], currency: str, tax_bp: int, gross_minor: int, tax_minor: int
 ) -> None:
-    found = sums.setdefault((currency, tax_bp), TaxSum(currency, tax_bp / 100, 0, 0, 0))
-    found.net_minor += net
-    found.tax_minor += tax
-    found.total_minor += gross
+    total = totals.setdefault((currency, tax_bp), TaxSum(currency, tax_bp / 100, 0, 0, 0))
+    total.net_minor += gross_minor - tax_minor
+    total.tax_minor += tax_minor
+    total.total_minor += gross_minor

@@ -5,19 +5,17 @@ from random import Random
 import pytest
 
 from tests.support.house import a_house, person, strong_key
-from tests.support.invoices.business import ADDRESS, SELLER, TAXED
+from tests.support.invoices.business import ADDRESS, SELLER, TAXED, sheets_of_month
 from tests.support.payments.shop import eventually
 from tests.support.series.bookings import book, booking
 from veltrix.domain import limits
 from veltrix.domain.event import EventStatus
 from veltrix.domain.money.invoicing import open_invoice
 from veltrix.invoices.content import owed_minor
-from veltrix.invoices.monthly_report import MonthlyReport
 from veltrix.ports.queries import Filter
 
 SEEDS = 5
 STEPS = 14
-DIFFERENCES = ("unpaid", "overpaid", "uninvoiced")
 
 
 class Office:
@@ -74,16 +72,6 @@ class Office:
             found = await self.house.service.base.ports.queries.registration(each.id)
             await self.post(found, "payments", amount_minor=await self.due_minor(found))
 
-    async def books(self):
-        """This month."""
-        found, base = await self.registrations(), self.house.service.base
-        month = MonthlyReport(found[0].invoices[0].date[:7])
-        for each in found:
-            month.add(
-                (await base.event_cache.latest(each.event)).event, each, [None] * len(each.invoices or ()), ()
-            )
-        return month
-
     async def difference_minor(self):
         """By how much the documents exceed the money."""
         found = await self.registrations()
@@ -117,9 +105,9 @@ async def test_the_documents_add_up_to_the_money(monkeypatch, seed, dates):
             return await office.difference_minor() == 0
 
         await eventually(adds_up)
-        month = await office.books()
-        assert month.open() == []
-        assert [kind for (_, kind), minor in month.sums().items() if minor and kind in DIFFERENCES] == []
+        _, _, sums, open_invoices = await sheets_of_month(house)
+        assert open_invoices == []
+        assert [row[-1] for row in sums[4:]] == [0] * 4, "nothing is uninvoiced, unpaid, overpaid or open"
         first = (await office.registrations())[0]
         await office.post(first, "invoices", buyer=ADDRESS | {"order": "last"})
         assert await office.difference_minor() == 0

@@ -882,7 +882,6 @@ async def test_people_ask_until_six_months_after_the_event(monkeypatch):
             assert ("Get an invoice" not in page, "please ask the organizer" in page) == (is_over, is_over)
 
 
-@pytest.mark.xfail(reason="payments and refunds are ordered by timestamp, and store no sequence number")
 async def test_money_of_one_millisecond_is_booked_in_its_order():
     """A payment that follows a refund is no second sale, even if both have the same timestamp."""
     async with a_business(payment={"transfer": BANK}) as (house, event):

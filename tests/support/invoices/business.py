@@ -1,7 +1,6 @@
 """An organizer who issues invoices, and readers of the documents."""
 
 import io
-import zipfile
 from contextlib import asynccontextmanager
 
 import pypdfium2
@@ -81,9 +80,9 @@ def words(pdf):
     return "\n".join(page.get_textpage().get_text_range() for page in pages).replace("\u00a0", " ")
 
 
-async def books(house, month):
-    """The archive of a month."""
-    started = await house.organizer.post("/v1/invoice-books", json={"month": month})
+async def books(house, month, *, files=True):
+    """The archive of a month; without `files`, its workbook."""
+    started = await house.organizer.post("/v1/invoice-books", json={"month": month, "files": files})
     assert started.status_code == 201, started.text
 
     async def written():
@@ -94,9 +93,13 @@ async def books(house, month):
     return (await house.organizer.get(f"/v1/jobs/{started.json()['id']}/file")).content
 
 
+async def workbook_rows(house, month):
+    """The rows of each sheet of a month's workbook, without the headings."""
+    workbook = CalamineWorkbook.from_filelike(io.BytesIO(await books(house, month, files=False)))
+    return [workbook.get_sheet_by_name(name).to_python()[1:] for name in workbook.sheet_names]
+
+
 async def sheets_of_month(house, month=""):
     """The rows of a month's workbook without the taxes: documents, money, sums and open invoices."""
-    month = month or local_today().strftime("%Y-%m")
-    with zipfile.ZipFile(io.BytesIO(await books(house, month))) as archive:
-        sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
-    return [sheets.get_sheet_by_index(at).to_python()[1:] for at in (0, 1, 3, 4)]
+    documents, money, _, sums, open_invoices = await workbook_rows(house, month or f"{local_today():%Y-%m}")
+    return [documents, money, sums, open_invoices]

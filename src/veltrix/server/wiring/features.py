@@ -11,6 +11,7 @@ from veltrix.door.ticket_list import DoorListOperations, DoorTicketReader
 from veltrix.imports.jobs import ImportJobs
 from veltrix.imports.run import Importer
 from veltrix.invoices.accounting_export import AccountingExport
+from veltrix.invoices.accounting_reader import BooksReader
 from veltrix.invoices.booking_invoices import BookingInvoices
 from veltrix.invoices.corrections import InvoiceReviewer
 from veltrix.invoices.issuer import InvoiceDetailsOperations
@@ -393,9 +394,8 @@ class InvoiceHandlers:
             base.isolation,
         )
         self.exports = AccountingExport(
-            base.ports,
             base.settings,
-            base.signer,
+            BooksReader(base.ports, base.signer, base.journal),
             jobs.runner,
             jobs.files,
             base.isolation,

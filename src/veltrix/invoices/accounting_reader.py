@@ -1,0 +1,161 @@
+"""Reads the books of a month from the ledger and the journal, and closes the month if it is over."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+from veltrix.commands.buyers import find_buyer
+from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
+from veltrix.domain.event import Event
+from veltrix.domain.journal import Entry
+from veltrix.domain.money.payment_reference import payment_reference
+from veltrix.domain.registration import Registration
+from veltrix.domain.rules.bridge.accounts import account_of, order_of_invoice
+from veltrix.formatting.formats import local_day
+from veltrix.invoices.accounting_payments import CashDetails, CashEntry, CashLine, FactPosition, cash_lines
+from veltrix.invoices.closed_months import ClosingStore
+from veltrix.invoices.content import read_texts
+from veltrix.invoices.monthly_report import MonthlyReport, ReportDocument
+from veltrix.jobs.runner import Throttle
+from veltrix.journal.journal import Journal
+from veltrix.ports.journal import JournalRow
+from veltrix.ports.queries import Filter
+from veltrix.ports.registration import Ports
+from veltrix.schemas.personal_data import decrypt_payloads
+
+
+class Books(NamedTuple):
+    report: MonthlyReport
+    cash_lines: list[CashLine]
+
+
+class BooksReader:
+    def __init__(self, ports: Ports, signer: Signer, journal: Journal) -> None:
+        self._ports = ports
+        self._journal = journal
+        self._closings = ClosingStore(ports.documents, signer, ports.entropy)
+
+    async def read(self, organizer: str, month: str, give_way: Throttle) -> Books | None:
+        """None if another month was closed meanwhile, so that this one must be read again."""
+        now_ms = self._ports.clock.now_ms()
+        closed = await self._closings.load(organizer)
+        closing = closed.closings.get(month)
+        latest = await self._journal.catch_up()
+        events = await self._load_events(organizer)
+        titles = {event.id: event.spec.title for event in events.values()}
+        report = MonthlyReport(
+            month,
+            closed,
+            latest if closing is None else closing.position,
+            titles if closing is None else titles | closing.titles,
+            *await self._load_documents(events.values(), give_way),
+        )
+        async for rows in self._facts(organizer, give_way):
+            report.add_fact(rows)
+        lines = cash_lines(await self._with_details(report.cash_entries, events, give_way))
+        closes = closing is None and _is_over(month, events.values(), now_ms)
+        if closes and not await self._closings.add(organizer, closed, report.closing(), now_ms):
+            return None
+        return Books(report, lines)
+
+    async def _load_events(self, organizer: str) -> dict[str, Event]:
+        events: dict[str, Event] = {}
+        after = ""
+        while views := await self._ports.queries.events(organizer, after, limits.PAGE_MAX_ROWS):
+            events |= {view.event.id: view.event for view in views}
+            after = views[-1].event.id
+        return events
+
+    async def _load_documents(
+        self, events: Iterable[Event], give_way: Throttle
+    ) -> tuple[list[ReportDocument], dict[str, str]]:
+        """All documents, and the `shares` of `MonthlyReport`."""
+        documents: list[ReportDocument] = []
+        received: dict[str, tuple[str, int]] = {}
+        for event in events:
+            arrival = -1
+            while page := await self._ports.queries.registrations(
+                Filter(event.id), arrival, limits.PAGE_MAX_ROWS
+            ):
+                arrival = page[-1].arrival
+                invoiced = [registration for registration in page if registration.invoices]
+                all_texts = await read_texts(self._ports.vault, invoiced)
+                for registration, own_texts in zip(invoiced, all_texts, strict=True):
+                    for invoice, texts in zip(registration.invoices or (), own_texts, strict=True):
+                        order = order_of_invoice(registration, invoice)
+                        if invoice.received:
+                            received[order] = event.id, invoice.number
+                        else:
+                            documents.append(ReportDocument(event, registration.id, order, invoice, texts))
+                await give_way()
+        return documents, _invoiced_orders(received, documents)
+
+    async def _facts(self, organizer: str, give_way: Throttle) -> AsyncIterator[list[JournalRow]]:
+        """The organizer's rows, fact by fact."""
+        rows: list[JournalRow] = []
+        after = None
+        while page := await self._journal.rows(organizer, after=after, limit=limits.PAGE_MAX_ROWS):
+            for row in page:
+                if rows and (row.partition, row.seq) != (rows[0].partition, rows[0].seq):
+                    yield rows
+                    rows = []
+                rows.append(row)
+            after = page[-1].position
+            await give_way()
+        if rows:
+            yield rows
+
+    async def _with_details(
+        self, entries: Sequence[CashEntry], events: Mapping[str, Event], give_way: Throttle
+    ) -> list[tuple[CashEntry, CashDetails]]:
+        details: dict[tuple[FactPosition, str], CashDetails] = {}
+        described = []
+        for cash in entries:
+            key = cash.origin, cash.entry.refund or cash.entry.payment
+            if key not in details:
+                details[key] = await self._load_details(events[cash.row.event], cash)
+                if len(details) % limits.JOB_CHUNK == 0:
+                    await give_way()
+            described.append((cash, details[key]))
+        return described
+
+    async def _load_details(self, event: Event, cash: CashEntry) -> CashDetails:
+        """Where old rules did not record the payer, the holder of that time stands for them."""
+        queries, (partition, seq) = self._ports.queries, cash.origin
+        (numbered,) = await queries.facts(partition, seq - 1, 1)
+        original = numbered.fact.registration
+        assert original is not None, "only facts about a registration have rows"
+        present = await queries.registration(original.id) or original
+        buyer = await find_buyer(queries, present, cash.entry.payer)
+        event_id, box = (event.id, original.box) if buyer is None else (buyer.registration.event, buyer.box)
+        (payer,) = await decrypt_payloads(self._ports.vault, event_id, [box])
+        reference = _reference(event, original, cash.entry)
+        return CashDetails(reference, payment_reference(original), "" if payer is None else payer.name)
+
+
+def _reference(event: Event, registration: Registration, entry: Entry) -> str:
+    account = account_of(event.spec, registration)
+    references = {payment.id: payment.reference for payment in account.payments}
+    references |= {refund.id: refund.reference for refund in account.refunds}
+    return references.get(entry.refund or entry.payment, "")
+
+
+def _invoiced_orders(
+    received: Mapping[str, tuple[str, int]], documents: Iterable[ReportDocument]
+) -> dict[str, str]:
+    """For each order that received a part of an invoice, given by event and number, the order that first had
+    those tickets. A ticket may have been transferred several times."""
+    orders = {(document.event.id, document.invoice.number): document.order for document in documents}
+    first_orders: dict[str, str] = {}
+    for order, invoice in sorted(received.items(), key=lambda item: item[1]):
+        previous = orders.get(invoice, order)
+        first_orders[order] = first_orders.get(previous, previous)
+    return first_orders
+
+
+def _is_over(month: str, events: Iterable[Event], now_ms: int) -> bool:
+    """Whether the month has ended in the time zones of all events."""
+    zones = {event.spec.time_zone for event in events} or {"UTC"}
+    return all(f"{local_day(now_ms, zone):%Y-%m}" > month for zone in zones)

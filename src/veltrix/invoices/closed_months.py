@@ -1,0 +1,79 @@
+"""Closed months. A month is closed once it is over and its books have been made.
+
+Its closing records what the books were made from, so that they come out the same ever after. Whatever is
+recorded later with a day in a closed month counts in the first month that was still open for it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+import msgspec
+
+from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
+from veltrix.domain.event import Text
+from veltrix.ports.documents import Documents
+from veltrix.ports.system import Entropy
+from veltrix.records.store import RecordStore
+
+_MONTH_CHARS: Final = len("2027-05")
+
+
+class Closing(msgspec.Struct, frozen=True):
+    """`position` is the last fact of each partition that the books have read. `documents` are the numbers of
+    the month's invoices and credit notes, and `titles` what the books call their events, both by event."""
+
+    month: str
+    position: dict[int, int]
+    documents: dict[str, frozenset[int]]
+    titles: dict[str, Text]
+
+
+class ClosedMonths:
+    """An organizer's closings, as they were read. Days may be given as months."""
+
+    def __init__(self, closings: Iterable[Closing]) -> None:
+        self.closings = {closing.month: closing for closing in closings}
+
+    def month_of_fact(self, day: str, partition: int, seq: int) -> str:
+        """The month in which a fact's row with this day counts."""
+        month = day[:_MONTH_CHARS]
+        while (closing := self.closings.get(month)) and seq > closing.position.get(partition, 0):
+            month = _next_month(month)
+        return month
+
+    def month_of_document(self, day: str, event: str, number: int) -> str:
+        """The month in which an invoice or credit note counts."""
+        month = day[:_MONTH_CHARS]
+        while (closing := self.closings.get(month)) and number not in closing.documents.get(event, ()):
+            month = _next_month(month)
+        return month
+
+
+class ClosingStore:
+    """Closings are numbered, so of two that were prepared concurrently only one is stored. Therefore each has
+    a position at or after those of all earlier ones, and cannot push a row into a month that is closed."""
+
+    def __init__(self, documents: Documents, signer: Signer, entropy: Entropy) -> None:
+        self._records = RecordStore(documents, signer, entropy, "closed_month", Closing)
+
+    async def load(self, organizer: str) -> ClosedMonths:
+        closings: list[Closing] = []
+        before = None
+        while page := await self._records.page(organizer, limits.PAGE_MAX_ROWS, before=before):
+            closings += [record.value for record in page]
+            before = page[-1].document.created_ms, page[-1].id
+        return ClosedMonths(closings)
+
+    async def add(self, organizer: str, earlier: ClosedMonths, closing: Closing, now_ms: int) -> bool:
+        """Store a closing whose position was taken after `earlier` was loaded. Returns False and stores
+        nothing if any month has been closed since."""
+        number = str(len(earlier.closings) + 1)
+        return all(await self._records.add(self._records.new(organizer, number, closing, now_ms)))
+
+
+def _next_month(month: str) -> str:
+    year, index = divmod(int(month[:4]) * 12 + int(month[5:]), 12)
+    return f"{year:04}-{index + 1:02}"

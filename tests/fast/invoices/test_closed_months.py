@@ -1,0 +1,299 @@
+"""The books of a month that is over never change once they have been made."""
+
+import asyncio
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from datetime import date
+
+from tests.support.house import person, strong_key
+from tests.support.invoices.business import ADDRESS, BANK, SELLER, a_business, invoiced, workbook_rows
+from tests.support.payments.shop import a_shop, begun, bought, came, eventually, noticed
+from tests.support.series.bookings import book, booking
+from tests.support.series.series import jump
+from veltrix.domain import limits
+from veltrix.invoices.accounting_reader import BooksReader
+
+FEBRUARY, MARCH, APRIL = "2031-02", "2031-03", "2031-04"
+BOB = {"name": "Bob", "email": "bob@example.org"}
+
+
+def category(key, amount_minor, tax_percent, **more):
+    price = {"amount_minor": amount_minor, "currency": "EUR"}
+    return {"key": key, "title": key, "price": price, "tax_percent": tax_percent, **more}
+
+
+OFFER = {
+    "pools": [{"key": "main", "capacity": 99}],
+    "payment": {"transfer": BANK, "at_door": True},
+    "categories": [category("std", 4000, 19), category("meal", 1500, 7, addon_to=["std"])],
+}
+
+
+@dataclass
+class Books:
+    documents: list
+    payments: list
+    taxes: list
+    sums: list
+    open_invoices: list
+
+    @property
+    def sales(self):
+        """Gross, by VAT rate."""
+        return {row[2]: row[-1] for row in self.taxes if row[0] == "Together" and row[-1]}
+
+    @property
+    def amounts(self):
+        return [row[-1] for row in self.payments]
+
+
+class Treasurer:
+    def __init__(self, house, event):
+        self.house, self.event = house, event
+
+    async def post(self, registration, action, **body):
+        response = await self.house.organizer.post(
+            f"/v1/registrations/{registration}/{action}", json=body, headers={"idempotency-key": strong_key()}
+        )
+        assert response.status_code == 200, response.text
+
+    async def order(self, name="Ada", seats=1):
+        response = await self.house.register(self.event, person(name, seats, payment="at_door"))
+        return response.json()["registration"]["id"]
+
+    async def pay(self, registration, amount_minor, **more):
+        await self.post(registration, "payments", amount_minor=amount_minor, **more)
+
+    async def newest_registration(self):
+        page = await self.house.organizer.get(f"/v1/events/{self.event}/registrations")
+        return page.json()["items"][-1]["id"]
+
+    async def books(self, month):
+        """Also checks that both sides of the sums agree."""
+        books = Books(*await workbook_rows(self.house, month))
+        if books.sums:
+            invoices, credited, paid, refunded, uninvoiced, unpaid, overpaid, _ = (
+                round(row[-1] * 100) for row in books.sums
+            )
+            assert invoices + credited + uninvoiced == paid + refunded + unpaid - overpaid
+            assert paid + refunded == round(sum(books.amounts) * 100)
+        return books
+
+    async def close_february(self):
+        jump(self.house, "2031-03-09T12:00")
+        return await self.books(FEBRUARY)
+
+
+@asynccontextmanager
+async def in_february():
+    async with a_business(**OFFER) as (house, event):
+        jump(house, "2031-02-10T12:00")
+        yield Treasurer(house, event)
+
+
+async def test_the_refund_of_a_transferred_ticket_counts_in_its_own_month():
+    """The sale stays, and both lines name the payer."""
+    async with in_february() as treasurer:
+        ada = await treasurer.order()
+        await treasurer.pay(ada, 4000)
+        february = await treasurer.close_february()
+        await treasurer.post(ada, "transfer", seat=1, contact=BOB)
+        bob = await treasurer.newest_registration()
+        await treasurer.post(bob, "cancel")
+        await treasurer.pay(bob, -4000)
+        march = await treasurer.books(MARCH)
+        assert await treasurer.books(FEBRUARY) == february
+        assert (february.sales, march.sales) == ({19: 40}, {19: -40})
+        lines = [(row[2], row[-1]) for row in february.payments + march.payments]
+        assert lines == [("Ada", 40), ("Ada", -40)]
+
+
+async def test_a_later_addon_has_its_own_rate():
+    """It takes nothing from the ticket's sale, even before that month is closed."""
+    async with in_february() as treasurer:
+        ada = await treasurer.order()
+        await treasurer.pay(ada, 4000)
+        jump(treasurer.house, "2031-03-09T12:00")
+        await treasurer.post(ada, "addons", seat=1, category="meal")
+        await treasurer.pay(ada, 1500)
+        assert [(await treasurer.books(month)).sales for month in (FEBRUARY, MARCH)] == [{19: 40}, {7: 15}]
+
+
+async def test_instalments_with_one_reference_are_separate_payments():
+    """Each counts in its month, and two of one day are two lines."""
+    async with in_february() as treasurer:
+        ada, transfer = await treasurer.order(), {"source": "transfer", "reference": "rent"}
+        await treasurer.pay(ada, 2000, **transfer)
+        jump(treasurer.house, "2031-03-09T12:00")
+        await treasurer.pay(ada, 1000, **transfer)
+        await treasurer.pay(ada, 1000, **transfer)
+        february, march = await treasurer.books(FEBRUARY), await treasurer.books(MARCH)
+        assert (february.amounts, february.sales) == ([20], {19: 20})
+        assert (march.amounts, march.sales) == ([10, 10], {19: 20})
+
+
+async def test_a_refund_that_fails_comes_back_in_the_month_of_the_failure():
+    """The payment and the refund stay in theirs."""
+    async with a_shop(categories=OFFER["categories"]) as (house, provider, event):
+        await house.organizer.put("/v1/invoice-details", json=SELLER)
+        jump(house, "2031-02-10T12:00")
+        treasurer, (ada, link) = Treasurer(house, event), await bought(house, event)
+        payment = (await begun(house, link))["id"]
+        provider.pay(payment)
+        await noticed(house, payment)
+        await came(house, ada, "confirmed")
+        await treasurer.post(ada, "cancel")
+        await treasurer.post(ada, "money-returns")
+
+        async def has_amounts(month, amounts):
+            return (await treasurer.books(month)).amounts == amounts
+
+        await eventually(lambda: has_amounts(FEBRUARY, [40, -40]))
+        february = await treasurer.close_february()
+        (refund,) = provider.page_of(payment).refunds
+        provider.fail_refund(refund)
+        await noticed(house, payment)
+        await eventually(lambda: has_amounts(MARCH, [40]))
+        assert await treasurer.books(FEBRUARY) == february
+        assert (february.sales, (await treasurer.books(MARCH)).sales) == ({}, {19: 40})
+
+
+async def test_a_payment_is_one_line_wherever_its_money_goes(monkeypatch):
+    """It pays for two occurrences, and one of its tickets is transferred. Facts span pages of rows."""
+    monkeypatch.setattr(limits, "PAGE_MAX_ROWS", 3)
+    async with in_february() as treasurer:
+        events = [treasurer.event, await treasurer.house.open_event(**OFFER, slug="again")]
+        body = booking(events, payment="transfer")
+        body["dates"][0]["seats"] *= 2
+        await book(treasurer.house, body)
+        ada = await treasurer.newest_registration()
+        await treasurer.post(ada, "dates/payments", amount_minor=12000, source="transfer")
+        await treasurer.post(ada, "transfer", seat=2, contact=BOB)
+        february = await treasurer.books(FEBRUARY)
+        assert (february.amounts, february.sales) == ([120], {19: 120})
+
+
+async def test_a_late_payment_counts_in_the_first_open_month():
+    """It shows its own day. A month that is not over is not closed by making its books."""
+    async with in_february() as treasurer:
+        ada, bob = await treasurer.order(), await treasurer.order("Bob")
+        await invoiced(treasurer.house, bob)
+        assert (await treasurer.books(FEBRUARY)).amounts == []
+        await treasurer.pay(ada, 1000)
+        february = await treasurer.close_february()
+        assert (february.amounts, [row[-1] for row in february.open_invoices]) == ([10], [40])
+        await treasurer.pay(ada, 3000, day="2031-02-27")
+        await treasurer.pay(bob, 4000, day="2031-02-28")
+        march = await treasurer.books(MARCH)
+        assert await treasurer.books(FEBRUARY) == february
+        assert [row[0] for row in march.payments] == [date(2031, 2, 27), date(2031, 2, 28)]
+        assert (march.sales, march.open_invoices) == ({19: 30}, [])
+
+
+async def test_every_cell_of_a_closed_month_stays():
+    """The event is renamed, one payment is reversed, and another one's order gets an invoice and a holder."""
+    async with in_february() as treasurer:
+        ada, cleo, dan = [await treasurer.order(name) for name in ("Ada", "Cleo", "Dan")]
+        await treasurer.pay(ada, 4000)
+        await treasurer.pay(cleo, 4000, reference="receipt 7")
+        await invoiced(treasurer.house, dan)
+        february = await treasurer.close_february()
+        renamed = await treasurer.house.organizer.patch(
+            f"/v1/events/{treasurer.event}", json={"title": "Ball"}
+        )
+        assert renamed.status_code == 200, renamed.text
+        await treasurer.pay(cleo, -4000, mistaken=True)
+        await invoiced(treasurer.house, ada)
+        await treasurer.post(ada, "transfer", contact=BOB)
+        await treasurer.post(dan, "cancel")
+        assert await treasurer.books(FEBRUARY) == february
+        (reversal,) = (await treasurer.books(MARCH)).payments
+        assert [reversal[column] for column in (1, 2, 5, 7)] == ["Ball", "Cleo", "receipt 7", -40]
+
+
+async def test_an_erased_payer_has_no_name_in_a_closed_month():
+    """Everything else stays."""
+    async with in_february() as treasurer:
+        await treasurer.pay(await treasurer.order(), 4000)
+        february = await treasurer.close_february()
+        erased = await treasurer.house.organizer.post(
+            f"/v1/events/{treasurer.event}/erasures", json={"email": "ada@example.org"}
+        )
+        assert erased.status_code < 300, erased.text
+
+        async def is_nameless():
+            books = await treasurer.books(FEBRUARY)
+            return books.payments[0][2] != "Ada" and books
+
+        books = await eventually(is_nameless)
+        books.payments[0][2] = "Ada"
+        assert books == february
+
+
+async def test_a_mistake_that_is_reversed_in_its_month_is_not_listed():
+    """It is on no bank statement."""
+    async with in_february() as treasurer:
+        ada = await treasurer.order()
+        await treasurer.pay(ada, 4000)
+        jump(treasurer.house, "2031-02-12T12:00")
+        await treasurer.pay(ada, -4000, mistaken=True)
+        february = await treasurer.books(FEBRUARY)
+        assert (february.amounts, february.sales) == ([], {})
+
+
+async def test_a_sale_is_taxed_once_if_months_are_closed_out_of_order():
+    """The month of its invoice is closed before its payment is recorded for an earlier, open month."""
+    async with in_february() as treasurer:
+        ada = await treasurer.order()
+        jump(treasurer.house, "2031-03-09T12:00")
+        await invoiced(treasurer.house, ada, ADDRESS)
+        jump(treasurer.house, "2031-04-02T12:00")
+        march = await treasurer.books(MARCH)
+        await treasurer.pay(ada, 4000, day="2031-02-20")
+        months = [await treasurer.books(month) for month in (FEBRUARY, MARCH, APRIL)]
+        assert months[1] == march
+        assert [books.sales for books in months] == [{19: 40}, {19: 40}, {19: -40}]
+
+
+async def test_a_month_is_over_when_it_has_ended_for_all_events():
+    """An event that is created further west afterwards has its documents in the next month."""
+    async with in_february() as treasurer:
+        house = treasurer.house
+
+        async def invoice_in(zone, slug):
+            treasurer.event = await house.open_event(**OFFER, slug=slug, time_zone=zone)
+            await invoiced(house, await treasurer.order())
+
+        jump(house, "2031-03-01T02:00")
+        await invoice_in("America/New_York", "east")
+        await treasurer.books(FEBRUARY)
+        await invoiced(house, await treasurer.order("Bob"))
+        jump(house, "2031-03-01T07:00")
+        february = await treasurer.books(FEBRUARY)
+        assert len(february.documents) == 2
+        await invoice_in("Pacific/Honolulu", "west")
+        assert await treasurer.books(FEBRUARY) == february
+        march = await treasurer.books(MARCH)
+        assert [row[:2] for row in march.documents] == [["WEST-0001", date(2031, 2, 28)]]
+
+
+async def test_a_month_is_read_again_if_another_was_closed_meanwhile():
+    """Otherwise its older position would push a payment into the month that is closed already."""
+    async with in_february() as treasurer:
+        ada, base = await treasurer.order(), treasurer.house.service.base
+        jump(treasurer.house, "2031-04-02T12:00")
+        reading, resumed = asyncio.Event(), asyncio.Event()
+
+        async def pause():
+            reading.set()
+            await resumed.wait()
+
+        reader = BooksReader(base.ports, base.signer, base.journal)
+        slow = asyncio.create_task(reader.read("acme", FEBRUARY, pause))
+        await reading.wait()
+        await treasurer.pay(ada, 4000, day="2031-02-20")
+        march = await treasurer.books(MARCH)
+        resumed.set()
+        assert await slow is None
+        assert (await treasurer.books(FEBRUARY)).amounts == [40]
+        assert await treasurer.books(MARCH) == march
