@@ -163,9 +163,10 @@ async def test_a_payment_is_one_line_wherever_its_money_goes(monkeypatch):
     monkeypatch.setattr(limits, "PAGE_MAX_ROWS", 3)
     async with in_february() as treasurer:
         events = [treasurer.event, await treasurer.house.open_event(**OFFER, slug="again")]
-        body = booking(events, payment="transfer")
+        body = booking(events, payment="at_door")
         body["dates"][0]["seats"] *= 2
-        await book(treasurer.house, body)
+        booked = await book(treasurer.house, body)
+        assert booked.status_code == 200, booked.text
         ada = await treasurer.newest_registration()
         await treasurer.post(ada, "dates/payments", amount_minor=12000, source="transfer")
         await treasurer.post(ada, "transfer", seat=2, contact=BOB)

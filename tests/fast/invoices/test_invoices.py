@@ -8,7 +8,6 @@ from xml.etree import ElementTree
 from zoneinfo import ZoneInfo
 
 import pypdfium2
-import pytest
 from python_calamine import CalamineWorkbook
 
 from tests.support.house import a_house, local_today, person, strong_key
