@@ -18,6 +18,7 @@ CASH_SIGNS: Final = {
     EntryKind.REFUND_FAILED: 1,
 }
 """The kinds of entries that move real money, each with its direction."""
+REFUND_KINDS: Final = (EntryKind.REFUND, EntryKind.REFUND_FAILED)
 
 
 class FactPosition(NamedTuple):
@@ -89,7 +90,8 @@ def _join_shares(lines: Iterable[CashLine]) -> list[CashLine]:
     for line in lines:
         entry = line.entry
         key = entry.kind, entry.payer, entry.day, entry.source, line.details.reference, line.row.currency
-        earlier = None if entry.refund and entry.source is MoneySource.PROVIDER else latest.get(key)
+        is_separate = entry.kind in REFUND_KINDS and entry.source is MoneySource.PROVIDER
+        earlier = None if is_separate else latest.get(key)
         if earlier is not None and earlier.registrations.isdisjoint(line.registrations):
             earlier.absorb(line)
         else:

@@ -16,7 +16,7 @@ from veltrix.domain.event import Event, Text
 from veltrix.domain.journal import Charge, Entry, EntryKind
 from veltrix.domain.money.invoicing import rate_sums, tax_in
 from veltrix.domain.registration import Invoice
-from veltrix.invoices.accounting_payments import CASH_SIGNS, CashEntry, FactPosition
+from veltrix.invoices.accounting_payments import CASH_SIGNS, REFUND_KINDS, CashEntry, FactPosition
 from veltrix.invoices.closed_months import ClosedMonths, Closing
 from veltrix.invoices.content import InvoiceTexts, gift_minor, lacks_address
 from veltrix.invoices.uninvoiced_sales import Sale, SalesFold
@@ -160,7 +160,7 @@ class MonthlyReport:
         if entry.kind is EntryKind.MOVE:  # these add up to zero, unless money is in transit at midnight
             self._sums[row.currency, "overpaid"] -= amount_minor
         else:
-            self._sums[row.currency, "refunds" if entry.refund else "payments"] += amount_minor
+            self._sums[row.currency, "refunds" if entry.kind in REFUND_KINDS else "payments"] += amount_minor
             self.cash_entries.append(CashEntry(row, entry, origin))
 
     def _add_sale(self, fact: JournalRow, month: str, sale: Sale) -> None:
