@@ -7,6 +7,7 @@ import pytest
 from tests.support.console.browsing import a_console
 from tests.support.house import a_house, local_today, person, strong_key
 from tests.support.payments.transfers import TERMS, begin_bank_refund
+from tests.support.registrations.history import mail
 
 BOB = {"name": "Bob", "email": "bob@example.org"}
 PRICES = {"std": 4000, "vip": 7000, "kid": 2000}
@@ -105,8 +106,12 @@ async def test_a_change_to_a_cheaper_ticket_follows_the_refund_terms(terms, expe
 @pytest.mark.parametrize(
     ("action", "expected", "said"),
     [
-        ("keep", {"total": 7000, "fee": 5000}, "Of that, fees"),
-        ("return", {"total": 2000, "due": -5000, "refund": 5000}, "€50.00 to give back"),
+        ("keep", {"total": 7000, "fee": 5000}, ("Of that, fees", "Retained as a fee: €50.00")),
+        (
+            "return",
+            {"total": 2000, "due": -5000, "refund": 5000},
+            ("€50.00 to give back", "Refund granted: €50.00"),
+        ),
     ],
 )
 async def test_the_organizer_decides_about_the_difference(action, expected, said):
@@ -122,7 +127,9 @@ async def test_the_organizer_decides_about_the_difference(action, expected, said
         assert "To the file for the bank" not in text
         await owner.send({"action": action, "sure": "yes"})
         assert amounts(await read(house, link)) == expected | {"paid": 7000}
-        assert said in await owner.open(path)
+        await mail(house)
+        text = await owner.open(path)
+        assert all(part in text for part in said)
 
 
 async def test_a_transferred_ticket_takes_only_its_own_money():

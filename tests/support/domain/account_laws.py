@@ -11,7 +11,7 @@ from veltrix.domain.account import Account, Pot, RefundStatus
 from veltrix.domain.event import EventStatus
 from veltrix.domain.journal import charges_between, entries_between
 from veltrix.domain.money.allocation import settle
-from veltrix.domain.rules.bridge.accounts import account_of
+from veltrix.domain.rules.bridge.accounts import _derived_account, account_of
 
 BEYOND = (Pot.OUTSIDE, Pot.TRANSIT)
 
@@ -35,7 +35,12 @@ def check_account(event, registration):
     assert account.funds_minor(Pot.SENDING) == sum(refund.amount_minor for refund in sending)
     if account.due_minor():
         assert account.spendable_minor() == account.funds_minor(Pot.PRICE, Pot.FEE), "own money pays first"
-    if registration.account is not UNSET:
+    if registration.account is UNSET:
+        derived = _derived_account(event.spec, registration)
+        assert (account.charges, set(account.funds), account.payments, account.refunds) == (
+            derived.charges, set(derived.funds), derived.payments, derived.refunds,
+        ), "the shortcut gives the same account"  # fmt: skip
+    else:
         again = copy(registration)
         settle(event, again)
         assert set(again.account.funds) == set(account.funds), "settling again moves nothing"

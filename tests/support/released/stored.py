@@ -8,6 +8,7 @@ import json
 import lzma
 import re
 import tarfile
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -176,25 +177,27 @@ def _changes(path: str, field: str, about: tuple[str, ...], was: Any, now: Any) 
                 continue
             yield from _changes(path, f"{field}.{name}".lstrip("."), about, value, now.get(name))
     elif isinstance(was, list) and isinstance(now, list):
-        old, new = _named(was), _named(now)
+        fields = {name for item in was if isinstance(item, dict) for name in item}
+        old, new = _named(was, fields), _named(now, fields)
         for name in old | new:
             yield from _changes(path, f"{field}[]", (*about, name), old.get(name), new.get(name))
     elif was != now:
         yield Difference(path, field, " ".join(about), was, now)
 
 
-def _named(items: Sequence[Any]) -> dict[str, Any]:
-    """The items by what they are known by, or else by their place."""
-    named: dict[str, Any] = {}
+def _named(items: Sequence[Any], fields: set[str]) -> dict[str, Any]:
+    """The items by what they are known by, or else by their place. Only `fields` that the release had count."""
+    named, repeats = dict[str, Any](), Counter[str]()
     for place, item in enumerate(items):
-        known = item if isinstance(item, dict) else {}
+        known = {name: item[name] for name in fields & item.keys()} if isinstance(item, dict) else {}
         parts = [known[name] for name in ("id", "registration", "number") if known.get(name)]
         parts = parts or [
             known[name] for name in ("time", "kind", "notice", "seat", "name") if known.get(name)
         ]
         parts = parts or ([item] if isinstance(item, str) else [])
         name = "/".join(map(str, parts)) or str(place)
-        named[name if name not in named else f"{name} {place}"] = item
+        repeats[name] += 1
+        named[name if name not in named else f"{name} {repeats[name]}"] = item
     return named
 
 
@@ -239,6 +242,16 @@ CORRECTED = [
         field=r"items\[\]",
         before=lambda item: item is not None and item.get("notice") == "payment_due",
         today=None,
+    ),
+    *(
+        Corrected(
+            "a payment for a transferred ticket was listed as two", r"/v1/events/\w+/payments\b.*", *change
+        )
+        for change in (
+            (r"items\[\]\.amount_minor", 4900, 9800),
+            (r"items\[\]", lambda item: item is not None and item["name"] == "Tara Taker", None),
+            ("total", 14, 13),
+        )
     ),
     Corrected("mails are in more languages", path="/v1/templates", field=r"variables\[\]\.meaning"),
     Corrected("there are more kinds of mails, which know more", path="/v1/templates", before=None),

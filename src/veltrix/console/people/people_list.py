@@ -179,7 +179,7 @@ def _shortcuts(
     ]
     offered: list[tuple[str, int, dict[str, str]]] = [
         (words["everybody"], sum(counts.get(each, 0) for each in _ACTIVE), EVERYBODY),
-        (words["due"], payments.get("due", 0) * (event["status"] != "cancelled"), {"payment": "due"}),
+        (words["due"], payments.get("due", 0), {"payment": "due"}),
         (words["refund"], payments.get("refund_owed", 0), {"payment": "refund_owed"}),
         (words["waitlist"], counts.get("waitlisted", 0), {"status": "waitlisted"}),
         (words["returned"], totals["returned_mails"], {"mail": "returned"}),

@@ -583,8 +583,8 @@ async def test_an_organizer_gives_money_back_online_with_one_button():
         assert "Send the money yourself" not in text
         assert "Keep it" in text
         text = await owner.send({"action": "return", "amount": "25.00"})
-        assert "The money leaves your account at the payment provider." in owner.asked
-        assert "The money is on its way back." in text
+        assert "What was paid online leaves your account at the payment provider." in owner.asked
+        assert "The refund is granted." in text
         assert "Keep it" not in text
 
         async def returned():

@@ -134,7 +134,7 @@ async def test_a_payment_without_a_reference_is_named():
         answer = await ada.client.post(
             path, data=fields | {"action": "record", "kind": "payments"}, files={"file": ("a.csv", bank)}
         )
-        assert "It has no reference of this event" in answer.text
+        assert "It has no known reference" in answer.text
 
 
 async def test_viewers_see_people_but_change_nothing():

@@ -162,7 +162,7 @@ async def test_a_waiting_payment_is_not_recorded_by_a_later_file(house):
 async def test_a_refused_payment_is_never_called_known(house):
     """Its registration has as many payments as it can have."""
     ada, reference = await an_order(house)
-    for number in range(limits.MONEY_SOURCES_MAX):
+    for number in range(limits.PAYMENTS_MAX):
         body = {"amount_minor": 1, "reference": str(number)}
         await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=body)
     for _ in range(2):

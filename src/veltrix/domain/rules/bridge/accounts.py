@@ -51,7 +51,7 @@ def _plain_account(spec: EventSpec, registration: Registration) -> Account | Non
     order, charged_order = order_of(registration), _charged_order(registration)
     charges, total_minor = [], 0
     for seat in registration.seats:
-        if seat.kept_minor or seat.addon is not UNSET:
+        if seat.kept_minor or seat.held_until_ms is not None:
             return None
         if seat.price_minor and is_charged(registration, seat):
             rates = rates_of(spec.category(seat.category))
