@@ -8,6 +8,8 @@ from tests.support.console.browsing import a_console
 from tests.support.house import a_house, local_today, person, strong_key
 from tests.support.payments.transfers import TERMS, begin_bank_refund
 from tests.support.registrations.history import mail
+from tests.support.series.date_changes import a_course, take
+from veltrix.domain.decider import NEWEST_RULES
 
 BOB = {"name": "Bob", "email": "bob@example.org"}
 PRICES = {"std": 4000, "vip": 7000, "kid": 2000}
@@ -207,3 +209,41 @@ async def test_money_that_is_being_sent_is_not_refunded_by_hand():
         assert "I have sent it back" not in text
         refused = await house.organizer.post(f"/v1/registrations/{ada}/payments", json={"amount_minor": -500})
         assert (refused.status_code, refused.json()["refusal"]) == (409, "refund_in_progress")
+
+
+async def test_a_payment_stays_listed_once_after_a_rebooking():
+    """Its money counts for the new occurrence, and the history says that it moved."""
+    async with a_house() as house:
+        categories = [{"key": "std", "price": {"amount_minor": PRICES["std"]}}]
+        _, events = await a_course(house, categories=categories, **TERMS)
+        ada, link = await order(house, events[0])
+        assert (await take(house, link, events[1])).status_code == 303
+        listed = [await items(house, f"/v1/events/{event}/payments") for event in events[:2]]
+        assert [[row["amount_minor"] for row in rows] for rows in listed] == [[4000], []]
+        summary = (await house.organizer.get(f"/v1/events/{events[1]}/summary")).json()
+        assert summary["payments"]["paid_minor"] == 4000
+        history = await items(house, f"/v1/registrations/{ada}/history")
+        moved = [(entry.get("reason"), entry["amount_minor"]) for entry in history if "amount_minor" in entry]
+        assert moved == [("date_changed", -4000), (None, 4000)]
+
+
+@pytest.mark.parametrize("rules_version", [10, NEWEST_RULES])
+async def test_refunds_and_reversals_work_alike_while_old_rules_are_pinned(rules_version):
+    """By hand and at the door. A walk-in that is undone leaves no money and no debt."""
+    async with a_house(rules_version=rules_version) as house:
+        event = await open_event(house)
+        ada, _ = await order(house, event)
+        await act(house, ada, "payments", amount_minor=-500)
+        door = house.client(await house.new_key("door"))
+        cash = {"registration": ada, "amount_minor": 500}
+        for body, due_minor in ((cash | {"scan_id": "a"}, 0), (cash | {"scan_id": "b", "undo": True}, 500)):
+            response = await door.post(f"/v1/events/{event}/door-payments", json=body)
+            assert response.json().get("due_minor") == due_minor, response.text
+        sale = {"category": "std", "scan_id": "c", "paid": True}
+        for body in (sale, sale | {"undo": True}):
+            response = await door.post(f"/v1/events/{event}/walk-ins", json=body)
+        assert amounts(await read(house, response.json()["registration"])) == {}
+        assert [row["amount_minor"] for row in await items(house, f"/v1/events/{event}/payments")] == [
+            -500,
+            4000,
+        ]

@@ -186,7 +186,7 @@ def _changes(path: str, field: str, about: tuple[str, ...], was: Any, now: Any) 
 
 
 def _named(items: Sequence[Any], fields: set[str]) -> dict[str, Any]:
-    """The items by what they are known by, or else by their place. Only `fields` that the release had count."""
+    """The items by what they are known by, or else by their place. Only the release's `fields` count."""
     named, repeats = dict[str, Any](), Counter[str]()
     for place, item in enumerate(items):
         known = {name: item[name] for name in fields & item.keys()} if isinstance(item, dict) else {}
