@@ -16,7 +16,7 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.event import CardTerms, EventSpec, instant_ms
 from veltrix.domain.money.refunds import part_minor, percent_back, promised_now
-from veltrix.domain.registration import ACTIVE, Card, Registration, RegistrationStatus, Seat
+from veltrix.domain.registration import ACTIVE, Card, Registration, Seat
 
 _SATURDAY: Final = 5
 _DAYS_OF_WEEK: Final = 7
@@ -29,12 +29,8 @@ def _terms_of(spec: EventSpec, seat: Seat) -> CardTerms | None:
 
 
 def cards_of(spec: EventSpec, registration: Registration) -> list[CardTerms]:
-    """The terms of each pass that a registration has, or had when it was cancelled."""
-    seats = (
-        registration.seats
-        if registration.status is RegistrationStatus.CANCELLED
-        else registration.active_seats()
-    )
+    """The terms of each pass that a registration has, or had before it transferred them all."""
+    seats = registration.active_seats() or registration.seats
     return [terms for seat in seats if (terms := _terms_of(spec, seat)) is not None]
 
 
@@ -52,13 +48,44 @@ def visits_left(spec: EventSpec, registration: Registration) -> int:
     return max(0, visits_of(spec, registration) - len(state_of(registration).uses))
 
 
+def pass_ids(registration: Registration) -> tuple[str, ...]:
+    """The registrations that the used visits of this one's passes may name as their pass."""
+    return registration.id, *(state_of(registration).booked_with or ())
+
+
+def _bought_ms(registration: Registration) -> int:
+    return state_of(registration).bought_ms or registration.decided_ms
+
+
+def split_passes(spec: EventSpec, remaining: Registration, received: Registration) -> None:
+    """Let a pass that is transferred from `remaining` keep its purchase time, validity and used visits.
+
+    The passes that stay bear the used visits and the corrections as far as they can.
+    """
+    if not cards_of(spec, received):
+        return
+    state = state_of(remaining)
+    bought = sum(terms.visits for seat in remaining.active_seats() if (terms := _terms_of(spec, seat)))
+    staying_more = max(state.more, -bought) if bought else 0
+    staying_uses, moving_uses = state.uses[: bought + staying_more], state.uses[bought + staying_more :]
+    received.card = Card(
+        moving_uses,
+        state.more - staying_more,
+        state.until_ms,
+        _bought_ms(remaining),
+        pass_ids(remaining)[: limits.FORMER_HOLDERS_MAX] if moving_uses else UNSET,
+    )
+    if remaining.card is not UNSET:
+        remaining.card = replace(state, uses=staying_uses, more=staying_more)
+
+
 def valid_until_ms(spec: EventSpec, registration: Registration) -> int:
     """When a registration's passes expire: at the end of the day, so many months after the purchase."""
     state = state_of(registration)
     if state.until_ms is not UNSET:
         return state.until_ms
     months = max((terms.months for terms in cards_of(spec, registration)), default=0)
-    bought = _day(registration.decided_ms, spec.time_zone)
+    bought = _day(_bought_ms(registration), spec.time_zone)
     year, month = divmod(bought.year * _MONTHS + bought.month - 1 + months, _MONTHS)
     day = min(bought.day, monthrange(year, month + 1)[1])
     return _end_ms(date(year, month + 1, day), spec.time_zone)
@@ -68,14 +95,14 @@ def service_time(spec: EventSpec, registration: Registration) -> tuple[str, str]
     """The period of service for an invoice, in local time: the event, or the validity of a pass."""
     if not cards_of(spec, registration):
         return spec.starts_local, spec.ends_local
-    days = (registration.decided_ms, valid_until_ms(spec, registration) - 1)
+    days = (_bought_ms(registration), valid_until_ms(spec, registration) - 1)
     first, last = (_day(at_ms, spec.time_zone).isoformat() for at_ms in days)
     return first, last
 
 
 def withdrawal_ends_ms(spec: EventSpec, registration: Registration) -> int:
     """The end of the legal withdrawal period. If that is on a weekend, it moves to Monday."""
-    last = _day(registration.decided_ms, spec.time_zone) + timedelta(days=limits.WITHDRAWAL_DAYS)
+    last = _day(_bought_ms(registration), spec.time_zone) + timedelta(days=limits.WITHDRAWAL_DAYS)
     if last.weekday() >= _SATURDAY:
         last += timedelta(days=_DAYS_OF_WEEK - last.weekday())
     return _end_ms(last, spec.time_zone)
@@ -89,7 +116,7 @@ def may_withdraw(spec: EventSpec, registration: Registration, now_ms: int) -> bo
 def with_used_visits_charged(spec: EventSpec, registration: Registration) -> tuple[Seat, ...]:
     """The seats after a withdrawal: the fee is the price of the used visits, as far as it was paid."""
     used, all_visits = len(state_of(registration).uses), visits_of(spec, registration)
-    left_minor = 0 if registration.payment is UNSET else registration.payment.paid_minor
+    left_minor = registration.spendable_minor()
     seats = list(registration.seats)
     for index, seat in enumerate(seats):
         if not seat.price_minor or not seat.active:

@@ -381,14 +381,18 @@ class CardUse:
 
 @dataclass(frozen=True, slots=True)
 class Card:
-    """What became of the cards of a registration: the visits that they were used for, the oldest first.
+    """The state of a registration's passes: the visits that they were used for, the oldest first.
 
-    The organizer may have added `more` visits, or taken some away, and set another end of their validity.
+    The organizer may have added `more` visits, or removed some, and set another end of their validity. A pass
+    that was transferred from another registration was `bought_ms`, and its visits may have been `booked_with`
+    those earlier registrations.
     """
 
     uses: tuple[CardUse, ...] = ()
     more: int = 0
     until_ms: int | UnsetType = UNSET
+    bought_ms: int | UnsetType = UNSET
+    booked_with: tuple[str, ...] | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)

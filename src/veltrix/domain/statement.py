@@ -28,6 +28,7 @@ from veltrix.domain.commands import ReturnMoney
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.money.allocation import is_undecided, settle
 from veltrix.domain.money.fees import charge_cancellation_fees
+from veltrix.domain.passes import set_withdrawn
 from veltrix.domain.registration import SEATED, PaymentState, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.bridge.accounts import account_of, open_account, unrecorded_promises
 from veltrix.domain.rules.rebooking import hand_over_seats
@@ -322,6 +323,17 @@ def if_changed(event: Event, registration: Registration, change: Callable[[Seat]
     """The registration as it would be with this change to each seat, and no new fee."""
     after = _draft(event, registration)
     after.seats = tuple(map(change, after.seats))
+    settle(event, after)
+    return after
+
+
+def if_withdrawn(
+    event: Event, registration: Registration, now_ms: int, admitted: tuple[str, ...]
+) -> Registration:
+    """The registration as it would be after a withdrawal from the purchase of its passes; see `Withdraw`."""
+    after = _draft(event, registration)
+    after.status = RegistrationStatus.CANCELLED
+    set_withdrawn(event.spec, after, now_ms, admitted)
     settle(event, after)
     return after
 

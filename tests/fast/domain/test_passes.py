@@ -1,4 +1,4 @@
-"""Rules version 7 by example: cards with several visits to dates of a series."""
+"""The rules for passes, which are tickets for several visits to occurrences of a series."""
 
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -10,18 +10,20 @@ from tests.support.domain.partition import Partition, category, event_spec, unde
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
+from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.event import CardTerms, PaymentTerms, RefundStep, Waitlist
 from veltrix.domain.facts import WITHDRAWN, FactKind
 from veltrix.domain.notices import NoticeKind, addressees
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.passes import has_visit, valid_until_ms, visits_left, withdrawal_ends_ms
+from veltrix.domain.passes import has_visit, pass_ids, valid_until_ms, visits_left, withdrawal_ends_ms
 from veltrix.domain.registration import CardVisit, MoneySource, PaymentState, RegistrationStatus
-from veltrix.domain.rules_versions import CARDS
+from veltrix.domain.statement import if_withdrawn, statement_of
 
 DAY_S = 24 * 3600
 SALE = event_spec(
     100,
     slug="card",
+    seats_per_registration=2,
     ends_local="2037-05-01T18:00",
     categories=(category("card", price_minor=9_000, card=CardTerms(10, 12, "std")),),
     payment=PaymentTerms(at_door=True),
@@ -38,7 +40,7 @@ DATE = event_spec(
 @pytest.fixture
 def partition():
     """An empty partition under the newest rules."""
-    return under_rules(CARDS)
+    return under_rules(NEWEST_RULES)
 
 
 @pytest.fixture
@@ -209,3 +211,51 @@ def test_a_visit_that_was_passed_on_is_used(partition: Partition):
     judged = by_contact(partition, found, ask.Transfer(found.id, "bo", box, found.seats[0].number))
     giver = judged.facts[0].registration
     assert (giver.status, has_visit(giver)) == (RegistrationStatus.CANCELLED, True)
+
+
+def transfer_pass(partition, registration):
+    """The organizer transfers the first pass alone: the previous holder's registration and the new one."""
+    seat, box = registration.tickets()[0].number, replace(registration.box, key_id="key_2")
+    judged = partition.ask(
+        ask.Transfer(registration.id, f"after {registration.person}", box, seat), registration.event
+    )
+    return [fact.registration for fact in judged.facts]
+
+
+def test_a_transferred_pass_keeps_its_visits_and_its_age(partition: Partition, card):
+    """Validity and the withdrawal period count from the purchase, also after a second transfer."""
+    use(partition, card, "v1", "v2")
+    partition.ask(ask.CorrectCard(card.id, -1), card.event)
+    partition.later(100 * DAY_S)
+    previous, second = transfer_pass(partition, card)
+    _, third = transfer_pass(partition, second)
+    assert (previous.card.uses, visits_left(SALE, third)) == ((), 7)
+    assert valid_until_ms(SALE, third) == valid_until_ms(SALE, card)
+    assert pass_ids(third) == (third.id, second.id, card.id)
+    partition.ask(ask.CorrectCard(third.id, 0), card.event)
+    refusal = by_contact(partition, third, ask.Withdraw(third.id)).decision.refusal
+    assert refusal is Refusal.ORGANIZER_MUST_CHANGE
+    assert visits_left(SALE, of_decision(back(partition, third, "v1"))) == 9
+
+
+@pytest.mark.parametrize(
+    ("used", "more", "left"), [(3, 0, [7, 10]), (13, 0, [0, 7]), (11, 2, [1, 10]), (2, -12, [0, 6])]
+)
+def test_splitting_two_passes_makes_no_visit_and_loses_none(partition: Partition, used, more, left):
+    """The pass that stays bears the used visits and the corrections first."""
+    both = paid(partition, of_decision(partition.register(partition.create(SALE), "card", "card")), 18_000)
+    partition.ask(ask.CorrectCard(both.id, more), both.event)
+    use(partition, both, *(f"v{number}" for number in range(used)))
+    assert visits_left(SALE, now(partition, both)) == sum(left)
+    assert [visits_left(SALE, half) for half in transfer_pass(partition, both)] == left
+
+
+def test_a_withdrawal_does_not_count_a_transferred_pass(partition: Partition):
+    """Three of ten visits are charged, not three of twenty. The preview says the same."""
+    both = paid(partition, of_decision(partition.register(partition.create(SALE), "card", "card")), 18_000)
+    use(partition, both, "v1", "v2", "v3")
+    remaining, _ = transfer_pass(partition, both)
+    event = partition.event(both.event)
+    preview = statement_of(event, if_withdrawn(event, remaining, partition.now_ms, ()))
+    statement = statement_of(event, of_decision(by_contact(partition, remaining, ask.Withdraw(both.id))))
+    assert (statement.fee_minor, statement.owed_minor, preview) == (2_700, 6_300, statement)

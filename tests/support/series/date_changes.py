@@ -29,6 +29,12 @@ async def registration(house, link):
     return (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]
 
 
+async def link_of(house, registration_id):
+    """The present holder's link."""
+    stored = await house.ledger.registration(registration_id)
+    return house.signer.link(stored.id, stored.holder)
+
+
 async def told(house, partitions=1):
     """What the contacts of registrations are told, by event."""
     found = []

@@ -85,7 +85,7 @@ def correct_pass(context: Context, body: CorrectCard) -> Decided:
     if not cards_of(context.event.event.spec, registration) or abs(body.more) > limits.CARD_VISITS_MAX:
         return refused(Refusal.UNKNOWN_CATEGORY, "it has no card, or not so many visits")
     state = state_of(registration)
-    corrected = Card(state.uses, body.more, UNSET if body.until_ms is None else body.until_ms)
+    corrected = replace(state, more=body.more, until_ms=UNSET if body.until_ms is None else body.until_ms)
     return (
         accepted() if corrected == state else _change_pass(context, registration, corrected, CARD_CORRECTED)
     )

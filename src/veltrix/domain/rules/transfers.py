@@ -21,6 +21,7 @@ from veltrix.domain.money.invoicing import open_invoice
 from veltrix.domain.money.orders import order_of, order_of_holder
 from veltrix.domain.money.refunds import bought_ms
 from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.passes import split_passes
 from veltrix.domain.registration import SEATED, FormerHolder, Payment, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.admission import person_limit_refusal
 from veltrix.domain.rules.context import Context, accepted, refused
@@ -134,6 +135,7 @@ def _split_off(context: Context, body: Transfer, registration: Registration, tic
     )
     if not remaining.tickets():
         remaining.status, remaining.hold_deadline_ms = RegistrationStatus.CANCELLED, None
+    split_passes(context.event.event.spec, remaining, received)
     _split_money(context, body, remaining, received, seats)
     if is_paid_hold(received):
         received.status = RegistrationStatus.CONFIRMED

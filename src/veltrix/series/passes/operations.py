@@ -8,7 +8,6 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import UNSET, Meta
 
-from veltrix.commands.booked_occurrences import is_same_person
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
@@ -28,7 +27,6 @@ from veltrix.domain.passes import (
 from veltrix.domain.registration import Registration, RegistrationStatus
 from veltrix.domain.rules_versions import CARDS, VERSION_8
 from veltrix.ports.access import Scope
-from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 from veltrix.records.store import Record
@@ -98,7 +96,6 @@ _withdrawal_decoder = msgspec.json.Decoder(WithdrawBody)
 class PassOperations:
     def __init__(
         self,
-        queries: Queries,
         vault: Vault,
         clock: Clock,
         settings: LiveSettings,
@@ -108,7 +105,6 @@ class PassOperations:
         registrations: RegistrationOperations,
         visits: Visits,
     ) -> None:
-        self._queries = queries
         self._vault = vault
         self._clock = clock
         self._settings = settings
@@ -139,7 +135,7 @@ class PassOperations:
         "useCard",
         "Book a date with a card",
         PUBLIC,
-        "The date is a registration of its own. If it is given back in time, the card has the visit again.",
+        "The date is a registration of its own. If it is cancelled in time, the card has the visit again.",
         scope=Scope.WRITE,
         open_to=Audience.CONTACT,
         keyed=True,
@@ -246,8 +242,8 @@ class PassOperations:
         "withdraw",
         "Withdraw from the contract about a card",
         PUBLIC,
-        "For 14 days after the purchase. What was paid goes back, but for visits that are over. Dates "
-        "to come are given back.",
+        "For 14 days after the purchase. The price is refunded, less the visits that are over. Tickets "
+        "for later dates are cancelled, also if they were passed on.",
         scope=Scope.WRITE,
         open_to=Audience.CONTACT,
         keyed=True,
@@ -269,13 +265,12 @@ class PassOperations:
 
     async def build_withdrawal(self, subject: RegistrationAccess) -> Withdraw:
         """Build the command that withdraws from the purchase of a pass. Raises `Problem`."""
-        pass_id = subject.registration.id
-        checked_in = await self.visits.checked_in_early(subject.entry.event.organizer, pass_id)
-        await self._submitter.rules.require(subject.entry.partition, VERSION_8 if checked_in else CARDS)
-        return Withdraw(pass_id, checked_in or UNSET)
+        checked_in = await self.visits.checked_in_early(subject.entry.event.organizer, subject.registration)
+        await self._submitter.rules.require(subject.entry.partition, VERSION_8)
+        return Withdraw(subject.registration.id, checked_in or UNSET)
 
     async def pass_out(self, subject: RegistrationAccess) -> CardOut:
-        """The balance of a pass, with its visits. Raises `Problem`."""
+        """The balance of a pass, with its visits; a holder sees only their own. Raises `Problem`."""
         _require_pass(subject)
         visit_pass, entry, now_ms = subject.registration, subject.entry, self._clock.now_ms()
         spec = entry.event.spec
@@ -284,30 +279,24 @@ class PassOperations:
             decrypted.person is not None and decrypted.person.answers.get(BEGIN_EARLY_QUESTION) is True
         )
         begins_ms = self.earliest_start_ms(subject, asked=begins_early)
-        used_ids = {use.id for use in state_of(visit_pass).uses}
-        visits = await self.visits.list_for_pass(entry.event.organizer, visit_pass.id)
+        list_visits = self.visits.used_visits if subject.link is None else self.visits.holder_visits
+        visits = await list_visits(entry.event.organizer, visit_pass)
         return CardOut(
             visits_of(spec, visit_pass),
-            len(used_ids),
+            len(state_of(visit_pass).uses),
             visits_left(spec, visit_pass) if visit_pass.status is RegistrationStatus.CONFIRMED else 0,
             format_timestamp(valid_until_ms(spec, visit_pass)),
             format_timestamp(begins_ms) if begins_ms else None,
             format_timestamp(withdrawal_ends_ms(spec, visit_pass))
             if may_withdraw(spec, visit_pass, now_ms)
             else None,
-            [await self._visit_out(visit, visit_pass) for visit in visits if visit.id in used_ids],
+            [await self._visit_out(visit, visit_pass) for visit in visits],
         )
 
     async def _visit_out(self, record: Record[Visit], visit_pass: Registration) -> VisitOut:
         visit = record.value
-        queries = self._queries
-        registration = await queries.registration(visit.registration) if visit.registration else None
-        same_holder = registration is not None and await is_same_person(self._vault, visit_pass, registration)
-        link = (
-            self._links.signer.link(registration.id, registration.holder)
-            if registration is not None and same_holder
-            else None
-        )
+        ticket = await self.visits.holder_ticket(visit, visit_pass)
+        link = None if ticket is None else self._links.signer.link(ticket.id, ticket.holder)
         url = None if link is None else self._links.page(link)
         return VisitOut(record.id, visit.date, visit.stage, link, url)
 

@@ -26,9 +26,9 @@ from veltrix.domain.commands import Actor, Cancel, Envelope, Register, ReleaseHo
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import FactKind, NumberedFact
-from veltrix.domain.identifiers import REGISTRATION, command_id
+from veltrix.domain.identifiers import REGISTRATION, command_id, received_id
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
-from veltrix.domain.passes import cards_of, has_visit, state_of
+from veltrix.domain.passes import cards_of, has_visit, pass_ids, state_of
 from veltrix.domain.registration import ACTIVE, CardVisit, Registration, RegistrationStatus, Source
 from veltrix.domain.rules_versions import CARDS
 from veltrix.encoding.encryption import Answer, Person
@@ -99,8 +99,8 @@ class VisitStore:
         """Schedule a check of a registration's visit, or of all visits of a pass, in a minute, in case the
         command's fact is lost."""
         try:
-            about = registration.visit.id if registration.visit else registration.id
-            await self.schedule_check(organizer, about, self._clock.now_ms() + _RECHECK_MS)
+            for about in (registration.visit.id,) if registration.visit else pass_ids(registration):
+                await self.schedule_check(organizer, about, self._clock.now_ms() + _RECHECK_MS)
         except PortError as error:  # the periodic check finds it too
             _log.warning("visit_not_expected", registration=registration.id, error=str(error))
 
@@ -197,21 +197,41 @@ class PassVisits:
             await self._request_seat(envelope, occurrence.partition)
         return await self.advance(record, deduction)
 
-    async def list_for_pass(self, organizer: str, pass_id: str) -> list[Record[Visit]]:
-        """The latest visits of a pass, the newest first."""
-        return await self.records.page(organizer, _PAGE, about=pass_id)
+    async def used_visits(self, organizer: str, visit_pass: Registration) -> list[Record[Visit]]:
+        """The visits that count against a pass, whoever booked them, the newest first."""
+        records = [await self.records.get(organizer, use.id) for use in reversed(state_of(visit_pass).uses)]
+        return [record for record in records if record is not None]
+
+    async def holder_visits(self, organizer: str, visit_pass: Registration) -> list[Record[Visit]]:
+        """The used visits without those of previous holders."""
+        records = await self.used_visits(organizer, visit_pass)
+        return [
+            record
+            for record in records
+            if record.value.card == visit_pass.id
+            and (
+                not visit_pass.is_passed_on or await self.holder_ticket(record.value, visit_pass) is not None
+            )
+        ]
+
+    async def holder_ticket(self, visit: Visit, visit_pass: Registration) -> Registration | None:
+        """The visit's registration, if the holder of the pass holds it too."""
+        ticket = await self._queries.registration(visit.registration) if visit.registration else None
+        return (
+            ticket if ticket is not None and await is_same_person(self._vault, visit_pass, ticket) else None
+        )
 
     async def registration_ids(self, organizer: str, pass_id: str) -> list[str]:
         """The ids of all registrations that were booked with a pass."""
         records = await self._store.matching(organizer, {"about": pass_id})
         return [record.value.registration for record in records if record.value.registration]
 
-    async def checked_in_early(self, organizer: str, pass_id: str) -> tuple[str, ...]:
+    async def checked_in_early(self, organizer: str, visit_pass: Registration) -> tuple[str, ...]:
         """The ids of a pass's visits that are checked in although their occurrences have not started."""
         now_ms, visit_ids = self._clock.now_ms(), []
-        for record in await self.list_for_pass(organizer, pass_id):
+        for record in await self.used_visits(organizer, visit_pass):
             if record.value.stage is VisitStage.BOOKED and record.value.starts_ms > now_ms:
-                ticket = await self._queries.registration(record.value.registration)
+                ticket = await self._current_ticket(record.value)
                 if ticket is not None and _is_checked_in(ticket):
                     visit_ids.append(record.id)
         return tuple(visit_ids)
@@ -238,7 +258,7 @@ class PassVisits:
             if registration.visit:
                 self._to_recheck[fact.organizer, registration.visit.id] = None
             if registration.card:
-                self._to_recheck[fact.organizer, registration.id] = None
+                self._to_recheck |= {(fact.organizer, pass_id): None for pass_id in pass_ids(registration)}
         if self._to_recheck:
             self._wake.set()
 
@@ -294,15 +314,15 @@ class PassVisits:
             return await self._return_visit(record, visit)
         if decision.outcome is Outcome.ACCEPTED:
             visit.registration, visit.stage = decision.subject, VisitStage.BOOKED
-            # The buyer may have withdrawn from the purchase of the pass meanwhile.
-            return self._clock.now_ms() + _RECHECK_MS
+            # The check that a withdrawal meanwhile has scheduled did not include this visit.
+            is_covered = await self._current_pass(record) is not None
+            return self._clock.now_ms() + (_RECHECK_MS if is_covered else 0)
         visit.refusal = (decision.refusal or Refusal.QUARANTINED).value
         return await self._return_visit(record, visit)
 
     async def _recheck(self, record: Record[Visit], visit: Visit) -> int:
         """Return a booked visit if its seat was cancelled in time or its occurrence was cancelled. If the
-        pass was cancelled, cancel the upcoming seat unless it is checked in. Returns the next due time, or
-        0."""
+        pass no longer pays for the seat, cancel that, whoever holds it. Returns the next due time, or 0."""
         now_ms = self._clock.now_ms()
         queries = self._queries
         await queries.barrier()  # the next check is hours away
@@ -313,31 +333,66 @@ class PassVisits:
         spec, status = occurrence.event.spec, occurrence.event.status
         if status is EventStatus.CANCELLED:
             return await self._return_visit(record, visit)
-        if status is EventStatus.ENDED or now_ms >= spec.starts_ms():
+        visit_pass = await self._current_pass(record)
+        if status is EventStatus.ENDED or (visit_pass is not None and now_ms >= spec.starts_ms()):
             return 0 if now_ms >= spec.ends_ms() else spec.ends_ms()
-        visit_pass = await queries.registration(visit.card)
-        pass_cancelled = visit_pass is None or visit_pass.status is RegistrationStatus.CANCELLED
-        counted = visit_pass is not None and any(use.id == record.id for use in state_of(visit_pass).uses)
-        if (
-            pass_cancelled
-            and registration.status in ACTIVE
-            and not (counted and _is_checked_in(registration))
-        ):
-            # The mail about the cancelled pass covers this ticket, unless the ticket was transferred.
-            already_notified = visit_pass is not None and await is_same_person(
-                self._vault, visit_pass, registration
-            )
-            command = Cancel(registration.id, moved=already_notified or UNSET)
-            if await self._commands.submit_named(occurrence, command, "card", f"{record.id}/cancel") is None:
-                return now_ms + _RETRY_MS
+        ticket = await self._current_ticket(visit)
+        if ticket is not None and ticket.status in ACTIVE and not _covers(visit_pass, ticket):
+            if not await self._cancel_ticket(record, ticket, occurrence):
+                return now_ms
             return await self._return_visit(record, visit)
-        return min(now_ms + _POLL_MS, spec.ends_ms())
+        return 0 if now_ms >= spec.ends_ms() else min(now_ms + _POLL_MS, spec.ends_ms())
+
+    async def _current_ticket(self, visit: Visit) -> Registration | None:
+        """The registration that has the visit's ticket now, after any ticket transfers."""
+        ticket = await self._queries.registration(visit.registration)
+        while ticket is not None and ticket.seats[0].passed_on is True:
+            ticket = await self._queries.registration(received_id(ticket.id, ticket.seats[0].number))
+        return ticket
+
+    async def _current_pass(self, record: Record[Visit]) -> Registration | None:
+        """The registration whose pass counts the visit now, after any ticket transfers. None if the visit was
+        returned, or a withdrawal did not charge it."""
+        candidates = [record.value.card]
+        while candidates:
+            visit_pass = await self._queries.registration(candidates.pop())
+            if visit_pass is None:
+                continue
+            if any(use.id == record.id for use in state_of(visit_pass).uses):
+                return visit_pass
+            candidates += [
+                received_id(visit_pass.id, seat.number) for seat in visit_pass.seats if seat.passed_on
+            ]
+        return None
+
+    async def _cancel_ticket(
+        self, record: Record[Visit], ticket: Registration, occurrence: CachedEvent
+    ) -> bool:
+        """Cancel a visit's ticket. False if that is not decided yet, or a ticket transfer came first."""
+        visit_pass = await self._queries.registration(record.value.card)
+        is_announced = (  # by the mail about the cancelled pass
+            visit_pass is not None
+            and visit_pass.status is RegistrationStatus.CANCELLED
+            and bool(visit_pass.active_seats())
+            and await is_same_person(self._vault, visit_pass, ticket)
+        )
+        command, name = Cancel(ticket.id, moved=is_announced or UNSET), f"{record.id}/cancel/{ticket.id}"
+        if await self._commands.submit_named(occurrence, command, "card", name) is None:
+            return False
+        await self._queries.barrier()
+        current = await self._current_ticket(record.value)
+        return current is None or current.id == ticket.id
 
     async def _return_visit(self, record: Record[Visit], visit: Visit) -> int:
-        sale = await self._event_cache.latest(visit.sale)
-        command = ReturnVisit(visit.card, record.id)
-        if await self._commands.submit_named(sale, command, "card", f"{record.id}/return") is None:
-            return self._clock.now_ms() + _RETRY_MS
+        """Return the visit to its pass, which may be transferred meanwhile."""
+        sale, tried = await self._event_cache.latest(visit.sale), set[str]()
+        await self._queries.barrier()
+        while (visit_pass := await self._current_pass(record)) is not None and visit_pass.id not in tried:
+            command, name = ReturnVisit(visit_pass.id, record.id), f"{record.id}/return/{visit_pass.id}"
+            if await self._commands.submit_named(sale, command, "card", name) is None:
+                return self._clock.now_ms() + _RETRY_MS
+            tried.add(visit_pass.id)
+            await self._queries.barrier()
         visit.stage = VisitStage.RETURNED
         return 0
 
@@ -431,6 +486,13 @@ class PassVisits:
         envelope.body.visit = CardVisit(visit_id, visit_pass.id)
         envelope.fingerprint = occurrence.hashes.request(visit_id.encode())
         return envelope
+
+
+def _covers(visit_pass: Registration | None, ticket: Registration) -> bool:
+    """Whether the pass that counts a visit still pays for its ticket."""
+    return visit_pass is not None and (
+        visit_pass.status is not RegistrationStatus.CANCELLED or _is_checked_in(ticket)
+    )
 
 
 def _is_checked_in(registration: Registration) -> bool:

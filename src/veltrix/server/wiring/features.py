@@ -244,7 +244,6 @@ class PassParts:
             registrations.register_without_invoice,
         )
         self.operations = PassOperations(
-            base.ports.queries,
             base.ports.vault,
             base.ports.clock,
             base.settings,

@@ -21,7 +21,6 @@ from veltrix.domain.passes import (
     cards_of,
     has_visit,
     may_withdraw,
-    set_withdrawn,
     state_of,
     valid_until_ms,
     visits_left,
@@ -29,6 +28,7 @@ from veltrix.domain.passes import (
     withdrawal_ends_ms,
 )
 from veltrix.domain.registration import PaymentState, Registration, RegistrationStatus
+from veltrix.domain.statement import holder_statement, if_withdrawn
 from veltrix.formatting.email_addresses import canonical_email
 from veltrix.formatting.formats import (
     amount,
@@ -228,15 +228,9 @@ class PassPart:
         )
 
     async def _used_visits(self, organizer: str, visit_pass: Registration) -> list[Record[Visit]]:
-        """The visits that count against the pass, the latest start first."""
-        used = {use.id: use for use in state_of(visit_pass).uses}
-        visits = [
-            visit
-            for visit in await self._passes.visits.list_for_pass(organizer, visit_pass.id)
-            if visit.id in used
-        ]
-        visits.sort(key=lambda visit: visit.value.starts_ms, reverse=True)
-        return visits
+        """The holder's visits that count against the pass, the latest start first."""
+        visits = await self._passes.visits.holder_visits(organizer, visit_pass)
+        return sorted(visits, key=lambda visit: visit.value.starts_ms, reverse=True)
 
     async def _bookable_occurrences(
         self, series: Series, ticket: str, begins_ms: int, until_ms: int, taken: set[str], after: str
@@ -262,15 +256,9 @@ class PassPart:
         return offers
 
     async def _visit(self, record: Record[Visit], visit_pass: Registration, language: str) -> BookedVisit:
-        value = record.value
-        registration = await self._queries.registration(value.registration) if value.registration else None
-        spec = (await self._event_cache.find(value.date)).event.spec
-        same_person = registration is not None and await is_same_person(self._vault, visit_pass, registration)
-        link = (
-            self._signer.link(registration.id, registration.holder)
-            if registration is not None and same_person
-            else ""
-        )
+        spec = (await self._event_cache.find(record.value.date)).event.spec
+        ticket = await self._passes.visits.holder_ticket(record.value, visit_pass)
+        link = "" if ticket is None else self._signer.link(ticket.id, ticket.holder)
         return BookedVisit(format_local_datetime(spec.starts_local, language), link)
 
 
@@ -358,15 +346,8 @@ class PassPages:
         (personal_data,) = await decrypt_registrations(self._vault, [visit_pass])
         person = personal_data.person
         defaults = {} if person is None else {"name": person.name, "email": person.email}
-        after_withdrawal = visit_pass.following(now_ms)
-        set_withdrawn(
-            spec,
-            after_withdrawal,
-            now_ms,
-            await self._passes.visits.checked_in_early(event.organizer, visit_pass.id),
-        )
-        fee_minor, currency = after_withdrawal.kept_minor(), visit_pass.seats[0].currency
-        paid_minor = visit_pass.payment.paid_minor if visit_pass.payment else 0
+        admitted = await self._passes.visits.checked_in_early(event.organizer, visit_pass)
+        statement = holder_statement([(event, if_withdrawn(event, visit_pass, now_ms, admitted))])
         return self._pages.render_form(
             request,
             "withdraw.html",
@@ -374,8 +355,10 @@ class PassPages:
             problem,
             title=spec.title.best(language),
             link=subject.link,
-            back=amount(paid_minor - fee_minor, currency, language) if paid_minor else "",
-            kept=amount(fee_minor, currency, language) if fee_minor else "",
+            back=amount(statement.refundable_minor, statement.currency, language)
+            if statement.paid_minor
+            else "",
+            kept=amount(statement.fee_minor, statement.currency, language) if statement.fee_minor else "",
             key=(values or {}).get("key") or self._pages.new_idempotency_key(),
         )
 

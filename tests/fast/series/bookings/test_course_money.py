@@ -155,7 +155,7 @@ async def test_the_page_asks_for_a_transfer_by_the_day_of_the_invoice():
 
 
 async def test_a_date_that_stays_leads_to_the_cancelled_ones_and_their_money():
-    """The organizer cancels the others after the first evening, and finds the file for the bank."""
+    """The organizer cancels the others after the first evening, refunds them, and finds the bank file."""
     async with a_console() as (house, _, browser):
         own, ids, _, _ = await paid(house, 150)
         ada, now_ms = await browser(), house.clock.now_ms
@@ -164,6 +164,7 @@ async def test_a_date_that_stays_leads_to_the_cancelled_ones_and_their_money():
         page = (await house.public.get(f"{own}?all=1")).text
         gone = page.partition("Dates that you no longer have")[2].partition("</section>")[0]
         assert (gone.count('href="/r/'), sums(gone)) == (5, {"Not decided yet": "€125.00"})
+        assert (await house.organizer.post(f"/v1/registrations/{ids[1]}/dates/money-returns")).is_success
         house.clock.now_ms = now_ms  # her session would be over
         second = (await house.service.base.ports.queries.registration(ids[1])).event
         page = await ada.open(f"/console/events/{second}/people/{ids[1]}")

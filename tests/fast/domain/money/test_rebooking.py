@@ -1,0 +1,219 @@
+"""Leaving one occurrence and joining another changes no sum, fee, decision or payer."""
+
+from dataclasses import replace
+
+import pytest
+from msgspec import UNSET
+
+from tests.support.domain.account_laws import JournalSums
+from tests.support.domain.conference import by_contact, of_decision
+from tests.support.domain.partition import category, event_spec, sealed, under_rules
+from veltrix.domain import commands as ask
+from veltrix.domain.account import MoneySource, RefundStatus
+from veltrix.domain.commands import Actor
+from veltrix.domain.decider import NEWEST_RULES, judge
+from veltrix.domain.event import OnlinePayment, PaymentTerms, RefundStep
+from veltrix.domain.money.orders import order_of
+from veltrix.domain.notices import NoticeKind, addressees
+from veltrix.domain.outcomes import Refusal
+from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.statement import if_rebooked, statement_of
+
+EVENING = event_spec(
+    categories=(category("std", price_minor=4_000), category("meal", price_minor=1_500, addon_to=())),
+    payment=PaymentTerms(online=OnlinePayment()),
+    seats_per_registration=4,
+    passing_on=True,
+    returning=True,
+)
+
+
+class Series:
+    """Two occurrences, and a registration for two tickets at the first."""
+
+    def __init__(self, rules=NEWEST_RULES, **terms):
+        self.rules, self.partition = rules, under_rules(rules)
+        self.first, self.second = (
+            self.partition.create(replace(EVENING, slug=slug, **terms)) for slug in "ab"
+        )
+        self.old = self.partition.registered(self.first, "std", "std", person="ada")
+        self.new = ""
+
+    def get(self, registration):
+        """A registration as it stands."""
+        return self.partition.registration(registration)
+
+    def submit(self, command, **envelope):
+        """Decide a command of the system."""
+        return self.partition.ask(
+            command, self.get(command.registration).event, actor=Actor.SYSTEM, **envelope
+        )
+
+    def pay(self, amount_minor, reference="card"):
+        """An online payment arrives for the old registration."""
+        person = self.get(self.old).person
+        self.submit(ask.RecordPayment(self.old, person, amount_minor, reference, MoneySource.PROVIDER))
+
+    def cancel_seat(self, registration, number):
+        """The holder cancels a seat."""
+        judged = by_contact(self.partition, self.get(registration), ask.Cancel(registration, number))
+        assert judged.decision.refusal is None
+
+    def refund(self, amount_minor, status):
+        """A refund of the only payment begins, and reaches this status."""
+        (line,) = self.statement(self.old).payments
+        refund = amount_minor, MoneySource.PROVIDER, "card"
+        assert self.submit(ask.BeginRefund(self.old, "ada", "ref_1", *refund, (line.payment.id,))).facts
+        self.submit(ask.EndRefund(self.old, "ada", "ref_1", status, *refund))
+
+    def leave(self, **envelope):
+        """Hold the same seats at the second occurrence, and leave the first."""
+        old = self.get(self.old)
+        addons = tuple(ask.ChosenAddOn(0, seat.category) for seat in old.active_seats() if seat.addon)
+        command = ask.Register(
+            old.person, sealed("cmd_new"), ("std",) * len(old.tickets()), 1,
+            addons=addons or UNSET, booking="bok_1", order=order_of(old),
+        )  # fmt: skip
+        self.new = of_decision(self.partition.ask(command, self.second)).id
+        return self.submit(
+            ask.LeaveOccurrence(old.id, old.person, self.new, self.seats(self.old)), **envelope
+        )
+
+    def join(self, *, confirm=True):
+        """Join the second occurrence. If that is accepted, the journal adds up and nothing is in transit."""
+        handover, new = self.get(self.old).account.rebooked, self.get(self.new)
+        judged = self.submit(ask.JoinOccurrence(new.id, new.person, self.seats(new.id), handover, confirm))
+        replayed, sums = under_rules(self.rules), JournalSums()
+        for offset, (envelope, at_ms) in enumerate(self.partition.log):
+            for fact in judge(replayed.state, envelope, offset, at_ms).facts:
+                if fact.registration is not None:
+                    sums.add(replayed.event(fact.event), fact)
+        assert not any(sums.transit.values())
+        return judged
+
+    def seats(self, registration):
+        """The numbers of the active seats."""
+        return tuple(seat.number for seat in self.get(registration).active_seats())
+
+    def statement(self, registration):
+        """A registration's statement."""
+        stored = self.get(registration)
+        return statement_of(self.partition.event(stored.event), stored)
+
+
+@pytest.mark.parametrize("rules", [10, NEWEST_RULES])
+@pytest.mark.parametrize(
+    ("steps", "behind"), [((RefundStep(24, 50),), (2_000, 2_000, 0)), ((), (0, 0, 4_000))]
+)
+def test_fees_refunds_and_open_decisions_stay_behind(rules, steps, behind):
+    """Only the money of the remaining ticket goes along, also if old rules recorded it."""
+    series = Series(rules, refund_steps=steps)
+    series.pay(8_000)
+    series.cancel_seat(series.old, 2)
+    series.partition.ask(ask.AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
+    series.leave()
+    series.join()
+    old, new = series.statement(series.old), series.statement(series.new)
+    assert (old.fee_minor, old.owed_minor, old.undecided_minor) == behind
+    assert (new.total_minor, new.paid_minor, new.refundable_minor) == (4_000, 4_000, 0)
+    assert order_of(series.get(series.new)) == order_of(series.get(series.old))
+
+
+@pytest.mark.parametrize("status", [RefundStatus.SENDING, RefundStatus.FAILED])
+def test_a_refund_for_a_cancelled_ticket_stays_as_it_is(status):
+    """It is neither sent again nor forgotten."""
+    series = Series(refund_steps=(RefundStep(24, 100),))
+    series.pay(8_000)
+    series.cancel_seat(series.old, 2)
+    series.refund(4_000, status)
+    series.leave()
+    series.join()
+    (line,) = series.statement(series.old).payments
+    assert (line.sending_minor, line.failed_minor) == (
+        (4_000, 0) if status is RefundStatus.SENDING else (0, 4_000)
+    )
+    assert series.statement(series.new).balance_minor == 0
+
+
+@pytest.mark.parametrize(
+    ("status", "moved_minor"),
+    [(None, 8_000), (RefundStatus.FAILED, 8_000), (RefundStatus.SENDING, 0), (RefundStatus.SENT, 0)],
+)
+def test_money_for_a_cancelled_occurrence_goes_along_unless_it_is_refunded(status, moved_minor):
+    """Otherwise the new one is held until it is paid, and its holder is asked to pay."""
+    series = Series()
+    series.pay(8_000)
+    series.partition.ask(ask.CancelEvent(), series.first)
+    series.submit(ask.ReturnMoney(series.old))
+    if status is not None:
+        series.refund(8_000, status)
+    preview = if_rebooked(series.partition.event(series.first), series.get(series.old))
+    series.leave()
+    (fact,) = series.join(confirm=False).facts
+    assert sum(funds.amount_minor for funds in preview.funds) == moved_minor
+    assert (series.statement(series.old).owed_minor, series.statement(series.new).due_minor) == (
+        0,
+        8_000 - moved_minor,
+    )
+    assert [notice.kind for notice in addressees(fact)] == [
+        NoticeKind.CONFIRMED if moved_minor else NoticeKind.HELD
+    ]
+
+
+def test_each_seat_keeps_its_payer():
+    """The meal that a new holder added is refunded to him, not to the buyer of the tickets."""
+    series = Series(refund_steps=(RefundStep(24, 100),))
+    series.pay(8_000, "ada's card")
+    series.submit(ask.Transfer(series.old, "bob", sealed("cmd_bob")))
+    series.submit(ask.ChooseAddOn(series.old, 1, "meal"))
+    series.pay(1_500, "bob's card")
+    series.leave()
+    series.join()
+    series.cancel_seat(series.new, 3)
+    assert [
+        (line.payment.reference, line.by_previous_holder, line.owed_minor)
+        for line in series.statement(series.new).payments
+    ] == [("ada's card", True, 0), ("bob's card", False, 1_500)]
+
+
+def test_a_discount_goes_along():
+    """The new seats cost what the old ones did."""
+    series = Series()
+    series.pay(8_000)
+    series.submit(ask.ReturnMoney(series.old, percent=25))
+    series.leave()
+    series.join()
+    assert (series.statement(series.old).owed_minor, series.statement(series.new).total_minor) == (
+        2_000,
+        6_000,
+    )
+
+
+@pytest.mark.parametrize("end", ["expiry", "cancelled event"])
+def test_money_arrives_whatever_has_become_of_the_new_registration(end):
+    """An expired hold gets its seats back. For a cancelled occurrence the money can be refunded."""
+    series = Series()
+    series.pay(8_000)
+    series.leave()
+    if end == "expiry":
+        series.partition.later(24 * 3600)
+        assert series.submit(ask.ExpireHold(series.new, 1)).facts
+    else:
+        series.partition.ask(ask.CancelEvent(), series.second)
+    is_confirmed = of_decision(series.join()).status is RegistrationStatus.CONFIRMED
+    assert (series.statement(series.new).paid_minor, is_confirmed) == (8_000, end == "expiry")
+
+
+def test_only_the_holder_who_asked_leaves_and_only_once():
+    """Also from a cancelled occurrence, where the registration keeps its status."""
+    series = Series()
+    series.pay(8_000)
+    series.submit(ask.Transfer(series.old, "bob", sealed("cmd_bob")))
+    series.partition.ask(ask.CancelEvent(), series.first)
+    assert series.leave(holder=1).decision.refusal is Refusal.LINK_REPLACED
+    assert (
+        series.submit(ask.LeaveOccurrence(series.old, "bob", "reg_2", (1,))).decision.refusal
+        is Refusal.VERSION_CONFLICT
+    )
+    assert series.leave(holder=2).decision.refusal is None
+    assert series.leave(holder=2).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE

@@ -1,0 +1,105 @@
+"""Passes and the tickets of their visits are transferred."""
+
+import pytest
+
+from tests.support.house import a_house, person
+from tests.support.payments.shop import came, eventually
+from tests.support.series.date_changes import link_of, registration
+from tests.support.series.passes import a_card, a_sale, act, book
+from tests.support.series.series import dates
+from veltrix.domain.commands import Cancel
+from veltrix.domain.decider import NEWEST_RULES
+from veltrix.domain.identifiers import received_id
+from veltrix.jobs.system_commands import SystemCommands
+
+pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+
+
+async def used_pass(house):
+    """Ada's pass and a visit that she booked with it: their links, and the series' events."""
+    series, sale = await a_sale(house, passing_on=True)
+    events = [occurrence["event"] for occurrence in await dates(house, series)]
+    link = await a_card(house, sale, begin=True)
+    return link, (await book(house, link, events[0])).json()["link"], events
+
+
+async def transfer(house, ref, name="Bob", *, whole=False):
+    """The organizer transfers a registration or its ticket; the id of the new holder's registration."""
+    client = house.public if ref.startswith("r1") else house.organizer
+    before = (await client.get(f"/v1/registrations/{ref}")).json()["registration"]
+    seat = before["seats"][0]["number"]
+    body = {"contact": person(name)["contact"]} | ({} if whole else {"seat": seat})
+    response = await house.organizer.post(f"/v1/registrations/{before['id']}/transfer", json=body)
+    assert response.is_success, response.text
+    return before["id"] if whole else received_id(before["id"], seat)
+
+
+@pytest.mark.parametrize("rules", [10, NEWEST_RULES])
+async def test_a_withdrawal_cancels_a_ticket_that_was_transferred(rules):
+    """Also if it was transferred twice."""
+    async with a_house(rules_version=rules) as house:
+        link, visit, _ = await used_pass(house)
+        ticket = await transfer(house, await transfer(house, visit), "Cy")
+        assert (await act(house, link, "withdraw")).is_success
+        await came(house, ticket, "cancelled")
+
+
+async def test_a_withdrawal_cancels_a_ticket_that_is_transferred_at_that_moment(monkeypatch):
+    """The transfer is decided just before the cancellation."""
+    submit, received = SystemCommands.submit_named, []
+    async with a_house() as house:
+        link, visit, _ = await used_pass(house)
+
+        async def transfer_first(self, entry, command, about, name):
+            if isinstance(command, Cancel) and not received:
+                received.append(await transfer(house, visit))
+            return await submit(self, entry, command, about, name)
+
+        async def was_transferred():
+            return received
+
+        monkeypatch.setattr(SystemCommands, "submit_named", transfer_first)
+        assert (await act(house, link, "withdraw")).is_success
+        await came(house, (await eventually(was_transferred))[0], "cancelled")
+
+
+async def test_a_withdrawal_charges_a_transferred_ticket_that_was_checked_in():
+    """One of three visits costs 10 of 30 euros."""
+    async with a_house() as house:
+        link, visit, events = await used_pass(house)
+        ticket = await registration(house, await link_of(house, await transfer(house, visit)))
+        scan = {"ticket": ticket["seats"][0]["ticket"], "scan_id": "scan-0001"}
+        checked_in = await house.organizer.post(f"/v1/events/{events[0]}/check-ins", json=scan)
+        assert checked_in.is_success, checked_in.text
+        assert (await act(house, link, "withdraw")).json()["registration"]["payment"]["total_minor"] == 1000
+
+
+@pytest.mark.parametrize("whole", [False, True])
+async def test_the_new_holder_gets_the_remaining_visits_and_sees_none_of_the_others(whole):
+    """The previous holder keeps her ticket. If she cancels it, the visit returns to the transferred pass."""
+    async with a_house() as house:
+        link, visit, events = await used_pass(house)
+        bobs = await link_of(house, await transfer(house, link, whole=whole))
+
+        async def balance():
+            return (await house.public.get(f"/v1/registrations/{bobs}/visits")).json()
+
+        async def is_unused():
+            return (await balance())["left"] == 3
+
+        assert ((await balance())["left"], (await balance())["items"]) == (2, [])
+        assert visit not in (await house.public.get(f"/r/{bobs}")).text
+        assert bobs not in (await house.public.get(f"/r/{visit}")).text
+        assert (await act(house, visit, "cancel")).is_success
+        await eventually(is_unused)
+        own = (await book(house, bobs, events[1])).json()
+        assert (await balance())["items"] == [own]
+
+
+async def test_the_new_holder_withdraws_and_the_visits_of_the_previous_one_end():
+    """Nobody has paid for them any more."""
+    async with a_house() as house:
+        link, visit, _ = await used_pass(house)
+        ticket = (await registration(house, visit))["id"]
+        assert (await act(house, await link_of(house, await transfer(house, link)), "withdraw")).is_success
+        await came(house, ticket, "cancelled")

@@ -1,0 +1,159 @@
+"""The rebooking job under races and failures, and what it leaves with whom."""
+
+import pytest
+
+from tests.support.house import EVENT, a_house, person
+from tests.support.invoices.business import SELLER
+from tests.support.payments.transfers import TERMS
+from tests.support.series.bookings import book, booking
+from tests.support.series.date_changes import a_course, link_of, registration, told
+from veltrix.domain import limits
+from veltrix.domain.commands import JoinOccurrence
+from veltrix.domain.decider import NEWEST_RULES
+from veltrix.domain.identifiers import received_id
+from veltrix.jobs.system_commands import SystemCommands
+from veltrix.series.rebooking.job import RebookingJob
+from veltrix.web.problems import Problem
+
+pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+both_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])
+PRICED = TERMS | {"categories": EVENT["categories"], "returning": True}
+BOB = {"contact": person("Bob")["contact"]}
+
+
+async def paid_ticket(house, seats=1, terms=None, **order):
+    """Ada has paid 25 euros a seat at the first occurrence: her link, her API path, and all events."""
+    _, events = await a_course(house, **PRICED | (terms or {}))
+    created = (await house.register(events[0], person("Ada", seats, payment="transfer", **order))).json()
+    path = f"/v1/registrations/{created['registration']['id']}"
+    assert (await house.organizer.post(f"{path}/payments", json={"amount_minor": 2500 * seats})).is_success
+    return created["link"], path, events
+
+
+async def rebook(house, link, event):
+    """The response to a holder's request."""
+    return await house.public.post(f"/v1/registrations/{link}/other-dates", json={"event": event})
+
+
+async def sums(house, link):
+    """The status, the total and the amount paid."""
+    shown = await registration(house, link)
+    return shown["status"], shown["payment"]["total_minor"], shown["payment"]["paid_minor"]
+
+
+def before_leaving(monkeypatch, action):
+    """Run an action once, just before the job leaves the old occurrence."""
+    leave, pending = RebookingJob._leave, [action]
+
+    async def act_first(*arguments):
+        if pending:
+            assert (await pending.pop()()).is_success
+        return await leave(*arguments)
+
+    monkeypatch.setattr(RebookingJob, "_leave", act_first)
+
+
+@pytest.mark.parametrize(("steps", "fee_minor"), [([{"hours": 24, "percent": 50}], 1250), ([], 0)])
+async def test_a_fee_or_an_open_decision_stays(steps, fee_minor):
+    """Only the money for the remaining ticket goes along."""
+    async with a_house(partitions=3) as house:
+        link, _, events = await paid_ticket(house, 2, {"refund_steps": steps})
+        assert (await house.public.post(f"/v1/registrations/{link}/cancel", json={"seat": 2})).is_success
+        new = (await rebook(house, link, events[1])).json()["link"]
+        assert await sums(house, link) == ("cancelled", fee_minor, 2500)
+        assert await sums(house, new) == ("confirmed", 2500, 2500)
+
+
+@both_rules
+async def test_a_payment_without_a_reference_goes_along_with_a_later_one(rules):
+    """Each keeps its source."""
+    async with a_house(rules_version=rules) as house:
+        _, events = await a_course(house, **PRICED)
+        created = (await house.register(events[0], person("Ada", payment="at_door"))).json()
+        for payment in (
+            {"amount_minor": 1000},
+            {"amount_minor": 1500, "source": "provider", "reference": "pi_1"},
+        ):
+            await house.organizer.post(
+                f"/v1/registrations/{created['registration']['id']}/payments", json=payment
+            )
+        new = (await rebook(house, created["link"], events[1])).json()["link"]
+        assert await sums(house, created["link"]) == ("cancelled", 0, 0)
+        assert await sums(house, new) == ("confirmed", 2500, 2500)
+
+
+@pytest.mark.parametrize(("action", "body"), [("transfer", BOB), ("cancel", {"seat": 2})])
+async def test_a_change_before_leaving_ends_the_job_without_a_trace(monkeypatch, action, body):
+    """The new seats are released, nobody hears of them, and the holder can try again."""
+    async with a_house() as house:
+        link, path, events = await paid_ticket(house, 2)
+        before_leaving(monkeypatch, lambda: house.organizer.post(f"{path}/{action}", json=body))
+        assert (await rebook(house, link, events[1])).status_code == 409
+        listed = (await house.organizer.get(f"/v1/events/{events[1]}/registrations")).json()["items"]
+        assert [item["status"] for item in listed] == ["cancelled"]
+        assert [kind for event, kind in await told(house) if event == events[1]] == []
+        link = await link_of(house, path.rpartition("/")[2])
+        assert (await registration(house, link))["status"] == "confirmed"
+        assert (await rebook(house, link, events[1])).is_success
+
+
+async def test_a_payment_before_leaving_goes_along(monkeypatch):
+    """The job plans again."""
+    async with a_house() as house:
+        _, events = await a_course(house, **PRICED)
+        created = (await house.register(events[0], person("Ada", payment="transfer"))).json()
+        path = f"/v1/registrations/{created['registration']['id']}/payments"
+        before_leaving(monkeypatch, lambda: house.organizer.post(path, json={"amount_minor": 2500}))
+        new = (await rebook(house, created["link"], events[1])).json()["link"]
+        assert await sums(house, new) == ("confirmed", 2500, 2500)
+
+
+async def test_a_job_that_has_left_never_gives_up(monkeypatch):
+    """Not after more failures than end other jobs, nor for a client error, nor when it is told to stop."""
+    submit, failures = SystemCommands.submit_named, [Problem("unknown_event")] * (limits.JOB_ATTEMPTS_MAX + 2)
+    monkeypatch.setattr(limits, "JOB_RETRY_MAX_S", 0)
+    async with a_house() as house:
+        link, _, events = await paid_ticket(house)
+
+        async def fail_first(self, entry, command, about, name):
+            if isinstance(command, JoinOccurrence) and failures:
+                await house.service.jobs.stop("acme", name.partition("/")[0])
+                raise failures.pop()
+            return await submit(self, entry, command, about, name)
+
+        monkeypatch.setattr(SystemCommands, "submit_named", fail_first)
+        new = (await rebook(house, link, events[1])).json()["link"]
+        assert (failures, await sums(house, new)) == ([], ("confirmed", 2500, 2500))
+
+
+@both_rules
+@pytest.mark.parametrize("terms", [{}, PRICED], ids=["free", "priced"])
+async def test_a_new_holder_who_rebooks_is_no_part_of_the_booking(rules, terms):
+    """Neither gets the other's link. The buyer's own rebooking stays in the booking."""
+    async with a_house(rules_version=rules) as house:
+        _, events = await a_course(house, **terms)
+        booked = (await book(house, booking(events[:3], payment="at_door"))).json()
+        kept, moving, given = (occurrence["link"] for occurrence in booked["dates"])
+        given_id = (await registration(house, given))["id"]
+        assert (await house.organizer.post(f"/v1/registrations/{given_id}/transfer", json=BOB)).is_success
+        bobs = (await rebook(house, await link_of(house, given_id), events[3])).json()["link"]
+        moved = (await rebook(house, moving, events[4])).json()["link"]
+        for link, expected in ((kept, [kept, moved]), (moved, [kept, moved]), (bobs, [bobs])):
+            listed = (await house.public.get(f"/v1/registrations/{link}/dates")).json()["dates"]
+            assert [occurrence["link"] for occurrence in listed] == expected
+
+
+@both_rules
+@pytest.mark.parametrize("whole", [False, True])
+async def test_a_new_holder_who_rebooks_does_not_get_the_buyers_invoice(rules, whole):
+    """Nothing that he can read names the buyer's company."""
+    async with a_house(rules_version=rules) as house:
+        await house.organizer.put("/v1/invoice-details", json=SELLER)
+        _, path, events = await paid_ticket(house, invoice={"name": "Example Engines Ltd", "city": "London"})
+        assert (
+            await house.organizer.post(f"{path}/transfer", json=BOB | ({} if whole else {"seat": 1}))
+        ).is_success
+        adas = path.rpartition("/")[2]
+        bobs = await link_of(house, adas if whole else received_id(adas, 1))
+        new = (await rebook(house, bobs, events[1])).json()["link"]
+        assert (await house.public.get(f"/v1/registrations/{new}/invoices")).json()["items"] == []
