@@ -17,4 +17,6 @@ _CODES: Final = {
     3: "BHD IQD JOD KWD LYD OMR TND",
     4: "CLF UYW",
 }
+SEPA_CURRENCY: Final = "EUR"
+
 MINOR_DIGITS: Final = {code: digits for digits, codes in _CODES.items() for code in codes.split()}

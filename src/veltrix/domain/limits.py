@@ -190,6 +190,7 @@ COMPARED_DAYS: Final = 30
 COMPARED_LATER_MS: Final = 60_000  # the provider's list may not have the newest ones yet
 PAYOUT_PAGES_MAX: Final = 50  # that are added up for a page; files have all
 REFUND_FILE_MAX_PEOPLE: Final = 2_000
+ENTERED_ACCOUNTS_KEPT: Final = 20  # for each order, as the history of its refund account
 PAYMENT_DAY_S: Final = 24 * 3600  # shorter in simulations
 PAYMENT_MINUTE_S: Final = 60  # likewise
 NEARLY_PAID_PERCENT: Final = 90
@@ -359,6 +360,7 @@ PASSKEY_ANSWER_S: Final = 5 * 60
 SESSIONS_PER_MEMBER_MAX: Final = 50
 MEMBERS_PER_ORGANIZER_MAX: Final = 500
 EVENTS_PER_MEMBER_MAX: Final = 100
+ORGANIZERS_SCANNED_MAX: Final = 100_000  # by background tasks
 ORGANIZERS_OFFERED_MAX: Final = 50  # to the first member
 API_KEYS_PER_ORGANIZER_MAX: Final = 100
 # -- branding, websites and public lists ---------------------------------------------------------

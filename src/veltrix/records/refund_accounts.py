@@ -1,23 +1,32 @@
-"""The bank accounts that refunds are paid to: taken from a bank statement, or entered by the holder.
+"""The bank accounts for refunds: the account that each bank transfer came from, and those that payers enter.
 
-Each is encrypted with the key of its registration, so that erasing the person erases it.
+The first kind is found by the payment's reference and the second by the payer's order, so both follow the
+money to other occurrences. Each is encrypted with the key of its payer's personal data, so that erasing the
+person erases it. `payments/bank/refund_list.py` chooses between them.
+
+Releases up to 0.7.0 keep one account for each registration. These records are still read, and are written
+for as long as a rollback to such a release is possible.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Final
+from collections.abc import Collection, Mapping, Sequence
+from typing import Final, NamedTuple, TypeVar
 
 import msgspec
 
+from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.domain.money.orders import order_of
 from veltrix.domain.registration import Registration
 from veltrix.encoding.encryption import NONCE_BYTES, decrypt_secret, encrypt_secret
 from veltrix.ports.documents import Documents
 from veltrix.ports.system import Entropy
 from veltrix.ports.vault import Vault
-from veltrix.records.store import RecordStore
-from veltrix.schemas.payment_methods import is_sepa
+from veltrix.records.store import Record, RecordStore
+
+_Key = TypeVar("_Key")
+_Value = TypeVar("_Value")
 
 
 class BankAccount(msgspec.Struct, frozen=True):
@@ -30,95 +39,207 @@ class BankAccount(msgspec.Struct, frozen=True):
 NO_ACCOUNT: Final = BankAccount("", "")
 
 
-class EncryptedAccount(msgspec.Struct, frozen=True):
-    """An account, encrypted with the key whose id is `key`. `entered`: by the ticket holder, and not taken
-    from a bank statement.
+class EnteredAccount(msgspec.Struct, frozen=True):
+    """An account that was entered for an order. It applies only while the payer has the address `email`,
+    because a stranger may have received the link before a correction.
 
-    `holder` is the registration's holder version at that time; the account does not apply to a new holder.
+    `paid_from` are the IBANs of the other accounts that had paid. `in_registrations`: it was also stored for
+    each registration, and those records count, because an earlier release may change them.
+    """
+
+    account: BankAccount
+    email: str
+    paid_from: tuple[str, ...]
+    by_organizer: bool
+    in_registrations: bool
+
+
+class EncryptedAccount(msgspec.Struct, frozen=True, omit_defaults=True):
+    """An account for one registration, encrypted with the key whose id is `key`.
+
+    `holder` is its owner's holder version at that time. `entered`: it is not from a bank statement. In that
+    case, `paid_from` is the one from a statement that it replaced.
     """
 
     key: str
     content: bytes
     holder: int
     entered: bool = False
+    paid_from: EncryptedAccount | None = None
 
-    def belongs_to(self, owner: Registration) -> bool:
-        """Whether the account is that of the registration's current holder. One that was entered before the
-        e-mail address was corrected may belong to a stranger who received the link."""
-        return self.holder == owner.holder if self.entered else owner.is_theirs(self.holder)
+
+class RegistrationAccounts(NamedTuple):
+    """What the record of a registration says about one of its holders."""
+
+    entered: BankAccount | None
+    paid_from: BankAccount | None
+
+
+class _Encrypted(msgspec.Struct, frozen=True):
+    key: str
+    content: bytes
 
 
 class RefundAccountStore:
     def __init__(self, documents: Documents, vault: Vault, signer: Signer, entropy: Entropy) -> None:
-        self._records = RecordStore(documents, signer, entropy, "refund-account", EncryptedAccount)
+        self._paying = RecordStore(documents, signer, entropy, "paying-account", _Encrypted)
+        self._entered = RecordStore(documents, signer, entropy, "entered-account", _Encrypted)
+        self._by_registration = RecordStore(documents, signer, entropy, "refund-account", EncryptedAccount)
         self._vault = vault
         self._entropy = entropy
 
-    async def save_from_statement(
-        self, organizer: str, registration: Registration, account: BankAccount, now_ms: int
+    async def save_paying(
+        self, organizer: str, reference: str, key_id: str, account: BankAccount, now_ms: int
     ) -> None:
-        """Store the SEPA account that a payment came from, unless the holder has entered one."""
-        if is_sepa(account.iban):
-            await self._store(organizer, registration, account, now_ms, entered=False)
+        """Store the account that the payment with this reference came from. It never changes."""
+        if content := await self._encrypt(account, key_id, organizer, reference):
+            value = _Encrypted(key_id, content)
+            await self._paying.add(self._paying.new(organizer, reference, value, now_ms, about=reference))
+
+    async def paying(self, organizer: str, references: Collection[str]) -> dict[str, BankAccount]:
+        """The accounts that these payments came from, where known."""
+        return await self._open(await self._paying.latest(organizer, list(references)), BankAccount)
 
     async def save_entered(
-        self, organizer: str, registration: Registration, account: BankAccount, now_ms: int
+        self, organizer: str, order: str, key_id: str, entered: EnteredAccount, now_ms: int
     ) -> bool:
-        """Store the account that the holder entered. False if the person was erased."""
-        return await self._store(organizer, registration, account, now_ms, entered=True)
+        """Store an account for an order, and keep the last few as its history. False if the payer was
+        erased."""
+        while True:
+            earlier = await self._entered.page(organizer, limits.ENTERED_ACCOUNTS_KEPT, about=order)
+            number = int(earlier[0].id.rpartition("/")[2]) + 1 if earlier else 1
+            record_id = f"{order}/{number}"
+            content = await self._encrypt(entered, key_id, organizer, record_id)
+            if content is None:
+                return False
+            at_ms = max(now_ms, earlier[0].document.created_ms + 1) if earlier else now_ms
+            record = self._entered.new(organizer, record_id, _Encrypted(key_id, content), at_ms, about=order)
+            if all(await self._entered.add(record)):
+                for oldest in earlier[limits.ENTERED_ACCOUNTS_KEPT - 1 :]:
+                    await self._entered.remove(organizer, oldest.id)
+                return True
+
+    async def entered(self, organizer: str, orders: Collection[str]) -> dict[str, EnteredAccount]:
+        """The account that was entered last for each of these orders."""
+        records = await self._entered.latest(organizer, list(orders))
+        accounts = await self._open(records, EnteredAccount)
+        return {record.document.about: accounts[record.id] for record in records if record.id in accounts}
+
+    async def history(self, organizer: str, registration: Registration) -> list[tuple[int, EnteredAccount]]:
+        """When which accounts were entered for the registration's holders, except those who were erased."""
+        key_ids = {former.order: former.box.key_id for former in registration.former_holders or ()}
+        key_ids[order_of(registration)] = registration.box.key_id
+        keys = await self._vault.keys(list(key_ids.values()))
+        records = [
+            record
+            for order, key_id in key_ids.items()
+            if key_id in keys
+            for record in await self._entered.page(organizer, limits.ENTERED_ACCOUNTS_KEPT, about=order)
+        ]
+        accounts = await self._open(records, EnteredAccount)
+        return [
+            (record.document.created_ms, accounts[record.id]) for record in records if record.id in accounts
+        ]
+
+    async def of_registrations(
+        self, organizer: str, holders: Sequence[tuple[Registration, int]]
+    ) -> list[RegistrationAccounts]:
+        """What the records of these registrations have for these holder versions. An entered account does not
+        outlive an address correction."""
+        ids = list({registration.id for registration, _ in holders})
+        stored = {record.id: record.value for record in await self._by_registration.latest(organizer, ids)}
+        encrypted: dict[tuple[int, bool], tuple[str, str, EncryptedAccount]] = {}
+        for index, (registration, holder) in enumerate(holders):
+            record = stored.get(registration.id)
+            for account in () if record is None else (record, record.paid_from):
+                if account is not None and _belongs_to(account, registration, holder):
+                    encrypted[index, account.entered] = registration.event, registration.id, account
+        accounts = await self.decrypt(encrypted)
+        return [
+            RegistrationAccounts(accounts.get((index, True)), accounts.get((index, False)))
+            for index in range(len(holders))
+        ]
+
+    async def get(self, organizer: str, registration: Registration) -> BankAccount | None:
+        """The present holder's account in the record of a registration, preferably the one that paid."""
+        (accounts,) = await self.of_registrations(organizer, [(registration, registration.holder)])
+        return accounts.paid_from or accounts.entered
+
+    async def save_for_registration(
+        self, organizer: str, registration: Registration, account: BankAccount, now_ms: int, *, entered: bool
+    ) -> None:
+        """Store the present holder's account as releases up to 0.7.0 read it. The first account that paid
+        stays."""
+        new = await self.encrypt(
+            account, registration, registration.box.key_id, registration.holder, entered=entered
+        )
+        while new is not None:
+            record = await self._by_registration.get(organizer, registration.id)
+            old = {
+                stored.entered: stored
+                for stored in (() if record is None else (record.value, record.value.paid_from))
+                if stored is not None and _belongs_to(stored, registration, registration.holder)
+            }
+            paid_from = old.get(False) if entered else old.get(False, new)
+            typed = new if entered else old.get(True)
+            value = (
+                (paid_from or new) if typed is None else msgspec.structs.replace(typed, paid_from=paid_from)
+            )
+            if record is None:
+                record = self._by_registration.new(
+                    organizer, registration.id, value, now_ms, event=registration.event, about=registration.id
+                )
+                if all(await self._by_registration.add(record)):
+                    return
+            elif await self._by_registration.change(record, value) is not None:
+                return
 
     async def copy_to_rebooking(
         self, organizer: str, original: Registration, rebooked: Registration, now_ms: int
     ) -> None:
-        """Copy the account of a rebooked registration, if it has one, to the new registration."""
-        encrypted = await self.load_encrypted(organizer, [original])
-        for account in (await self.decrypt(original.event, encrypted)).values():
-            await self._store(organizer, rebooked, account, now_ms, entered=encrypted[original.id].entered)
+        """Copy the record of a rebooked registration, if it has one. The other accounts need no copy."""
+        (accounts,) = await self.of_registrations(organizer, [(original, original.holder)])
+        for account, entered in ((accounts.paid_from, False), (accounts.entered, True)):
+            if account is not None:
+                await self.save_for_registration(organizer, rebooked, account, now_ms, entered=entered)
 
-    async def load_encrypted(
-        self, organizer: str, registrations: Sequence[Registration]
-    ) -> dict[str, EncryptedAccount]:
-        """The encrypted accounts of these registrations' current holders, by registration id."""
-        owners = {registration.id: registration for registration in registrations}
-        records = await self._records.latest(organizer, list(owners))
-        return {record.id: record.value for record in records if record.value.belongs_to(owners[record.id])}
+    async def encrypt(
+        self, account: BankAccount, registration: Registration, key_id: str, holder: int, *, entered: bool
+    ) -> EncryptedAccount | None:
+        """None if the key was destroyed."""
+        content = await self._encrypt(account, key_id, registration.event, registration.id)
+        return None if content is None else EncryptedAccount(key_id, content, holder, entered)
 
-    async def decrypt(self, event: str, encrypted: dict[str, EncryptedAccount]) -> dict[str, BankAccount]:
-        """Decrypt these accounts, leaving out those of erased people."""
-        keys = await self._vault.keys([account.key for account in encrypted.values()]) if encrypted else {}
-        return {
-            registration_id: msgspec.json.decode(
-                decrypt_secret(account.content, keys[account.key], event, registration_id), type=BankAccount
-            )
-            for registration_id, account in encrypted.items()
-            if account.key in keys
-        }
+    async def decrypt(
+        self, encrypted: Mapping[_Key, tuple[str, str, EncryptedAccount]]
+    ) -> dict[_Key, BankAccount]:
+        """Decrypt accounts, each given with the ids of its event and registration. Those of erased people are
+        left out."""
+        return await self._decrypt(encrypted, BankAccount)
 
-    async def get(self, organizer: str, registration: Registration) -> BankAccount | None:
-        return (
-            await self.decrypt(registration.event, await self.load_encrypted(organizer, [registration]))
-        ).get(registration.id)
-
-    async def _store(
-        self, organizer: str, owner: Registration, account: BankAccount, now_ms: int, *, entered: bool
-    ) -> bool:
-        key_id = owner.box.key_id
+    async def _encrypt(self, value: msgspec.Struct, key_id: str, owner: str, name: str) -> bytes | None:
         key = (await self._vault.keys([key_id])).get(key_id)
         if key is None:
-            return False
-        nonce = self._entropy.token(NONCE_BYTES)
-        content = encrypt_secret(msgspec.json.encode(account), key, nonce, owner.event, owner.id)
-        value = EncryptedAccount(key_id, content, owner.holder, entered)
-        while True:
-            existing = await self._records.get(organizer, owner.id)
-            if existing is None:
-                record = self._records.new(
-                    organizer, owner.id, value, now_ms, event=owner.event, about=owner.id
-                )
-                stored = all(await self._records.add(record))
-            elif existing.value.entered and not entered and existing.value.holder == owner.holder:
-                stored = True
-            else:
-                stored = await self._records.change(existing, value) is not None
-            if stored:
-                return True
+            return None
+        return encrypt_secret(msgspec.json.encode(value), key, self._entropy.token(NONCE_BYTES), owner, name)
+
+    async def _open(self, records: Sequence[Record[_Encrypted]], type_: type[_Value]) -> dict[str, _Value]:
+        encrypted = {record.id: (record.document.organizer, record.id, record.value) for record in records}
+        return await self._decrypt(encrypted, type_)
+
+    async def _decrypt(
+        self, encrypted: Mapping[_Key, tuple[str, str, _Encrypted | EncryptedAccount]], type_: type[_Value]
+    ) -> dict[_Key, _Value]:
+        key_ids = list({value.key for _, _, value in encrypted.values()})
+        keys = await self._vault.keys(key_ids) if key_ids else {}
+        return {
+            key: msgspec.json.decode(decrypt_secret(value.content, keys[value.key], owner, name), type=type_)
+            for key, (owner, name, value) in encrypted.items()
+            if value.key in keys
+        }
+
+
+def _belongs_to(account: EncryptedAccount, registration: Registration, holder: int) -> bool:
+    if account.entered:
+        return account.holder == holder
+    return registration.held_since(account.holder) == registration.held_since(holder)

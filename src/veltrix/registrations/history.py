@@ -50,6 +50,7 @@ from veltrix.ports.notification.notices import Deliveries, Delivery, NoticeStatu
 from veltrix.ports.queries import Queries
 from veltrix.records.audit_log import CHECK_IN, UNDO, AuditLog, AuditLogRecord
 from veltrix.records.notes import NoteChange, NoteStore
+from veltrix.records.refund_accounts import EnteredAccount, RefundAccountStore
 from veltrix.records.store import Record
 from veltrix.registrations.actions import RegistrationOperations
 from veltrix.schemas.registration_responses import format_timestamp
@@ -59,6 +60,7 @@ from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 MAIL: Final = "mail"
 NOTE: Final = "note.changed"
 REQUEST: Final = "request"
+OTHER_REFUND_ACCOUNT: Final = "other_refund_account"
 _AUTOMATIC_FACTS: Final = frozenset(
     {
         FactKind.REGISTRATION_PROMOTED,
@@ -97,7 +99,8 @@ _LogPosition = tuple[int, int]
 class HistoryEntry(msgspec.Struct, kw_only=True):
     """One thing that happened. `kind` is that of the fact (`registration.confirmed`), or one of
     `address_corrected`, `ticket_added`, `mail`, `note.changed` and `request`: a change by the API's
-    `operation`.
+    `operation`. `other_refund_account`: the account `iban` was entered for refunds, although the money was
+    `paid_from` others.
 
     `by` is `registrant`, `organizer` or `system`, or null if unknown; `name` is the organizer's key or
     member. `notice` is the kind of a mail, and `status` its delivery status: that of the notice, or
@@ -120,6 +123,8 @@ class HistoryEntry(msgspec.Struct, kw_only=True):
     tags: list[str] | UnsetType = UNSET
     notice: str | UnsetType = UNSET
     status: str | UnsetType = UNSET
+    iban: str | UnsetType = UNSET
+    paid_from: list[str] | UnsetType = UNSET
 
 
 class History(msgspec.Struct):
@@ -134,6 +139,7 @@ class HistoryOperations:
         log: Log,
         queries: Queries,
         notes: NoteStore,
+        refund_accounts: RefundAccountStore,
         audit_log: AuditLog,
         registrations: RegistrationOperations,
         deliveries: Deliveries | None,
@@ -141,6 +147,7 @@ class HistoryOperations:
         self._log = log
         self._queries = queries
         self._notes = notes
+        self._refund_accounts = refund_accounts
         self._audit_log = audit_log
         self._registrations = registrations
         self._deliveries = deliveries
@@ -168,6 +175,7 @@ class HistoryOperations:
             organizer, limits.HISTORY_MAX_ROWS, about=registration.id
         )
         notes = await self._notes.changes(organizer, registration.id)
+        accounts = await self._refund_accounts.history(organizer, registration)
         # The sort is stable: entries with the same timestamp must already be in order, the newest first.
         timeline = [
             *reversed(
@@ -183,6 +191,7 @@ class HistoryOperations:
                 if not _is_hidden_notice(delivery, registration, event)
             ),
             *(_note_entry(note) for note in notes if not note.erased),
+            *(_account_entry(at_ms, entered) for at_ms, entered in accounts if entered.paid_from),
         ]
         timeline.sort(key=lambda timed: timed[0], reverse=True)
         return json_response(History([entry for _, entry in timeline[: limits.HISTORY_MAX_ROWS]]))
@@ -338,6 +347,17 @@ def _mail_entry(delivery: Delivery) -> tuple[int, HistoryEntry]:
         status=delivery.told,
     )
     return notice.created_ms, entry
+
+
+def _account_entry(at_ms: int, entered: EnteredAccount) -> tuple[int, HistoryEntry]:
+    entry = HistoryEntry(
+        time=format_timestamp(at_ms),
+        kind=OTHER_REFUND_ACCOUNT,
+        by=(Actor.ORGANIZER if entered.by_organizer else Actor.REGISTRANT).value,
+        iban=entered.account.iban,
+        paid_from=list(entered.paid_from),
+    )
+    return at_ms, entry
 
 
 def _note_entry(change: NoteChange) -> tuple[int, HistoryEntry]:

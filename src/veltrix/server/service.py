@@ -97,6 +97,7 @@ class RegistrationService:
             "series": features.series.generator.run(),
             "invoices": features.invoices.keys.run(),
             "invoice-reviews": features.invoice_reviews.run(),
+            "refund-files": features.bank_refunds.files.run(),
             "audit-log": base.audit_log.run(),
         }
         self._tasks = [asyncio.create_task(run, name=f"registration/{name}") for name, run in tasks.items()]

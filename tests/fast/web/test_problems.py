@@ -673,7 +673,7 @@ async def a_refund_file(house):
     """The path of a file, and the registration in it."""
     office = Office(house, await house.open_event(**TERMS))
     ada = await office.paid("Ada", IBAN)
-    await office.cancel(ada)
+    await office.refund(ada)
     return f"{office.path}/refund-files/{(await office.make())['id']}", ada
 
 
@@ -691,7 +691,7 @@ async def refund_in_file(house):
 
 async def refund_file_outdated(house):
     path, ada = await a_refund_file(house)
-    await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": -1})
+    await house.organizer.post(f"/v1/events/{ada['event']}/erasures", json={"email": "ada@example.org"})
     return await house.organizer.get(path)
 
 

@@ -281,6 +281,7 @@ async def _payments(platform: Platform, event: str) -> dict[str, Any]:
         if money == "back":
             await pays(back, -19900, "refund 3")
         elif money == "in a file":
+            await platform.act(back["id"], "money-returns", who="acme")
             account = {"account_holder": name, "iban": "FR14 2004 1010 0505 0001 3M02 606"}
             await platform.api("acme", "PUT", f"/v1/registrations/{back['id']}/refund-account", account)
             await platform.api("acme", "POST", f"/v1/events/{event}/refund-files")

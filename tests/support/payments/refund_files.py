@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from tests.support.payments.transfers import paid_by_transfer
 
 IBAN, OTHER = "DE89370400440532013000", "FR1420041010050500013M02606"
@@ -37,9 +39,45 @@ class Office:
         assert (await self.house.organizer.post(path, json={"amount_minor": amount})).is_success
 
     async def cancel(self, *made):
-        """Cancel registrations, so that money is owed."""
+        """Cancel registrations, and leave open what is refunded."""
         for each in made:
             assert (await self.house.organizer.post(f"/v1/registrations/{each['id']}/cancel")).is_success
+
+    async def refund(self, *registrations):
+        """Cancel registrations without a fee, so that their money is owed."""
+        await self.cancel(*registrations)
+        for registration in registrations:
+            await self.waive_fee(registration)
+
+    async def waive_fee(self, registration):
+        path = f"/v1/registrations/{registration['id']}/money-returns"
+        assert (await self.house.organizer.post(path, json={})).is_success
+
+    async def import_transfer(self, registration, iban, euros, payer="Ada Löwe"):
+        """Import a bank statement with one payment."""
+        row = f"2031-01-02,{euros}.00,{payer},{iban},{registration['payment']['reference']}"
+        statement = f"{STATEMENT.splitlines()[0]}\n{row}\n".encode()
+        response = await self.house.organizer.post(
+            f"{self.path}/payments", content=statement, headers={"content-type": "text/csv"}
+        )
+        if not response.json()["summary"]["recorded"]:
+            (question,) = (await self.house.organizer.get(f"{self.path}/payment-questions")).json()["items"]
+            parts = [{"registration": registration["id"], "amount_minor": euros * 100}]
+            path = f"{self.path}/payment-questions/{question['id']}/record"
+            response = await self.house.organizer.post(path, json={"parts": parts})
+        assert response.is_success, response.text
+
+    async def refunds(self):
+        return (await self.house.organizer.get(f"{self.path}/transfer-refunds")).json()["items"]
+
+    async def transfers(self, file):
+        """IBAN and amount of each bank transfer in a file."""
+        response = await self.house.organizer.get(f"{self.path}/refund-files/{file['id']}")
+        assert response.status_code == 200, response.text
+        return [
+            (iban, amount)
+            for amount, iban in re.findall(r'Ccy="EUR">([\d.]+)<.*?<IBAN>(\w+)<', response.text)
+        ]
 
     async def owed(self):
         """Name, amount, account and file of everybody who is owed money."""

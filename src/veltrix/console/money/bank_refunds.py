@@ -1,4 +1,4 @@
-"""The page with which money goes back by bank transfer: who is owed some, and the files for the bank."""
+"""The page for refunds by bank transfer: who is owed one, and the files for the bank."""
 
 from __future__ import annotations
 
@@ -20,21 +20,17 @@ _QUESTIONS: Final = {"sent": "refunds_sent", "discard": "discard_refunds", "ask"
 
 
 class BankRefundPages:
-    """Handlers of the page."""
-
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
 
     @console_page("GET", "/events/{event}/payments/refunds", "bankRefunds", Scope.READ)
     @signed_in
     async def show(self, visitor: Visitor) -> HttpResponse:
-        """Who is owed money, and the files."""
         return await self._page(visitor)
 
     @console_page("GET", "/events/{event}/payments/refunds/{file}", "bankRefundFile", Scope.WRITE)
     @signed_in
     async def file(self, visitor: Visitor) -> Sendable:
-        """A file for the bank."""
         return await visitor.api.send("GET", f"{_path(visitor)}/{quote(visitor.call.params['file'])}")
 
     @console_page("POST", "/events/{event}/payments/refunds", "changeBankRefunds", Scope.WRITE)
@@ -45,7 +41,7 @@ class BankRefundPages:
         action, event = fields.get("action", ""), await event_of(visitor)
         try:
             if action in _QUESTIONS and not confirmed(fields):
-                people, money = await self._about(visitor, event, fields)
+                people, money = await self._recipients_and_amount(visitor, event, fields)
                 return ask(visitor, event, fields, _QUESTIONS[action], people, money=money)
             if action == "make":
                 await visitor.api.post(_path(visitor), {})
@@ -54,38 +50,40 @@ class BankRefundPages:
             elif action == "discard":
                 await visitor.api.ask("DELETE", f"{_path(visitor)}/{quote(fields.get('file', ''))}")
             elif action == "ask":
-                await self._write(visitor, event)
+                await self._ask_for_accounts(visitor, event)
             else:
                 raise Problem("not_found")
         except Problem as problem:
             return await self._page(visitor, problem)
         return visitor.go(visitor.call.scope["path"], "saved")
 
-    async def _about(self, visitor: Visitor, event: dict[str, Any], fields: Fields) -> tuple[int, str]:
+    async def _recipients_and_amount(
+        self, visitor: Visitor, event: dict[str, Any], fields: Fields
+    ) -> tuple[int, str]:
         """How many people get a mail, and how much money it is about."""
         if fields["action"] == "ask":
-            return len(await self._without(visitor, event)), ""
+            return len(await self._without_account(visitor, event)), ""
         files = (await visitor.api.get(_path(visitor)))["items"]
-        chosen = next((each for each in files if each["id"] == fields.get("file")), None)
+        chosen = next((file for file in files if file["id"] == fields.get("file")), None)
         if chosen is None:
             raise Problem("not_found")
         people = chosen["people"] if fields["action"] == "sent" else 0
         return people, amount(chosen["amount_minor"], chosen["currency"], visitor.language)
 
     @staticmethod
-    async def _without(visitor: Visitor, event: dict[str, Any]) -> list[str]:
-        """The first people whose account is not known."""
+    async def _without_account(visitor: Visitor, event: dict[str, Any]) -> list[str]:
+        """The first registrations whose holder can be asked for an account."""
         path = f"/v1/events/{event['id']}/transfer-refunds"
         items = (await visitor.api.get(path, limit=_LISTED))["items"]
-        return [each["registration"] for each in items if each["name"] and not each["account"]]
+        return list(dict.fromkeys(refund["registration"] for refund in items if _can_be_asked(refund)))
 
-    async def _write(self, visitor: Visitor, event: dict[str, Any]) -> None:
+    async def _ask_for_accounts(self, visitor: Visitor, event: dict[str, Any]) -> None:
         """Ask people to enter their account on their page."""
         written = {}
         for language in LANGUAGES:
             words = texts(language, "console")["account_request"]
             written[language] = {"subject": words["subject"], "text": words["text"]}
-        people = ",".join(await self._without(visitor, event))
+        people = ",".join(await self._without_account(visitor, event))
         message = {"to": {"registrations": people}, "texts": written, "guests": False}
         await visitor.api.post(f"/v1/events/{event['id']}/messages", message | {"send": {"when": "now"}})
 
@@ -99,10 +97,15 @@ class BankRefundPages:
             problem,
             event=event,
             owed=owed,
-            ready=any(each["account"] and not each["file"] for each in items),
-            unknown=any(each["name"] and not each["account"] for each in items),
+            ready=any(refund["account"] and not refund["file"] for refund in items),
+            unknown=any(map(_can_be_asked, items)),
             files=(await visitor.api.get(_path(visitor)))["items"],
         )
+
+
+def _can_be_asked(refund: dict[str, Any]) -> bool:
+    """A message goes to a registration's holder. Previous holders are asked in their refund mail."""
+    return bool(refund["name"]) and not refund["account"] and not refund["previous_holder"]
 
 
 def _path(visitor: Visitor) -> str:

@@ -247,7 +247,7 @@ class PersonPages:
         together = await visitor.api.get(f"{path}/dates")
         history = await visitor.api.get(f"{path}/history")
         is_owed = "refund_minor" in (view["registration"].get("payment") or {})
-        account = (await visitor.api.get(f"{path}/refund-account"))["account"] if is_owed else None
+        refund_account = await visitor.api.get(f"{path}/refund-account") if is_owed else {}
         parts, titles = parts_of(event, view), titles_of(visitor, event)
         invoices = await visitor.api.get(f"{path}/invoices")
         if isinstance(problem, Contradiction):
@@ -264,7 +264,8 @@ class PersonPages:
             together=together,
             history=history["items"],
             online=online["items"],
-            account=account,
+            account=refund_account.get("account"),
+            paid_from=refund_account.get("paid_from"),
             invoices=invoices,
             documents=document_words(visitor, receipts=invoices["receipts"]),
             kept=kept_of(visitor, invoices["items"]),

@@ -135,7 +135,9 @@ def end_refund(context: Context, body: EndRefund) -> Decided:
     for part in refund.parts:
         if refund.status is RefundStatus.SENDING:
             books.post(_sending(part, refund.id), -part.amount_minor)
-        if body.status is not RefundStatus.SENT:
+        if body.status is RefundStatus.CANCELLED and part.pot is Pot.UNDECIDED:
+            books.post(position_of(part), part.amount_minor)
+        elif body.status is not RefundStatus.SENT:
             failed = refund.id if body.status is RefundStatus.FAILED else part.refund
             books.post(position_of(part)._replace(pot=Pot.OWED, refund=failed), part.amount_minor)
     if body.status is RefundStatus.CANCELLED or (body.status is RefundStatus.FAILED and body.announced):

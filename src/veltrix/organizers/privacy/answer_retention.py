@@ -46,7 +46,6 @@ from veltrix.web.problems import Problem
 
 KIND: Final = "answers"
 _log = get_logger("registration")
-_ORGANIZERS_MAX: Final = 100_000
 _CONSENT_KINDS: Final = frozenset({QuestionKind.CONSENT, QuestionKind.PERMISSION})
 _KEYS_PER_COMMAND: Final = 12
 
@@ -133,7 +132,7 @@ class AnswerRetention:
 
     async def _all_events(self) -> AsyncIterator[Event]:
         queries = self._ports.queries
-        for organizer in await queries.organizers(_ORGANIZERS_MAX):
+        for organizer in await queries.organizers(limits.ORGANIZERS_SCANNED_MAX):
             after = ""
             while page := await queries.events(organizer, after, limits.PAGE_MAX_ROWS):
                 for view in page:

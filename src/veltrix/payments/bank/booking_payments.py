@@ -11,21 +11,14 @@ from veltrix.domain.registration import MoneySource, Registration, RegistrationS
 from veltrix.domain.rules.bridge.accounts import is_converted
 from veltrix.domain.statement import PaymentLine, payable_minor
 from veltrix.payments.bank.booking_payments_legacy import possible_amounts
-from veltrix.payments.bank.unmatched_payments import BankPayerDetails
 from veltrix.ports.access import ApiKey
 from veltrix.ports.queries import Queries
-from veltrix.ports.system import Clock
-from veltrix.records.refund_accounts import BankAccount, RefundAccountStore
 from veltrix.series.bookings.booking_actions import BookingActions, SharedPayment, all_cancelled
 
 
 class BookingTransferAllocator:
-    def __init__(
-        self, queries: Queries, clock: Clock, refund_accounts: RefundAccountStore, actions: BookingActions
-    ) -> None:
+    def __init__(self, queries: Queries, actions: BookingActions) -> None:
         self._queries = queries
-        self._clock = clock
-        self._refund_accounts = refund_accounts
         self._actions = actions
 
     async def owes_minor(self, key: ApiKey, registration: Registration) -> int:
@@ -63,14 +56,6 @@ class BookingTransferAllocator:
         )  # fmt: skip
         await self._actions.pay(key, registration, payment, identity)
         return True
-
-    async def learn_account(self, key: ApiKey, paid: Registration, payer: BankPayerDetails) -> None:
-        """Remember the account that a payment came from: refunds for any of the occurrences go there."""
-        account = BankAccount(payer.name, "".join(payer.account.split()).upper())
-        for registration in (paid, *(other.registration for other in await self._others(key, paid))):
-            await self._refund_accounts.save_from_statement(
-                key.organizer, registration, account, self._clock.now_ms()
-            )
 
     async def _others(self, key: ApiKey, registration: Registration) -> list[BookedOccurrence]:
         occurrences = await self._visible_occurrences(key, registration)

@@ -1,290 +1,351 @@
-"""Stores refund files: batches of refunds by bank transfer, which the organizer uploads to the bank.
+"""The life cycle of refund files: making one, marking it as sent, and discarding it.
 
-A file's entries are fixed at creation, and a refund is in only one file. When the file is marked as sent,
-each refund is recorded under an id derived from the file's id, which makes that step idempotent. The
-occurrences of a booking have one entry each, but share one bank transfer.
+Each step first stores the file's new state as due, and then submits one command for each entry, under an id
+derived from the file's. So any process can finish a step that a crash interrupted. An open file has its money
+set aside with `BeginRefund`. Rules 10 cannot do that, so their files catch up once the journal is adopted.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from enum import StrEnum
-from typing import Final, NamedTuple
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
+from contextlib import asynccontextmanager
+from copy import deepcopy
+from typing import Final
 
-import msgspec
-from msgspec import UNSET
+from msgspec.structs import replace
 
-from veltrix.commands.booked_occurrences import BookedOccurrence, BookingLookup
-from veltrix.commands.feature_interfaces import SeriesReader
+from veltrix.commands.booked_occurrences import BookedOccurrence
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.gateway import CommandGateway, DecidedCommand
 from veltrix.domain import limits
-from veltrix.domain.credentials import Signer
+from veltrix.domain.account import MoneySource, RefundStatus
+from veltrix.domain.commands import Actor, BeginRefund, Command, EndRefund, Envelope, RecordRefund
 from veltrix.domain.event import Event
-from veltrix.domain.money.bank_refunds import Owed, owed_by_transfer
-from veltrix.domain.registration import PaymentState, Registration, RegistrationStatus
-from veltrix.domain.rules_versions import VERSION_10
-from veltrix.ports.queries import Filter
+from veltrix.domain.identifiers import command_id
+from veltrix.domain.money.orders import order_of, refund_id
+from veltrix.domain.outcomes import Outcome
+from veltrix.domain.registration import Registration
+from veltrix.domain.statement import PaymentLine, statement_of
+from veltrix.observability.logging import get_logger
+from veltrix.payments.bank.refund_accounts import transfer_lines
+from veltrix.payments.bank.refund_file_records import FileState, RefundFile, RefundFileEntry, RefundFileStore
+from veltrix.payments.bank.refund_files_legacy import for_old_rules, reference_to_take_from
+from veltrix.payments.bank.refund_list import BankRefund, BankRefundList
+from veltrix.ports.errors import PortError
 from veltrix.ports.registration import Ports
 from veltrix.records.locks import Locks
-from veltrix.records.refund_accounts import BankAccount, EncryptedAccount, RefundAccountStore
-from veltrix.records.store import Record, RecordStore
+from veltrix.records.refund_accounts import RefundAccountStore
+from veltrix.records.store import Record
+from veltrix.series.bookings.mails import BookingMails
 from veltrix.web.problems import Problem
 
-PREFIX: Final = "refund-"
+_log = get_logger("registration")
+
+_PREFIX: Final = "refund-"
+_CONCURRENT: Final = 64
+_DUE_BATCH: Final = 50
+_POLL_S: Final = 5.0
 
 
-class FileState(StrEnum):
-    """Where a file is. `sending`: its refunds are being recorded. `sent` and `discarded` are final."""
-
-    OPEN = "open"
-    SENDING = "sending"
-    SENT = "sent"
-    DISCARDED = "discarded"
-
-
-class RefundFileEntry(msgspec.Struct):
-    """A refund in a file. `money` is the reference of the payment that it is taken from first. `account` is
-    encrypted. `refused`: it could not be recorded, because the money had gone back otherwise. If it shares a
-    transfer with other dates, that is `listed` with this registration, and `event` is the entry's own."""
-
-    registration: str
-    amount_minor: int
-    money: str
-    account: EncryptedAccount
-    refused: bool = False
-    listed: str = ""
-    event: str = ""
-
-
-class RefundFile(msgspec.Struct):
-    """A file, by the id that the bank sees."""
-
-    entries: list[RefundFileEntry]
-    state: FileState = FileState.OPEN
-    sent_ms: int = 0
-
-    @property
-    def amount_minor(self) -> int:
-        """What all its refunds come to."""
-        return sum(each.amount_minor for each in self.entries)
-
-    def transfers(self) -> dict[str, list[RefundFileEntry]]:
-        """The entries of each transfer, by the registration that it is listed with."""
-        found = dict[str, list[RefundFileEntry]]()
-        for each in self.entries:
-            found.setdefault(each.listed or each.registration, []).append(each)
-        return found
-
-
-class PendingFileRefund(NamedTuple):
-    """The file that a refund is in until it is recorded, the event of that file, and the account in it."""
-
-    file: str
-    event: str
-    account: EncryptedAccount
-
-
-class BankRefund(NamedTuple):
-    """One transfer to somebody: for this registration, or for dates that were booked with it. `account` is
-    None if it is not known."""
-
-    registration: Registration
-    entries: list[tuple[Owed, EncryptedAccount | None]]
-    account: BankAccount | None
-    waiting: PendingFileRefund | None
-
-    @property
-    def amount_minor(self) -> int:
-        """What it comes to."""
-        return sum(owed.amount_minor for owed, _ in self.entries)
-
-
-class RefundFileStore:
-    """The files of all events."""
-
+class RefundFiles:
     def __init__(
         self,
         ports: Ports,
-        signer: Signer,
-        series_reader: SeriesReader,
-        booked_occurrences: BookingLookup,
-        refund_accounts: RefundAccountStore,
+        event_cache: EventCache,
+        gateway: CommandGateway,
         locks: Locks,
+        store: RefundFileStore,
+        accounts: RefundAccountStore,
+        refunds: BankRefundList,
+        mails: BookingMails | None,
     ) -> None:
         self._ports = ports
-        self._series_reader = series_reader
-        self._refund_accounts = refund_accounts
+        self._event_cache = event_cache
+        self._gateway = gateway
         self._locks = locks
-        self._dates = booked_occurrences
-        self._records = RecordStore(ports.documents, signer, ports.entropy, "refund-file", RefundFile)
-
-    async def owed(
-        self, event: Event, sees: Callable[[str], bool], after: int, limit: int
-    ) -> tuple[list[BankRefund], int | None]:
-        """Some people of an event to whom money should go back by transfer, by arrival, and after whom the
-        next ones come. With it goes that of their other dates, if the reader `sees` those."""
-        queries = self._ports.queries
-        wanted = [Filter(event.id, payments=frozenset({PaymentState.REFUND_OWED}))]
-        if not await self._series_reader.is_sold_individually(
-            event
-        ):  # this date may have kept all its money as the course's fee
-            wanted.append(Filter(event.id, frozenset({RegistrationStatus.CANCELLED})))
-        people = {
-            each.arrival: each for one in wanted for each in await queries.registrations(one, after, limit)
-        }
-        page = [people[arrival] for arrival in sorted(people)[:limit]]
-        owed = [(each, await self._owed_with(event, each, sees)) for each in page]
-        parts = [part.registration for _, some in owed for part in some]
-        waiting = await self.waiting(event, parts)
-        sealed = await self._refund_accounts.load_encrypted(event.organizer, parts)
-        sealed |= {each.id: waiting[each.id].account for each in parts if each.id in waiting}
-        known = await self.opened({each.id: each.event for each in parts}, sealed)
-
-        def way(part: Owed) -> tuple[BankAccount | None, str]:
-            own = part.registration.id
-            return known.get(own), waiting[own].file if own in waiting else ""
-
-        found = []
-        for each, some in owed:
-            if some:
-                lead = some[0].registration.id
-                same = [(one, sealed.get(one.registration.id)) for one in some if way(one) == way(some[0])]
-                found.append(BankRefund(each, same, known.get(lead), waiting.get(lead)))
-        return found, page[-1].arrival if len(page) == limit else None
-
-    async def _owed_with(self, event: Event, found: Registration, sees: Callable[[str], bool]) -> list[Owed]:
-        """What goes back by transfer for a registration, and then for its other dates that were paid to the
-        same account. Processes before rules version 10 know only files for one event."""
-        others = [
-            each
-            for each in await self._dates.occurrences_of(found)
-            if each.registration.id != found.id and sees(each.event.id) and _iban(each.event) == _iban(event)
-        ]
-        if not await self._dates.have_rules_version(others, VERSION_10):
-            others = []
-        dates = (found, *(each.registration for each in others))
-        return [owed for each in dates if (owed := owed_by_transfer(each)) is not None]
-
-    async def opened(
-        self, events: dict[str, str], sealed: dict[str, EncryptedAccount]
-    ) -> dict[str, BankAccount]:
-        """The accounts of registrations with these events, without those of people who were erased."""
-        found = dict[str, BankAccount]()
-        for event in dict.fromkeys(events.values()):
-            own = {each: account for each, account in sealed.items() if events[each] == event}
-            found |= await self._refund_accounts.decrypt(event, own)
-        return found
-
-    async def all(self, event: Event) -> list[Record[RefundFile]]:
-        """The files of an event, the newest first. There are few: each is for hundreds of people."""
-        found = await self._records.page(event.organizer, limits.PAGE_MAX_ROWS, event=event.id)
-        return [each for each in found if each.value.state is not FileState.DISCARDED]
-
-    async def get(self, event: Event, file: str) -> Record[RefundFile] | None:
-        """A file of this event."""
-        found = await self._records.get(event.organizer, file)
-        return found if found is not None and found.document.event == event.id else None
-
-    async def change(self, record: Record[RefundFile], value: RefundFile) -> Record[RefundFile] | None:
-        """Store a change; None if somebody else was faster."""
-        return await self._records.change(record, value)
-
-    async def waiting(self, event: Event, owed: Sequence[Registration]) -> dict[str, PendingFileRefund]:
-        """Who is in a file whose refunds are not recorded yet, by registration, at least of these. Whoever
-        booked several dates may be in the file of any of them."""
-        of_event = event.id if all(each.booking is UNSET for each in owed) else ""
-        found, before = dict[str, PendingFileRefund](), None
-        while True:
-            page = await self._records.page(
-                event.organizer, limits.PAGE_MAX_ROWS, event=of_event, before=before
-            )
-            found |= {
-                entry.registration: PendingFileRefund(each.id, each.document.event, entry.account)
-                for each in page
-                if each.value.state in (FileState.OPEN, FileState.SENDING)
-                for entry in each.value.entries
-            }
-            if len(page) < limits.PAGE_MAX_ROWS:
-                return found
-            before = page[-1].document.created_ms, page[-1].id
-
-    async def account(self, event: Event, owed: Registration) -> tuple[BankAccount | None, bool]:
-        """To which account a registration's money goes, and whether that is fixed: it is in a file."""
-        return await self.account_of_all([BookedOccurrence(owed, event)])
-
-    async def account_of_all(self, dates: Sequence[BookedOccurrence]) -> tuple[BankAccount | None, bool]:
-        """The same for one or more dates that are shown as one sum. If their accounts differ, it is one that
-        is missing, or else one that can be changed."""
-        accounts, found = self._refund_accounts, list[tuple[BankAccount | None, bool]]()
-        waiting = await self.waiting(dates[0].event, [each.registration for each in dates])
-        for owed, event in dates:
-            if owed.id in waiting:
-                opened = await accounts.decrypt(event.id, {owed.id: waiting[owed.id].account})
-                found.append((opened.get(owed.id), True))
-            else:
-                found.append((await accounts.get(event.organizer, owed), False))
-        if len({account for account, _ in found}) == 1:
-            return found[0][0], any(fixed for _, fixed in found)
-        return min(found, key=lambda each: (each[0] is not None, each[1]))
-
-    async def enter_for_all(self, dates: Sequence[BookedOccurrence], account: BankAccount) -> None:
-        """Store an account for those of the dates that are in no file. Raises `Problem` if all are."""
-        waiting = await self.waiting(dates[0].event, [each.registration for each in dates])
-        free = [each for each in dates if each.registration.id not in waiting]
-        for each in free or dates:
-            await self.enter(each.event, each.registration, account)
-
-    async def enter(self, event: Event, owed: Registration, account: BankAccount) -> None:
-        """Store the account that somebody entered. Raises `Problem`."""
-        now_ms = self._ports.clock.now_ms()
-        if owed.id in await self.waiting(event, [owed]):
-            raise Problem("refund_in_file")
-        if not await self._refund_accounts.save_entered(event.organizer, owed, account, now_ms):
-            raise Problem("person_erased")
-        fixed = (await self.waiting(event, [owed])).get(owed.id)  # it may have been made at the same time
-        if fixed is not None:
-            opened = await self._refund_accounts.decrypt(event.id, {owed.id: fixed.account})
-            if opened.get(owed.id) != account:
-                raise Problem("refund_in_file")
+        self._store = store
+        self._accounts = accounts
+        self._refunds = refunds
+        self._mails = mails
+        self._searched_partitions = 0
+        """How many partitions had the journal at the last search for files of the old rules."""
 
     async def make(self, event: Event, sees: Callable[[str], bool]) -> Record[RefundFile] | None:
-        """A file for everybody who is owed money, is in no other file, and whose account is known. None if
-        there is nobody. An organizer's are made one at a time, because dates share their people."""
-        refunds, after = list[BankRefund](), -1
-        async with self._locks.hold(event.organizer, "refunds") as turn:
-            await self._ports.queries.barrier()
+        """A file with all that is owed to known accounts; None if there is nothing. Raises `Problem`."""
+        async with self._lock(event.organizer) as has_lock:
+            refunds, after = list[BankRefund](), -1
             while len(refunds) < limits.REFUND_FILE_MAX_PEOPLE:
-                page, following = await self.owed(event, sees, after, limits.PAGE_MAX_ROWS)
-                refunds += [each for each in page if each.account is not None and each.waiting is None]
-                if following is None:
+                page, next_after = await self._refunds.page(event, sees, after, limits.PAGE_MAX_ROWS)
+                refunds += [
+                    refund for refund in page if refund.parts[0].account and not refund.parts[0].pending
+                ]
+                if next_after is None:
                     break
-                after = following
-            if not refunds or turn.lost:
+                after = next_after
+            file = await self._new_file(refunds[: limits.REFUND_FILE_MAX_PEOPLE])
+            if not file.entries:
                 return None
-            made = self._records.new(
-                event.organizer,
-                PREFIX + self._ports.entropy.token(8).hex(),
-                RefundFile(_entries(refunds[: limits.REFUND_FILE_MAX_PEOPLE])),
-                self._ports.clock.now_ms(),
-                event=event.id,
+            if not has_lock():
+                raise Problem("unavailable").retry_after(1)
+            file_id, now_ms = _PREFIX + self._ports.entropy.token(8).hex(), self._ports.clock.now_ms()
+            record = self._store.records.new(
+                event.organizer, file_id, file, now_ms, event=event.id, due_ms=now_ms
             )
-            await self._records.add(made)
-            return made
+            await self._store.records.add(record)
+            record = await self._finish(record)
+            return record if record.value.entries else None
+
+    async def mark_sent(self, record: Record[RefundFile]) -> Record[RefundFile]:
+        """Record the refunds of a file, once. Raises `Problem`."""
+        return await self._close(record, FileState.SENDING, FileState.SENT)
+
+    async def discard(self, record: Record[RefundFile]) -> None:
+        """Make the money of a file owed again. Raises `Problem`."""
+        await self._close(record, FileState.DISCARDED, FileState.DISCARDED)
+
+    async def resume(self, record: Record[RefundFile]) -> Record[RefundFile]:
+        """Finish an interrupted step, and set aside what can be. Raises `Problem`."""
+        async with self._lock(record.document.organizer):
+            return await self._finish(await self._reload(record))
+
+    async def reserve_open_files(self, event: Event, registration: Registration) -> bool:
+        """Set aside the registration's money that is in a file made under rules 10, before a rebooking moves
+        the rest. False if some of it is in a file and cannot be set aside. Raises `Problem`."""
+        pending = await self._store.pending_entries([BookedOccurrence(registration, event)])
+        files = [await self.resume(file) for file, entry in pending[registration.id] if not entry.reserved]
+        return all(
+            entry.reserved
+            for file in files
+            if file.value.state is FileState.OPEN
+            for entry in file.value.entries
+            if entry.registration == registration.id
+        )
+
+    async def is_still_owed(self, entry: RefundFileEntry) -> bool:
+        """Whether the bank may send an entry: its money is set aside or, under rules 10, still refundable."""
+        if entry.reserved:
+            return True
+        occurrence = await self._occurrence(entry)
+        if await self._has_journal(occurrence.event.id):
+            return False
+        return sum(line.refundable_minor for line in _lines(entry, occurrence)) >= entry.amount_minor
+
+    async def run(self) -> None:
+        """Call `catch_up` regularly, until cancelled."""
+        while True:
+            await asyncio.sleep(_POLL_S)
+            try:
+                await self.catch_up()
+            except PortError as error:
+                _log.warning("refund_files_not_read", error=str(error))
+
+    async def catch_up(self) -> None:
+        """Finish interrupted steps. When partitions have adopted the journal, also resume all open files."""
+        records = list(await self._store.records.due(self._ports.clock.now_ms(), _DUE_BATCH))
+        partitions = range(self._ports.log.identity.partitions)
+        adopted = sum([await self._gateway.has_journal(partition) for partition in partitions])
+        if adopted > self._searched_partitions:
+            records += [
+                record
+                for organizer in await self._ports.queries.organizers(limits.ORGANIZERS_SCANNED_MAX)
+                async for record in self._store.pending_files(organizer)
+                if not all(entry.reserved for entry in record.value.entries)
+            ]
+        for record in records:
+            try:
+                await self.resume(record)
+            except Problem as problem:
+                _log.warning("refund_file_interrupted", file=record.id, error=problem.code)
+                adopted = self._searched_partitions
+        self._searched_partitions = adopted
+
+    @asynccontextmanager
+    async def _lock(self, organizer: str) -> AsyncIterator[Callable[[], bool]]:
+        """One lock for all events, because they share bookings. Yields a test whether it is still held."""
+        async with self._locks.hold(organizer, "refunds") as lock:
+            if lock.lost:
+                raise Problem("unavailable").retry_after(1)
+            await self._ports.queries.barrier()
+            yield lambda: not lock.lost
+
+    async def _new_file(self, refunds: Sequence[BankRefund]) -> RefundFile:
+        events = {part.occurrence.event.id for refund in refunds for part in refund.parts}
+        has_journal = all([await self._has_journal(event) for event in sorted(events)])
+        entries = []
+        for number, refund in enumerate(refunds if has_journal else for_old_rules(refunds), 1):
+            for part in refund.parts:
+                assert part.account is not None, "the caller has checked it"
+                registration, contact = part.occurrence.registration, part.payer.contact
+                is_entered = part.payer.entered is not None
+                account = await self._accounts.encrypt(
+                    part.account, registration, contact.box.key_id, contact.holder, entered=is_entered
+                )
+                if account is None:  # the payer has just been erased
+                    continue
+                entry = RefundFileEntry(
+                    registration.id,
+                    part.amount_minor,
+                    "" if has_journal else reference_to_take_from(part),
+                    account,
+                    listed=refund.registration.id,
+                    event=registration.event,
+                    transfer=number if has_journal else 0,
+                    payer=contact.order,
+                    person=contact.person,
+                    payments=tuple(route.line.payment.id for route in part.routes),
+                )
+                entries.append(entry)
+        return RefundFile(entries, draft=has_journal)
+
+    async def _close(
+        self, record: Record[RefundFile], state: FileState, final: FileState
+    ) -> Record[RefundFile]:
+        async with self._lock(record.document.organizer):
+            record = await self._finish(await self._reload(record))
+            if record.value.state is FileState.OPEN:
+                file = replace(record.value, state=state)
+                record = await self._finish(await self._save(record, file, self._ports.clock.now_ms()))
+        if record.value.state is not final:
+            raise Problem("refund_file_closed")
+        return record
+
+    async def _finish(self, record: Record[RefundFile]) -> Record[RefundFile]:
+        """Submit the commands that the file's state calls for. The caller holds the lock."""
+        file, file_id = deepcopy(record.value), record.id
+        if file.state is FileState.OPEN:
+            await _concurrently(self._reserve(file_id, entry) for entry in file.entries if not entry.reserved)
+            if file.draft:
+                file.entries, file.draft = [entry for entry in file.entries if entry.reserved], False
+                file.state = FileState.OPEN if file.entries else FileState.DISCARDED
+        elif file.state is FileState.SENDING:
+            await _concurrently(self._record_transfer(file_id, entries) for entries in file.transfers())
+            file.state, file.sent_ms = FileState.SENT, self._ports.clock.now_ms()
+        elif file.state is FileState.DISCARDED and record.document.due_ms:
+            await _concurrently(self._release(file_id, entry) for entry in file.entries if entry.reserved)
+        if file == record.value and not record.document.due_ms:
+            return record
+        return await self._save(record, file, 0)
+
+    async def _reserve(self, file: str, entry: RefundFileEntry) -> None:
+        """Set an entry's money aside, if it is still there. That of release 0.7.0 may be undecided."""
+        registration, event = occurrence = await self._occurrence(entry)
+        if not await self._has_journal(event.id):
+            return
+        identity, lines = _refund_id(file, entry), _lines(entry, occurrence)
+        if any(refund.id == identity for refund in statement_of(event, registration).refunds):
+            entry.reserved = True
+            return
+        owed_minor = sum(line.owed_minor for line in lines)
+        undecided_minor = 0 if entry.payer else sum(line.undecided_minor for line in lines)
+        if owed_minor + undecided_minor < entry.amount_minor:
+            return
+        command = BeginRefund(
+            registration.id,
+            registration.person,
+            identity,
+            entry.amount_minor,
+            MoneySource.TRANSFER,
+            file,
+            tuple(line.payment.id for line in lines),
+            owed_only=owed_minor >= entry.amount_minor,
+        )
+        entry.reserved = await self._submit(occurrence, "begin refund file", _name(file, entry), command)
+
+    async def _release(self, file: str, entry: RefundFileEntry) -> None:
+        occurrence = await self._occurrence(entry)
+        command = _ending(file, entry, occurrence.registration, RefundStatus.CANCELLED, announced=False)
+        await self._submit(occurrence, "discard refund file", _name(file, entry), command)
+
+    async def _record_transfer(self, file: str, entries: Sequence[RefundFileEntry]) -> None:
+        """Record the entries of one bank transfer. The holder of several occurrences gets one mail."""
+        occurrences = [await self._occurrence(entry) for entry in entries]
+        announced = len(entries) > 1 and all(
+            entry.payer in ("", order_of(registration))
+            for entry, (registration, _) in zip(entries, occurrences, strict=True)
+        )
+        for entry, occurrence in zip(entries, occurrences, strict=True):
+            registration = occurrence.registration
+            command: Command = _ending(file, entry, registration, RefundStatus.SENT, announced=announced)
+            if not entry.reserved:
+                command = RecordRefund(
+                    registration.id,
+                    registration.person,
+                    entry.amount_minor,
+                    MoneySource.TRANSFER,
+                    entry.money or file,
+                    tuple(line.payment.id for line in _lines(entry, occurrence)),
+                    announced=announced,
+                )
+            entry.refused = not await self._submit(occurrence, "refund file", _name(file, entry), command)
+        if announced and self._mails is not None:
+            occurrences.sort(key=lambda occurrence: occurrence.event.spec.starts_ms())
+            once = f"{_name(file, entries[0])} {entries[0].listed}"
+            sent_minor = sum(entry.amount_minor for entry in entries)
+            await self._mails.notify_refund(occurrences[0].event.organizer, once, occurrences, sent_minor)
+
+    async def _submit(self, occurrence: BookedOccurrence, step: str, name: str, command: Command) -> bool:
+        """Returns whether the command was accepted. Raises `Problem` if it is not decided in time."""
+        registration, event = occurrence
+        identity = command_id((event.organizer, step, event.id, registration.id, name))
+        now_ms, partition = self._ports.clock.now_ms(), (await self._event_cache.find(event.id)).partition
+        envelope = Envelope(identity, event.organizer, event.id, command, Actor.ORGANIZER, now_ms, "")
+        outcome = await self._gateway.append_and_wait(envelope, partition, limits.WAIT_MAX_S, "")
+        if not isinstance(outcome, DecidedCommand):
+            raise Problem("unavailable").retry_after(5)
+        return outcome.decision.outcome is Outcome.ACCEPTED
+
+    async def _occurrence(self, entry: RefundFileEntry) -> BookedOccurrence:
+        registration = await self._ports.queries.registration(entry.registration, deleted=True)
+        assert registration is not None, "registrations stay"
+        return BookedOccurrence(registration, (await self._event_cache.find(registration.event)).event)
+
+    async def _has_journal(self, event: str) -> bool:
+        return await self._gateway.has_journal((await self._event_cache.find(event)).partition)
+
+    async def _reload(self, record: Record[RefundFile]) -> Record[RefundFile]:
+        return await self._store.records.get(record.document.organizer, record.id) or record
+
+    async def _save(self, record: Record[RefundFile], file: RefundFile, due_ms: int) -> Record[RefundFile]:
+        saved = await self._store.records.change(record, file, due_ms=due_ms)
+        if saved is None:
+            raise Problem("unavailable").retry_after(1)
+        return saved
 
 
-def _entries(refunds: Sequence[BankRefund]) -> list[RefundFileEntry]:
-    """What a file has of these refunds. Two registrations for one date may lead to the same other ones."""
-    found = dict[str, RefundFileEntry]()
-    for refund in refunds:
-        for (own, amount_minor, money), account in refund.entries:
-            assert account is not None, "it was opened"
-            entry = RefundFileEntry(
-                own.id, amount_minor, money, account, listed=refund.registration.id, event=own.event
-            )
-            found.setdefault(own.id, entry)
-    return list(found.values())
+def _name(file: str, entry: RefundFileEntry) -> str:
+    """What distinguishes an entry from the others of its registration."""
+    return f"{file}/{entry.transfer}" if entry.transfer else file
 
 
-def _iban(event: Event) -> str:
-    """The account to which people transfer money for an event; empty if it has none."""
-    terms = event.spec.payment
-    return "" if terms is None or terms.transfer is None else terms.transfer.iban
+def _refund_id(file: str, entry: RefundFileEntry) -> str:
+    return refund_id(entry.registration, _name(file, entry))
+
+
+def _lines(entry: RefundFileEntry, occurrence: BookedOccurrence) -> list[PaymentLine]:
+    """The payments that an entry refunds."""
+    return [
+        line for line in transfer_lines(occurrence) if not entry.payments or line.payment.id in entry.payments
+    ]
+
+
+def _ending(
+    file: str, entry: RefundFileEntry, registration: Registration, status: RefundStatus, *, announced: bool
+) -> EndRefund:
+    identity, source = _refund_id(file, entry), MoneySource.TRANSFER
+    return EndRefund(
+        registration.id, registration.person, identity, status, entry.amount_minor, source, file, announced
+    )
+
+
+async def _concurrently(steps: Iterable[Awaitable[None]]) -> None:
+    """Run the steps, some at a time. After a failure, no step is left running without the lock."""
+    remaining = iter(steps)
+
+    async def work() -> None:
+        for step in remaining:
+            await step
+
+    for result in await asyncio.gather(*(work() for _ in range(_CONCURRENT)), return_exceptions=True):
+        if isinstance(result, BaseException):
+            raise result

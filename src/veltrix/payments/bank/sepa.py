@@ -30,7 +30,7 @@ _TWICE: Final = re.compile(r"([ /])\1+")
 
 
 class SepaCreditTransfer(NamedTuple):
-    """A transfer to somebody, in cents. `reference` is unique in the file."""
+    """A bank transfer, in cents. `reference` is unique in the file."""
 
     name: str
     iban: str
@@ -48,15 +48,15 @@ class SepaDebtorAccount(NamedTuple):
 
 
 def credit_transfers(
-    identity: str, sender: SepaDebtorAccount, transfers: Sequence[SepaCreditTransfer], made: datetime
+    identity: str, sender: SepaDebtorAccount, transfers: Sequence[SepaCreditTransfer], created: datetime
 ) -> bytes:
-    """The file. Banks carry it out on the day when it is `made`, and refuse a second one with the same
+    """The file. Banks carry it out on the day when it is `created`, and refuse a second one with the same
     identity."""
     root = ElementTree.Element("Document", xmlns=_NAMESPACE)
     top = ElementTree.SubElement(root, "CstmrCdtTrfInitn")
-    sums = {"NbOfTxs": str(len(transfers)), "CtrlSum": _euros(sum(each.cents for each in transfers))}
+    sums = {"NbOfTxs": str(len(transfers)), "CtrlSum": _euros(sum(transfer.cents for transfer in transfers))}
     name = {"Nm": sepa_text(sender.name, _NAME_CHARS) or _UNKNOWN}
-    head = {"MsgId": identity, "CreDtTm": made.replace(tzinfo=None).isoformat(timespec="seconds")}
+    head = {"MsgId": identity, "CreDtTm": created.replace(tzinfo=None).isoformat(timespec="seconds")}
     _add(top, "GrpHdr", head | sums | {"InitgPty": name})
     agent = {"BICFI": sender.bic} if sender.bic else {"Othr": {"Id": _UNKNOWN}}
     group = _add(
@@ -66,20 +66,20 @@ def credit_transfers(
         | sums
         | {
             "PmtTpInf": {"SvcLvl": {"Cd": "SEPA"}},
-            "ReqdExctnDt": {"Dt": made.date().isoformat()},
+            "ReqdExctnDt": {"Dt": created.date().isoformat()},
             "Dbtr": name,
             "DbtrAcct": {"Id": {"IBAN": sender.iban}},
             "DbtrAgt": {"FinInstnId": agent},
             "ChrgBr": "SLEV",
         },
     )
-    for each in transfers:
-        made_out = _add(group, "CdtTrfTxInf", {"PmtId": {"EndToEndId": each.reference}})
-        amount = ElementTree.SubElement(ElementTree.SubElement(made_out, "Amt"), "InstdAmt", Ccy="EUR")
-        amount.text = _euros(each.cents)
-        _add(made_out, "Cdtr", {"Nm": sepa_text(each.name, _NAME_CHARS) or _UNKNOWN})
-        _add(made_out, "CdtrAcct", {"Id": {"IBAN": each.iban}})
-        _add(made_out, "RmtInf", {"Ustrd": sepa_text(each.text, _TEXT_CHARS) or each.reference})
+    for transfer in transfers:
+        element = _add(group, "CdtTrfTxInf", {"PmtId": {"EndToEndId": transfer.reference}})
+        amount = ElementTree.SubElement(ElementTree.SubElement(element, "Amt"), "InstdAmt", Ccy="EUR")
+        amount.text = _euros(transfer.cents)
+        _add(element, "Cdtr", {"Nm": sepa_text(transfer.name, _NAME_CHARS) or _UNKNOWN})
+        _add(element, "CdtrAcct", {"Id": {"IBAN": transfer.iban}})
+        _add(element, "RmtInf", {"Ustrd": sepa_text(transfer.text, _TEXT_CHARS) or transfer.reference})
     written: bytes = ElementTree.tostring(root, "utf-8", xml_declaration=True)
     return written
 
@@ -87,19 +87,19 @@ def credit_transfers(
 def sepa_text(text: str, most: int) -> str:
     """A text in the characters that all banks take, and not longer than this."""
     plain = unicodedata.normalize("NFKD", unicodedata.normalize("NFC", text).translate(_LETTERS))
-    plain = "".join(each for each in plain if not unicodedata.combining(each))
+    plain = "".join(char for char in plain if not unicodedata.combining(char))
     return _TWICE.sub(r"\1", _REFUSED.sub(" ", plain)).strip(" /")[:most].strip(" /")
 
 
 def _add(parent: ElementTree.Element, name: str, content: dict[str, object]) -> ElementTree.Element:
     """Add an element with others inside, or texts."""
-    made = ElementTree.SubElement(parent, name)
+    element = ElementTree.SubElement(parent, name)
     for key, value in content.items():
         if isinstance(value, dict):
-            _add(made, key, value)
+            _add(element, key, value)
         else:
-            ElementTree.SubElement(made, key).text = str(value)
-    return made
+            ElementTree.SubElement(element, key).text = str(value)
+    return element
 
 
 def _euros(cents: int) -> str:

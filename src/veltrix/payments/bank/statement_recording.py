@@ -16,10 +16,12 @@ from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import MoneySource, Registration
 from veltrix.domain.rules_versions import MONEY_SOURCES
 from veltrix.payments.bank.booking_payments import BookingTransferAllocator
+from veltrix.payments.bank.refund_accounts import RefundAccounts
 from veltrix.payments.bank.unmatched_payments import BankPayerDetails, Part
 from veltrix.payments.operations import bank_day
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
+from veltrix.records.refund_accounts import BankAccount
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest
 
@@ -32,12 +34,14 @@ class BankTransferRecorder:
         event_cache: EventCache,
         submitter: CommandSubmitter,
         allocator: BookingTransferAllocator,
+        refund_accounts: RefundAccounts,
     ) -> None:
         self._queries = queries
         self._clock = clock
         self._event_cache = event_cache
         self._submitter = submitter
         self._allocator = allocator
+        self._refund_accounts = refund_accounts
 
     async def require_rules(self, event: str) -> CachedEvent:
         """The event, if bank transfers can be recorded for it. Raises `Problem` upgrade_in_progress."""
@@ -69,7 +73,8 @@ class BankTransferRecorder:
                 raise self._submitter.refused(request, settled)
             updated = None if settled.own is None else settled.own.fact.registration
         if payer is not None:
-            await self._allocator.learn_account(key, registration, payer)
+            account = BankAccount(payer.name, "".join(payer.account.split()).upper())
+            await self._refund_accounts.remember_paying(updated or registration, command.reference, account)
         return updated
 
     async def mark(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import Final
+from typing import Final, Protocol
 
 from msgspec import UNSET
 
@@ -37,6 +37,13 @@ _ATTEMPTS_MAX: Final = 20
 """How often a holder can try to rebook to the same occurrence."""
 
 
+class OpenRefundFiles(Protocol):
+    """Implemented by `RefundFiles` in `payments/bank`."""
+
+    async def reserve_open_files(self, event: Event, registration: Registration) -> bool:
+        """Set aside the registration's money that is in a refund file; False if that is not possible."""
+
+
 class Rebookings:
     def __init__(
         self,
@@ -46,6 +53,7 @@ class Rebookings:
         jobs: JobRunner,
         series_store: SeriesStore,
         replacements: Replacements,
+        refund_files: OpenRefundFiles,
         job: RebookingJob,
         legacy_job: LegacyRebookingJob,
     ) -> None:
@@ -55,6 +63,7 @@ class Rebookings:
         self._jobs = jobs
         self._store = series_store
         self._claims = replacements.claims
+        self._refund_files = refund_files
         self.replacements = replacements
         self.job_kind = job.job_kind
         self.legacy_job_kind = legacy_job.job_kind
@@ -117,6 +126,8 @@ class Rebookings:
             offered = await self.alternatives(registration, event)
             if offered is None or to not in [view.event.id for view in offered]:
                 raise Problem("date_taken")
+            if not await self._refund_files.reserve_open_files(event, registration):
+                raise Problem("refund_in_file")
             job = await self._start_job(registration, event, to)
         job = await self._jobs.wait_for(job, limits.WAIT_MAX_S)
         if job.value.status in (JobStatus.FAILED, JobStatus.STOPPED):

@@ -111,7 +111,7 @@ class RebookingOperations:
         open_to=Audience.CONTACT,
         body=(BodySchema(OtherDateIn, example={"event": EVENT + "1" * 32}),),
         answers={200: BodySchema(NewDateOut, meaning="The new registration")},
-        problems=(*BY_REF, "date_taken", "person_erased", "overloaded"),
+        problems=(*BY_REF, "date_taken", "refund_in_file", "person_erased", "overloaded"),
     )
     async def rebook(self, request: HttpRequest) -> HttpResponse:
         request.query()

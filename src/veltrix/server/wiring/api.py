@@ -159,6 +159,7 @@ def _registrations(base: Foundation, features: Features) -> list[object]:
             base.ports.log,
             base.ports.queries,
             base.stores.notes,
+            base.stores.refund_accounts,
             base.audit_log,
             registrations.actions,
             registrations.deliveries,
@@ -179,14 +180,14 @@ def _manual_payments(base: Foundation, features: Features) -> list[object]:
         *_bank_statements(base, features),
         RefundFileOperations(
             base.ports.queries,
-            base.ports.vault,
             base.ports.clock,
             base.settings,
             base.event_cache,
-            base.submitter,
-            base.refund_files,
             actions,
-            features.mails.bookings,
+            base.refund_accounts,
+            features.bank_refunds.refunds,
+            base.stores.refund_files,
+            features.bank_refunds.files,
         ),
     ]
 
@@ -196,8 +197,8 @@ def _bank_statements(base: Foundation, features: Features) -> list[object]:
     queries, clock, refund_accounts = ports.queries, ports.clock, base.stores.refund_accounts
     history = SeenPaymentStore(ports.documents, base.signer, ports.entropy)
     unmatched = UnmatchedPaymentStore(ports.documents, ports.vault, base.signer, ports.entropy)
-    allocator = BookingTransferAllocator(queries, clock, refund_accounts, features.bookings.actions)
-    recorder = BankTransferRecorder(queries, clock, events, base.submitter, allocator)
+    allocator = BookingTransferAllocator(queries, features.bookings.actions)
+    recorder = BankTransferRecorder(queries, clock, events, base.submitter, allocator, base.refund_accounts)
     matcher = PaymentMatcher(queries, ports.vault, events, bookings, allocator)
     planner = StatementPlanner(queries, clock, matcher, history, unmatched, refund_accounts)
     importer = StatementImporter(queries, clock, locks, planner, history, unmatched, recorder)

@@ -33,6 +33,8 @@ from veltrix.organizers.bulk.ticket_discontinuation import TicketDiscontinuation
 from veltrix.organizers.images import ImageOperations
 from veltrix.organizers.privacy.answer_retention import AnswerRetention
 from veltrix.organizers.websites import WebsiteOperations
+from veltrix.payments.bank.refund_files import RefundFiles
+from veltrix.payments.bank.refund_list import BankRefundList
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.payments.online.payer_mails import PayerRefundMails
 from veltrix.payments.online.practice_tickets import PracticeTicketCleanup
@@ -174,6 +176,30 @@ class RegistrationParts:
         )
 
 
+class BankRefundParts:
+    """Refunds by bank transfer."""
+
+    def __init__(self, base: Foundation, mails: MailParts) -> None:
+        stores = base.stores
+        self.refunds = BankRefundList(
+            base.ports.queries,
+            stores.series,
+            base.booked_occurrences,
+            base.refund_accounts,
+            stores.refund_files,
+        )
+        self.files = RefundFiles(
+            base.ports,
+            base.event_cache,
+            base.submitter.gateway,
+            stores.turns,
+            stores.refund_files,
+            stores.refund_accounts,
+            self.refunds,
+            mails.bookings,
+        )
+
+
 class SeriesParts:
     """Generating and changing occurrences, rebooking, and selling passes."""
 
@@ -184,6 +210,7 @@ class SeriesParts:
         mails: MailParts,
         registrations: RegistrationParts,
         invoices: InvoiceService,
+        refund_files: RefundFiles,
         alerts: LowBookingAlerts | None,
     ) -> None:
         store, runner = base.stores.series, jobs.runner
@@ -213,7 +240,7 @@ class SeriesParts:
             mails.series,
         )
         self.rebooking = _rebookings(
-            base, runner, self.generator.store, registrations.register, invoices.buyer
+            base, runner, self.generator.store, registrations.register, invoices.buyer, refund_files
         )
 
         self.pass_sales = PassSaleOperations(
@@ -422,7 +449,10 @@ class Features:
         )
         self.console = None if base.sign_ins is None else Console(base, base.sign_ins, self.door_access)
         alerts = None if self.console is None else self.console.low_booking_alerts
-        self.series = SeriesParts(base, self.jobs, self.mails, self.registrations, self.invoices, alerts)
+        self.bank_refunds = BankRefundParts(base, self.mails)
+        self.series = SeriesParts(
+            base, self.jobs, self.mails, self.registrations, self.invoices, self.bank_refunds.files, alerts
+        )
         self.passes = PassParts(base, self.registrations)
         self.bookings = BookingParts(
             base, self.jobs.runner, self.mails, self.registrations, self.invoices, self.passes
@@ -594,11 +624,16 @@ def _answer_retention(base: Foundation, jobs: JobParts) -> AnswerRetention:
 
 
 def _rebookings(
-    base: Foundation, runner: JobRunner, store: SeriesStore, register: RegisterHandler, find_buyer: FindBuyer
+    base: Foundation,
+    runner: JobRunner,
+    store: SeriesStore,
+    register: RegisterHandler,
+    find_buyer: FindBuyer,
+    refund_files: RefundFiles,
 ) -> Rebookings:
     clock, cache, gateway = base.ports.clock, base.event_cache, base.submitter.gateway
     commands, accounts = base.system_commands, base.stores.refund_accounts
     replacements = Replacements(base.ports, base.signer, cache, base.submitter, store, register)
     job = RebookingJob(clock, cache, gateway, commands, accounts, replacements)
     legacy_job = LegacyRebookingJob(clock, cache, commands, accounts, replacements, find_buyer)
-    return Rebookings(base.ports, cache, gateway, runner, store, replacements, job, legacy_job)
+    return Rebookings(base.ports, cache, gateway, runner, store, replacements, refund_files, job, legacy_job)

@@ -30,7 +30,8 @@ from veltrix.journal.conversion import FactConverter
 from veltrix.journal.journal import Journal
 from veltrix.messaging.deliverability import DeliverabilityChecker
 from veltrix.observability.tracing import Tracer
-from veltrix.payments.bank.refund_files import RefundFileStore
+from veltrix.payments.bank.refund_accounts import RefundAccounts
+from veltrix.payments.bank.refund_file_records import RefundFileStore
 from veltrix.payments.online.accounts import AccountStore
 from veltrix.payments.online.practice_provider import PRACTICE, PracticeProvider
 from veltrix.payments.online.records import payment_records
@@ -94,6 +95,7 @@ class Stores:
         )
         self.notes = NoteStore(ports.documents, ports.vault, signer, ports.entropy)
         self.refund_accounts = RefundAccountStore(ports.documents, ports.vault, signer, ports.entropy)
+        self.refund_files = RefundFileStore(ports.documents, signer, ports.entropy)
         self.brandings = BrandingStore(ports.documents, signer, ports.entropy, ports.clock)
         self.turns = Locks(ports.documents, signer, ports.entropy, ports.clock)
 
@@ -150,19 +152,24 @@ class Foundation:
         self.booked_occurrences = BookingLookup(
             self.ports, self.signer, self.event_cache, self.submitter.rules, self.stores.series
         )
-        self.refund_files = RefundFileStore(
-            self.ports,
-            self.signer,
-            self.stores.series,
-            self.booked_occurrences,
-            self.stores.refund_accounts,
-            self.stores.turns,
-        )
+        self.refund_accounts = self._build_refund_accounts()
         self.journal = Journal(
             ports.journal, ports.queries, ports.log.identity.partitions, FactConverter(), _NoChargeObserver()
         )
         self.rows = RegistrationRows(self.ports.vault, self.signer, self.stores.notes)
         self.mail_reach = DeliverabilityChecker(self.settings, self.signer, self.notification)
+
+    def _build_refund_accounts(self) -> RefundAccounts:
+        return RefundAccounts(
+            self.ports.queries,
+            self.ports.vault,
+            self.ports.clock,
+            self.event_cache,
+            self.submitter.gateway,
+            self.booked_occurrences,
+            self.stores.refund_accounts,
+            self.stores.refund_files,
+        )
 
     def _build_submitter(self, settings: Settings) -> CommandSubmitter:
         ports = self.ports

@@ -20,10 +20,9 @@ from veltrix.commands.waitlist_positions import WaitlistPositions
 from veltrix.domain.commands import Cancel, ChooseAddOn, Command, ConfirmHold
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventStatus
-from veltrix.domain.money.bank_refunds import may_owe_transfer, owed_by_transfer
 from veltrix.domain.registration import PaymentState, Registration, RegistrationStatus, Seat
 from veltrix.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
-from veltrix.payments.bank.refund_files import RefundFileStore
+from veltrix.payments.bank.refund_accounts import RefundAccounts, transfer_lines
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.ports.queries import Queries
 from veltrix.ports.registration import NotificationPorts
@@ -79,7 +78,7 @@ class RegistrationViewLoader:
         waitlists: WaitlistPositions,
         online_sales: OnlineSales,
         booked_occurrences: BookingLookup,
-        refund_files: RefundFileStore,
+        refund_accounts: RefundAccounts,
         refunds: RefundStatus,
     ) -> None:
         self._queries = queries
@@ -87,7 +86,7 @@ class RegistrationViewLoader:
         self._links = links
         self._waitlists = waitlists
         self._online_sales = online_sales
-        self._refund_files = refund_files
+        self._refund_accounts = refund_accounts
         self._booked_occurrences = booked_occurrences
         self._refunds = refunds
 
@@ -127,22 +126,12 @@ class RegistrationViewLoader:
     ) -> tuple[BankAccount | None, bool]:
         """The bank account for a refund that is owed, and whether it can no longer be changed. Also lets
         `viewer` ask for an account."""
-        refund_account, fixed = None, False
-        by_transfer = [
-            occurrence
-            for occurrence in viewer.summed_occurrences
-            if may_owe_transfer(occurrence.registration)
-        ]
-        if subject.seat is None and by_transfer:
-            owed = [
-                occurrence
-                for occurrence in by_transfer
-                if owed_by_transfer(occurrence.registration) is not None
-            ]
-            account, fixed = await self._refund_files.account_of_all(owed or by_transfer)
-            viewer.needs_refund_account, viewer.refund_iban = True, "" if account is None else account.iban
-            refund_account = (account or NO_ACCOUNT) if owed else None
-        return refund_account, fixed
+        if subject.seat is not None or not any(map(transfer_lines, viewer.summed_occurrences)):
+            return None, False
+        view = await self._refund_accounts.view(subject.registration)
+        account = view.account or NO_ACCOUNT
+        viewer.needs_refund_account, viewer.refund_iban = view.applies, account.iban
+        return account if view.is_needed else None, view.is_fixed
 
 
 class RegistrationRenderer:

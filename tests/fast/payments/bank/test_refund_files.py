@@ -14,8 +14,9 @@ import xmlschema
 from tests.support.house import a_house
 from tests.support.payments.refund_files import IBAN, OTHER, Office
 from tests.support.payments.transfers import TERMS
+from veltrix.domain.money.orders import order_of
 from veltrix.payments.bank.sepa import SepaCreditTransfer, SepaDebtorAccount, credit_transfers, sepa_text
-from veltrix.records.refund_accounts import BankAccount
+from veltrix.records.refund_accounts import BankAccount, EnteredAccount
 from veltrix.schemas.payment_methods import is_sepa
 
 SCHEMA = Path(sepaxml.__file__).parent / "schemas/pain.001.001.09.xsd"
@@ -77,12 +78,13 @@ def test_which_accounts_transfers_reach(iban, fits):
     assert is_sepa(iban) is fits
 
 
-async def test_money_goes_back_once(schema):
+@pytest.mark.parametrize("rules_version", [10, 11])
+async def test_money_goes_back_once(schema, rules_version):
     """To the account that the bank named, or that people entered. The file is fixed until it is sent."""
-    async with a_house() as house:
+    async with a_house(rules_version=rules_version) as house:
         office = Office(house, await house.open_event(**TERMS))
         ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo")
-        await office.cancel(ada, bo)
+        await office.refund(ada, bo)
         assert await office.owed() == [("Ada", 2500, IBAN, None), ("Bo", 2500, None, None)]
         first = await office.make()
         assert (first["people"], first["amount_minor"], first["state"]) == (1, 2500, "open")
@@ -116,7 +118,7 @@ async def test_a_file_that_the_bank_did_not_get_is_discarded():
     async with a_house() as house:
         office = Office(house, await house.open_event(**TERMS))
         ada = await office.paid("Ada", IBAN)
-        await office.cancel(ada)
+        await office.refund(ada)
         made = await office.make()
         path = f"{office.path}/refund-files/{made['id']}"
         assert [(await house.organizer.delete(path)).status_code for _ in range(2)] == [204, 204]
@@ -125,11 +127,11 @@ async def test_a_file_that_the_bank_did_not_get_is_discarded():
 
 
 async def test_money_that_went_back_otherwise_is_not_sent_again():
-    """The file is refused before it is sent, and names those who were paid twice after that."""
-    async with a_house() as house:
+    """Rules 10 do not set it aside. The file is refused, and once sent names who was paid twice."""
+    async with a_house(rules_version=10) as house:
         office = Office(house, await house.open_event(**TERMS))
         ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo", OTHER)
-        await office.cancel(ada, bo)
+        await office.refund(ada, bo)
         path = f"{office.path}/refund-files/{(await office.make())['id']}"
         await office.pay(ada, -2500)
         refused = await house.organizer.get(path)
@@ -144,7 +146,7 @@ async def test_an_erased_person_takes_their_account_along():
     async with a_house() as house:
         office = Office(house, await house.open_event(**TERMS))
         ada = await office.paid("Ada", IBAN)
-        await office.cancel(ada)
+        await office.refund(ada)
         await house.organizer.post(f"{office.path}/erasures", json={"email": "ada@example.org"})
         assert await office.owed() == [(None, 2500, None, None)]
 
@@ -168,6 +170,7 @@ async def test_people_enter_their_account_on_their_page():
         assert answer.status_code == 303
         text = (await house.public.get(answer.headers["location"])).text
         assert "Your account is saved." in text and "DE89 … 3000" in text and IBAN not in text
+        await office.waive_fee(ada)
         assert (await office.make())["people"] == 1
 
 
@@ -176,7 +179,7 @@ async def test_the_account_of_a_refund_in_a_file_stays():
     async with a_house() as house:
         office = Office(house, await house.open_event(**TERMS))
         ada = await office.paid("Ada", IBAN)
-        await office.cancel(ada)
+        await office.refund(ada)
         made = await office.make()
         link = house.service.base.signer.link(ada["id"], 1)
         page = (await house.public.get(f"/r/{link}")).text
@@ -187,8 +190,9 @@ async def test_the_account_of_a_refund_in_a_file_stays():
         path = f"/v1/registrations/{ada['id']}/refund-account"
         assert (await house.organizer.put(path, json=typed)).json()["type"].endswith("refund_in_file")
         found = await house.ledger.registration(ada["id"])
+        entered = EnteredAccount(BankAccount("Ada", OTHER), "ada@example.org", (), False, False)
         accounts = house.service.base.stores.refund_accounts
-        await accounts.save_entered("acme", found, BankAccount("Ada", OTHER), 1)  # at the same time
+        await accounts.save_entered("acme", order_of(found), found.box.key_id, entered, 1)  # at the same time
         assert (await house.organizer.get(path)).json()["account"]["iban"] == IBAN
         assert (await office.owed())[0][2] == IBAN
         await house.organizer.delete(f"{office.path}/refund-files/{made['id']}")

@@ -1,0 +1,280 @@
+"""Decides who gets a refund by bank transfer, and on which account.
+
+The money of a payment is refunded to its payer: on the account that they entered, else on the one that it
+came from, else on another one that they paid from. Rules 10 and earlier did not record who transferred a
+ticket, so there the present holder takes the payer's place.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+from msgspec import UNSET
+
+from veltrix.commands.booked_occurrences import BookedOccurrence, BookingLookup
+from veltrix.commands.buyers import BuyerContact, find_buyer
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.gateway import CommandGateway
+from veltrix.domain.account import MoneySource
+from veltrix.domain.currencies import SEPA_CURRENCY
+from veltrix.domain.money.orders import order_of
+from veltrix.domain.registration import Registration
+from veltrix.domain.statement import PaymentLine, statement_of
+from veltrix.encoding.encryption import Person
+from veltrix.formatting.email_addresses import same_email
+from veltrix.payments.bank.refund_file_records import PendingEntry, RefundFileStore
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock
+from veltrix.ports.vault import Vault
+from veltrix.records.refund_accounts import BankAccount, EnteredAccount, RefundAccountStore
+from veltrix.schemas.payment_methods import is_sepa
+from veltrix.schemas.personal_data import decrypt_payloads
+from veltrix.web.problems import Problem
+
+
+class Payer(NamedTuple):
+    """`person` is None if they were erased; then no account is known. `paid_from` is the account in the
+    record of their registration, which does not say which payment came from it."""
+
+    contact: BuyerContact
+    person: Person | None
+    entered: BankAccount | None
+    paid_from: BankAccount | None
+
+
+class RefundRoute(NamedTuple):
+    """Where the money of one payment in one registration is refunded to."""
+
+    line: PaymentLine
+    payer: Payer
+    paid_from: BankAccount | None
+
+    @property
+    def account(self) -> BankAccount | None:
+        return self.payer.entered or self.paid_from
+
+
+class RefundAccountView(NamedTuple):
+    """A payer's account, for a page. `paid_from` are the accounts that paid, if they are other ones.
+
+    `applies`: they have money that would be refunded by bank transfer. `is_needed`: some of it is refundable.
+    `is_fixed`: all of that is in a file for the bank, so the account cannot be changed.
+    """
+
+    account: BankAccount | None
+    paid_from: list[BankAccount]
+    applies: bool
+    is_needed: bool
+    is_fixed: bool
+
+
+class RefundAccounts:
+    def __init__(
+        self,
+        queries: Queries,
+        vault: Vault,
+        clock: Clock,
+        event_cache: EventCache,
+        gateway: CommandGateway,
+        bookings: BookingLookup,
+        accounts: RefundAccountStore,
+        files: RefundFileStore,
+    ) -> None:
+        self._queries = queries
+        self._vault = vault
+        self._clock = clock
+        self._event_cache = event_cache
+        self._gateway = gateway
+        self._bookings = bookings
+        self._accounts = accounts
+        self._files = files
+
+    async def view(self, registration: Registration, order: str = "") -> RefundAccountView:
+        """The account of the buyer of `order`, by default of the present holder. It covers the occurrences
+        whose refunds are shown as one sum. Raises `Problem` not_found for an unknown order."""
+        contact = await self._buyer(registration, order)
+        occurrences = await self._summed(registration, contact)
+        routes = await self._routes_of(contact, registration, occurrences)
+        if not routes:
+            (payer,) = await self._payers(occurrences[0].event.organizer, [contact])
+            return RefundAccountView(payer.entered or payer.paid_from, [], False, False, False)
+        refundable = [route for route in routes if route.line.refundable_minor]
+        pending = await self._files.pending_entries(occurrences) if refundable else {}
+        free = [route for route in refundable if not _is_in_file(route, pending[route.line.registration])]
+        shown = free or refundable or routes
+        account = min((route.account for route in shown), key=lambda account: account is not None)
+        is_fixed = bool(refundable) and not free
+        if is_fixed and (entries := entries_with(shown[0].line, pending[shown[0].line.registration])):
+            (account,) = await self.accounts_in_files(entries[:1])
+        is_entered = is_fixed or shown[0].payer.entered is not None
+        paid_from = other_accounts(account, shown) if is_entered else []
+        return RefundAccountView(account, paid_from, True, bool(refundable), is_fixed)
+
+    async def enter(
+        self, registration: Registration, account: BankAccount, order: str = "", *, by_organizer: bool = False
+    ) -> None:
+        """Store the account of the buyer of `order`, by default of the present holder. Raises `Problem`
+        not_found, person_erased or refund_in_file."""
+        if (await self.view(registration, order)).is_fixed:
+            raise Problem("refund_in_file")
+        contact, now_ms = await self._buyer(registration, order), self._clock.now_ms()
+        occurrences = await self._summed(registration, contact)
+        organizer = occurrences[0].event.organizer
+        (person,) = await decrypt_payloads(self._vault, contact.registration.event, [contact.box])
+        if person is None:
+            raise Problem("person_erased")
+        paid_from = other_accounts(account, await self._routes_of(contact, registration, occurrences))
+        may_roll_back = await self._may_roll_back(registration)
+        entered = EnteredAccount(
+            account, person.email, tuple(other.iban for other in paid_from), by_organizer, may_roll_back
+        )
+        if not await self._accounts.save_entered(
+            organizer, contact.order, contact.box.key_id, entered, now_ms
+        ):
+            raise Problem("person_erased")
+        for other, _ in occurrences if may_roll_back else ():
+            await self._accounts.save_for_registration(organizer, other, account, now_ms, entered=True)
+        view = await self.view(registration, order)  # a file may have been made meanwhile
+        if view.is_fixed and view.account != account:
+            raise Problem("refund_in_file")
+
+    async def remember_paying(self, registration: Registration, reference: str, account: BankAccount) -> None:
+        """Store the account that the registration's payment with this reference came from."""
+        if not is_sepa(account.iban):
+            return
+        event, now_ms = (await self._event_cache.find(registration.event)).event, self._clock.now_ms()
+        payments = statement_of(event, registration).arrivals
+        order = next((payment.payer for payment in payments if payment.reference == reference), "")
+        contact = await self.payer_of(registration, order)
+        await self._accounts.save_paying(event.organizer, reference, contact.box.key_id, account, now_ms)
+        if await self._may_roll_back(registration):
+            for other, _ in await self._bookings.occurrences_of(registration):
+                await self._accounts.save_for_registration(
+                    event.organizer, other, account, now_ms, entered=False
+                )
+
+    async def routes(self, occurrences: Sequence[BookedOccurrence]) -> list[RefundRoute]:
+        """A route for each payment of these registrations that would be refunded by bank transfer. They
+        belong to one organizer."""
+        lines = [
+            (line, await self.payer_of(occurrence.registration, line.payment.payer))
+            for occurrence in occurrences
+            for line in transfer_lines(occurrence)
+        ]
+        if not lines:
+            return []
+        organizer = occurrences[0].event.organizer
+        payers = await self._payers(organizer, [contact for _, contact in lines])
+        paying = await self._accounts.paying(organizer, {line.payment.reference for line, _ in lines} - {""})
+        of_order = {
+            contact.order: paying[line.payment.reference]
+            for line, contact in lines
+            if line.payment.reference in paying
+        }
+        routes = []
+        for (line, contact), payer in zip(lines, payers, strict=True):
+            paid_from = paying.get(line.payment.reference) or payer.paid_from or of_order.get(contact.order)
+            routes.append(RefundRoute(line, payer, None if payer.person is None else paid_from))
+        return routes
+
+    async def payer_of(self, registration: Registration, order: str) -> BuyerContact:
+        """The buyer of an order; the present holder if they are not known."""
+        contact = await find_buyer(self._queries, registration, order)
+        return contact or await self._buyer(registration, "")
+
+    async def accounts_in_files(self, entries: Sequence[PendingEntry]) -> list[BankAccount | None]:
+        """The account of each entry; None if its payer was erased."""
+        accounts = await self._accounts.decrypt(
+            {
+                index: (entry.event or file.document.event, entry.registration, entry.account)
+                for index, (file, entry) in enumerate(entries)
+            }
+        )
+        return [accounts.get(index) for index in range(len(entries))]
+
+    async def _buyer(self, registration: Registration, order: str) -> BuyerContact:
+        contact = await find_buyer(self._queries, registration, order or order_of(registration))
+        if contact is None:
+            raise Problem("not_found")
+        return contact
+
+    async def _summed(self, registration: Registration, contact: BuyerContact) -> list[BookedOccurrence]:
+        if contact.order == order_of(registration):
+            return await self._bookings.cancelled_with(registration)
+        return [BookedOccurrence(registration, (await self._event_cache.find(registration.event)).event)]
+
+    async def _routes_of(
+        self, contact: BuyerContact, registration: Registration, occurrences: Sequence[BookedOccurrence]
+    ) -> list[RefundRoute]:
+        """The routes of one buyer's money in these registrations."""
+        orders = {
+            other.id: order_of(other) if contact.order == order_of(registration) else contact.order
+            for other, _ in occurrences
+        }
+        routes = await self.routes(occurrences)
+        if any(route.account is None for route in routes):  # they may have paid another occurrence from one
+            booking = await self._bookings.occurrences_of(registration)
+            if others := [other for other in booking if other.registration.id not in orders]:
+                routes = await self.routes([*occurrences, *others])
+        return [route for route in routes if route.payer.contact.order == orders.get(route.line.registration)]
+
+    async def _payers(self, organizer: str, contacts: Sequence[BuyerContact]) -> list[Payer]:
+        people = dict[str, Person | None]()
+        for event in dict.fromkeys(contact.registration.event for contact in contacts):
+            boxes = {
+                contact.box.key_id: contact.box for contact in contacts if contact.registration.event == event
+            }
+            people.update(
+                zip(boxes, await decrypt_payloads(self._vault, event, [*boxes.values()]), strict=True)
+            )
+        by_order = await self._accounts.entered(organizer, {contact.order for contact in contacts})
+        holders = [(contact.registration, contact.holder) for contact in contacts]
+        payers = []
+        for contact, stored in zip(
+            contacts, await self._accounts.of_registrations(organizer, holders), strict=True
+        ):
+            person, entered = people[contact.box.key_id], by_order.get(contact.order)
+            if person is None:
+                payers.append(Payer(contact, None, None, None))
+            elif entered is not None and not entered.in_registrations:
+                account = entered.account if same_email(entered.email, person.email) else None
+                payers.append(Payer(contact, person, account, stored.paid_from))
+            else:
+                payers.append(Payer(contact, person, *stored))
+        return payers
+
+    async def _may_roll_back(self, registration: Registration) -> bool:
+        return not await self._gateway.has_journal(
+            (await self._event_cache.find(registration.event)).partition
+        )
+
+
+def transfer_lines(occurrence: BookedOccurrence) -> list[PaymentLine]:
+    """The payments of a registration that would be refunded by bank transfer."""
+    if (
+        occurrence.registration.payment is UNSET
+        or (statement := occurrence.statement).currency != SEPA_CURRENCY
+    ):
+        return []
+    return [
+        line for line in statement.payments if line.refund_source is MoneySource.TRANSFER and line.held_minor
+    ]
+
+
+def entries_with(line: PaymentLine, pending: Iterable[PendingEntry]) -> list[PendingEntry]:
+    """Those of a registration's entries that refund this payment."""
+    return [item for item in pending if not item.entry.payments or line.payment.id in item.entry.payments]
+
+
+def other_accounts(account: BankAccount | None, routes: Iterable[RefundRoute]) -> list[BankAccount]:
+    """The accounts that paid, except the one that the refund goes to."""
+    paying = {route.paid_from.iban: route.paid_from for route in routes if route.paid_from is not None}
+    return [other for iban, other in paying.items() if account is not None and iban != account.iban]
+
+
+def _is_in_file(route: RefundRoute, pending: Iterable[PendingEntry]) -> bool:
+    line = route.line
+    return line.sending_minor == line.refundable_minor or any(
+        not item.entry.reserved for item in entries_with(line, pending)
+    )

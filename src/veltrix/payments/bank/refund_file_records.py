@@ -1,0 +1,130 @@
+"""Stores refund files: batches of refunds by bank transfer, which the organizer uploads to the bank.
+
+Release 0.7.0 reads these records too, and ignores the fields that it does not know.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Iterable
+from enum import StrEnum
+from typing import NamedTuple
+
+import msgspec
+from msgspec import UNSET
+
+from veltrix.commands.booked_occurrences import BookedOccurrence
+from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
+from veltrix.domain.event import Event
+from veltrix.ports.documents import Documents
+from veltrix.ports.system import Entropy
+from veltrix.records.refund_accounts import EncryptedAccount
+from veltrix.records.store import Record, RecordStore
+
+
+class FileState(StrEnum):
+    """Where a file is. `sending`: its refunds are being recorded. `sent` and `discarded` are final."""
+
+    OPEN = "open"
+    SENDING = "sending"
+    SENT = "sent"
+    DISCARDED = "discarded"
+
+
+class RefundFileEntry(msgspec.Struct):
+    """The money of one registration in one bank transfer.
+
+    The entries of a transfer have the same number `transfer`, and are `listed` with the same registration.
+    `event` is the entry's own. `payer` is the order that is refunded, `person` the keyed hash of its buyer's
+    address, and `payments` the ids of what is refunded; entries of release 0.7.0 lack these three. `money` is
+    the reference of the payment that rules 10 take it from first. `reserved`: the decider has set the money
+    aside. `refused`: it could not be recorded, because it had been refunded in another way.
+    """
+
+    registration: str
+    amount_minor: int
+    money: str
+    account: EncryptedAccount
+    refused: bool = False
+    listed: str = ""
+    event: str = ""
+    transfer: int = 0
+    payer: str = ""
+    person: str = ""
+    payments: tuple[str, ...] = ()
+    reserved: bool = False
+
+    @property
+    def transfer_key(self) -> tuple[str, int]:
+        return self.listed or self.registration, self.transfer
+
+
+class RefundFile(msgspec.Struct):
+    """A file, by the id that the bank sees. A `draft` cannot have been downloaded, so it may still lose
+    entries."""
+
+    entries: list[RefundFileEntry]
+    state: FileState = FileState.OPEN
+    sent_ms: int = 0
+    draft: bool = False
+
+    @property
+    def amount_minor(self) -> int:
+        return sum(entry.amount_minor for entry in self.entries)
+
+    def transfers(self) -> list[list[RefundFileEntry]]:
+        """The entries of each bank transfer."""
+        transfers = dict[tuple[str, int], list[RefundFileEntry]]()
+        for entry in self.entries:
+            transfers.setdefault(entry.transfer_key, []).append(entry)
+        return list(transfers.values())
+
+
+class PendingEntry(NamedTuple):
+    """An entry of a file that is neither sent nor discarded."""
+
+    file: Record[RefundFile]
+    entry: RefundFileEntry
+
+
+class RefundFileStore:
+    def __init__(self, documents: Documents, signer: Signer, entropy: Entropy) -> None:
+        self.records = RecordStore(documents, signer, entropy, "refund-file", RefundFile)
+
+    async def of_event(self, event: Event) -> list[Record[RefundFile]]:
+        """The files that were not discarded, the newest first. There are few: each is for many people."""
+        records = await self.records.page(event.organizer, limits.PAGE_MAX_ROWS, event=event.id)
+        return [record for record in records if record.value.state is not FileState.DISCARDED]
+
+    async def get(self, event: Event, file: str) -> Record[RefundFile] | None:
+        record = await self.records.get(event.organizer, file)
+        return record if record is not None and record.document.event == event.id else None
+
+    async def pending_files(self, organizer: str, event: str = "") -> AsyncIterator[Record[RefundFile]]:
+        """The files that are neither sent nor discarded."""
+        before = None
+        while True:
+            page = await self.records.page(organizer, limits.PAGE_MAX_ROWS, event=event, before=before)
+            for record in page:
+                if record.value.state in (FileState.OPEN, FileState.SENDING):
+                    yield record
+            if len(page) < limits.PAGE_MAX_ROWS:
+                return
+            before = page[-1].document.created_ms, page[-1].id
+
+    async def pending_entries(self, occurrences: Iterable[BookedOccurrence]) -> dict[str, list[PendingEntry]]:
+        """The entries of these registrations, by their ids. A booking may be in the file of any of its
+        events."""
+        entries, scopes = dict[str, list[PendingEntry]](), set[tuple[str, str]]()
+        for registration, event in occurrences:
+            entries[registration.id] = []
+            is_alone = registration.booking is UNSET and event.spec.series is None
+            scopes.add((event.organizer, event.id if is_alone else ""))
+        for organizer, event_id in sorted(scopes):
+            if event_id and (organizer, "") in scopes:
+                continue
+            async for record in self.pending_files(organizer, event_id):
+                for entry in record.value.entries:
+                    if entry.registration in entries:
+                        entries[entry.registration].append(PendingEntry(record, entry))
+        return entries

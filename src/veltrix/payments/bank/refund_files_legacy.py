@@ -1,0 +1,38 @@
+"""Limits a refund file to what rules 10 and release 0.7.0 can record.
+
+They know one entry for each registration, and one bank transfer for each that is listed. An entry names at
+most one payment. What does not fit is left for the next file.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from veltrix.domain.statement import statement_of
+from veltrix.payments.bank.refund_list import BankRefund, RefundPart
+
+
+def for_old_rules(refunds: Iterable[BankRefund]) -> Iterator[BankRefund]:
+    used = set[str]()
+    for refund in refunds:
+        registrations = {refund.registration.id, *(part.occurrence.registration.id for part in refund.parts)}
+        if used.isdisjoint(registrations):
+            used |= registrations
+            yield BankRefund(refund.registration, [_of_one_payment(part) for part in refund.parts])
+
+
+def reference_to_take_from(part: RefundPart) -> str:
+    """The reference of the payment that a refund must name, so that it is not taken from other payments."""
+    registration, event = part.occurrence
+    held = [line for line in statement_of(event, registration).payments if line.held_minor]
+    if len(held) == len(part.routes):
+        return ""
+    named = [route.line for route in part.routes if route.line.payment.reference]
+    return max(named, key=lambda line: line.owed_minor).payment.reference if named else ""
+
+
+def _of_one_payment(part: RefundPart) -> RefundPart:
+    if not (reference := reference_to_take_from(part)):
+        return part
+    routes = [route for route in part.routes if route.line.payment.reference == reference]
+    return part._replace(routes=routes, amount_minor=sum(route.line.owed_minor for route in routes))

@@ -1,0 +1,196 @@
+"""Lists the refunds that an organizer sends by bank transfer: one for each payer and account.
+
+It has the money that is owed, and that which is in a file for the bank, but none that is undecided. The
+occurrences of a booking share one bank transfer, which is listed with each of them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from veltrix.commands.booked_occurrences import BookedOccurrence, BookingLookup
+from veltrix.commands.feature_interfaces import SeriesReader
+from veltrix.domain.event import Event
+from veltrix.domain.money.orders import order_of
+from veltrix.domain.registration import PaymentState, Registration, RegistrationStatus
+from veltrix.payments.bank.refund_accounts import (
+    Payer,
+    RefundAccounts,
+    RefundRoute,
+    entries_with,
+    other_accounts,
+)
+from veltrix.payments.bank.refund_file_records import PendingEntry, RefundFileStore
+from veltrix.ports.queries import Filter, Queries
+from veltrix.records.refund_accounts import BankAccount
+
+
+class RefundPart(NamedTuple):
+    """The money of one registration in one bank transfer. `pending` is set once it is in a file."""
+
+    occurrence: BookedOccurrence
+    routes: list[RefundRoute]
+    amount_minor: int
+    account: BankAccount | None
+    pending: PendingEntry | None
+
+    @property
+    def payer(self) -> Payer:
+        return self.routes[0].payer
+
+    @property
+    def is_for_previous_holder(self) -> bool:
+        return self.payer.contact.order != order_of(self.occurrence.registration)
+
+    @property
+    def transfer(self) -> tuple[str, str, str]:
+        """What the parts of one bank transfer have in common: payer, account and file."""
+        return (
+            self.payer.contact.order if self.is_for_previous_holder else "",
+            "" if self.account is None else self.account.iban,
+            "" if self.pending is None else self.pending.file.id,
+        )
+
+
+class BankRefund(NamedTuple):
+    """One bank transfer, and the registration that it is listed with."""
+
+    registration: Registration
+    parts: list[RefundPart]
+
+    @property
+    def amount_minor(self) -> int:
+        return sum(part.amount_minor for part in self.parts)
+
+    @property
+    def paid_from(self) -> list[BankAccount]:
+        """The accounts that paid, if the refund goes to another one."""
+        return other_accounts(self.parts[0].account, (route for part in self.parts for route in part.routes))
+
+
+class BankRefundList:
+    def __init__(
+        self,
+        queries: Queries,
+        series_reader: SeriesReader,
+        bookings: BookingLookup,
+        accounts: RefundAccounts,
+        files: RefundFileStore,
+    ) -> None:
+        self._queries = queries
+        self._series_reader = series_reader
+        self._bookings = bookings
+        self._accounts = accounts
+        self._files = files
+
+    async def page(
+        self, event: Event, sees: Callable[[str], bool], after: int, limit: int
+    ) -> tuple[list[BankRefund], int | None]:
+        """The refunds of up to `limit` registrations after the arrival number `after`, and the number after
+        which the next page begins. They include other occurrences if the reader `sees` their events."""
+        filters = [Filter(event.id, payments=frozenset({PaymentState.REFUND_OWED}))]
+        if not await self._series_reader.is_sold_individually(event):
+            # This occurrence may have retained all its money as the fee of the course.
+            filters.append(Filter(event.id, frozenset({RegistrationStatus.CANCELLED})))
+        by_arrival = {
+            registration.arrival: registration
+            for wanted in filters
+            for registration in await self._queries.registrations(wanted, after, limit)
+        }
+        page = [by_arrival[arrival] for arrival in sorted(by_arrival)[:limit]]
+        bookings = {registration.id: await self._booking(event, registration, sees) for registration in page}
+        earlier = {
+            registration.id: [
+                other
+                for other, _ in bookings[registration.id]
+                if other.event == event.id
+                and other.arrival < registration.arrival
+                and any(wanted.matches(other) for wanted in filters)
+            ]
+            for registration in page
+        }
+        for other in (other for others in earlier.values() for other in others):
+            bookings[other.id] = bookings.get(other.id) or await self._booking(event, other, sees)
+        parts = await self._parts(
+            {item.registration.id: item for booking in bookings.values() for item in booking}
+        )
+        refunds = []
+        for registration in page:
+            listed = {
+                (part.occurrence.registration.id, part.transfer)
+                for other in earlier[registration.id]
+                for transfer in _transfers(bookings[other.id], parts)
+                for part in transfer
+            }
+            for transfer in _transfers(bookings[registration.id], parts):
+                new = [
+                    part
+                    for part in transfer
+                    if (part.occurrence.registration.id, part.transfer) not in listed
+                ]
+                refunds += [BankRefund(registration, new)] if new else []
+        return refunds, page[-1].arrival if len(page) == limit else None
+
+    async def _booking(
+        self, event: Event, registration: Registration, sees: Callable[[str], bool]
+    ) -> list[BookedOccurrence]:
+        """The registration, and then its other occurrences that were paid to the same account."""
+        others = [
+            other
+            for other in await self._bookings.occurrences_of(registration)
+            if other.registration.id != registration.id
+            and sees(other.event.id)
+            and _organizer_iban(other.event) == _organizer_iban(event)
+        ]
+        return [BookedOccurrence(registration, event), *others]
+
+    async def _parts(self, occurrences: Mapping[str, BookedOccurrence]) -> dict[str, list[RefundPart]]:
+        """What is owed or in a file, by the id of its registration."""
+        routes = dict[str, list[RefundRoute]]()
+        for route in await self._accounts.routes(list(occurrences.values())):
+            if route.line.refundable_minor:
+                routes.setdefault(route.line.registration, []).append(route)
+        pending = await self._files.pending_entries(occurrences[registration] for registration in routes)
+        entries = [item for items in pending.values() for item in items]
+        parts: dict[str, list[RefundPart]] = {registration: [] for registration in occurrences}
+        for item, account in zip(entries, await self._accounts.accounts_in_files(entries), strict=True):
+            registration = item.entry.registration
+            if included := [route for route in routes[registration] if entries_with(route.line, [item])]:
+                parts[registration].append(
+                    RefundPart(occurrences[registration], included, item.entry.amount_minor, account, item)
+                )
+        for registration, own_routes in routes.items():
+            # Money in a file still counts as owed until it is set aside, so no more is listed till then.
+            if all(item.entry.reserved for item in pending[registration]):
+                parts[registration] += _owed_parts(occurrences[registration], own_routes)
+        return parts
+
+
+def _owed_parts(occurrence: BookedOccurrence, routes: Sequence[RefundRoute]) -> Iterator[RefundPart]:
+    by_recipient = dict[tuple[str, str], list[RefundRoute]]()
+    for route in routes:
+        if route.line.owed_minor:
+            iban = "" if route.account is None else route.account.iban
+            by_recipient.setdefault((route.payer.contact.order, iban), []).append(route)
+    for owed in by_recipient.values():
+        yield RefundPart(
+            occurrence, owed, sum(route.line.owed_minor for route in owed), owed[0].account, None
+        )
+
+
+def _transfers(
+    booking: Sequence[BookedOccurrence], parts: Mapping[str, list[RefundPart]]
+) -> list[list[RefundPart]]:
+    """The bank transfers with money of the booking's first registration. If it has none, all others."""
+    transfers = dict[tuple[str, str, str], list[RefundPart]]()
+    for registration, _ in booking:
+        for part in parts[registration.id]:
+            transfers.setdefault(part.transfer, []).append(part)
+    own = {part.transfer for part in parts[booking[0].registration.id]}
+    return [transfer for key, transfer in transfers.items() if key in own or not own]
+
+
+def _organizer_iban(event: Event) -> str:
+    terms = event.spec.payment
+    return "" if terms is None or terms.transfer is None else terms.transfer.iban

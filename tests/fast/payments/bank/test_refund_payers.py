@@ -1,0 +1,243 @@
+"""A refund by bank transfer goes to its payer, once, and to the account that paid unless the list says so."""
+
+import msgspec
+import pytest
+
+from tests.support.console.browsing import a_console
+from tests.support.house import a_house, person
+from tests.support.payments.refund_files import IBAN, OTHER, Office
+from tests.support.payments.transfers import TERMS, paid_by_transfer
+from veltrix.domain.commands import BeginRefund, EndRefund
+from veltrix.domain.statement import statement_of
+from veltrix.encoding.encryption import decrypt_secret
+from veltrix.records.store import RecordStore
+from veltrix.web.problems import Problem
+
+THIRD = "DE02120300000000202051"
+
+
+async def an_office(house):
+    return Office(house, await house.open_event(**TERMS))
+
+
+async def link_of(house, registration):
+    return house.signer.link(registration["id"], (await house.ledger.registration(registration["id"])).holder)
+
+
+async def enter(house, ref, iban):
+    body = {"account_holder": "Somebody", "iban": iban}
+    return await house.public.put(f"/v1/registrations/{ref}/refund-account", json=body)
+
+
+async def pots(house, registration):
+    """What is undecided, owed, being sent and refunded."""
+    stored = await house.ledger.registration(registration["id"])
+    statement = statement_of((await house.ledger.event(stored.event)).event, stored)
+    return statement.undecided_minor, statement.owed_minor, statement.sending_minor, statement.refunded_minor
+
+
+async def adopt_journal(house):
+    await house.pause()
+    house._rules_version = 11
+    await house.decide()
+    await house.adopted()
+
+
+@pytest.mark.parametrize("rules_version", [10, 11])
+async def test_undecided_money_is_in_no_file(rules_version):
+    """It is listed once the organizer has waived the fee."""
+    async with a_house(rules_version=rules_version) as house:
+        office = await an_office(house)
+        ada = await office.paid("Ada", IBAN)
+        await office.cancel(ada)
+        assert await office.owed() == []
+        assert (await office.make())["type"].endswith("no_refund_by_file")
+        await office.waive_fee(ada)
+        assert await office.owed() == [("Ada", 2500, IBAN, None)]
+
+
+async def test_a_file_sets_its_money_aside():
+    """It cannot be refunded by hand as well, until the file is discarded."""
+    async with a_house() as house:
+        office = await an_office(house)
+        ada = await office.paid("Ada", IBAN)
+        await office.refund(ada)
+        file = await office.make()
+        assert await pots(house, ada) == (0, 0, 2500, 0)
+        by_hand = await house.organizer.post(
+            f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": -2500}
+        )
+        assert by_hand.json()["type"].endswith("refund_in_progress")
+        await house.organizer.delete(f"{office.path}/refund-files/{file['id']}")
+        assert await pots(house, ada) == (0, 2500, 0, 0)
+        await house.organizer.post(f"{office.path}/refund-files/{(await office.make())['id']}/sent")
+        assert await pots(house, ada) == (0, 0, 0, 2500)
+
+
+@pytest.mark.parametrize("appended", [False, True], ids=["before", "after"])
+@pytest.mark.parametrize(
+    ("step", "expected", "states"),
+    [
+        ("make", (0, 0, 2500, 0), ["open"]),
+        ("sent", (0, 0, 0, 2500), ["sent"]),
+        ("discard", (0, 2500, 0, 0), []),
+    ],
+)
+async def test_an_interrupted_step_is_finished(monkeypatch, step, expected, states, appended):
+    """Whether or not its command reached the log, and without another request."""
+    async with a_house() as house:
+        office, gateway = await an_office(house), house.service.base.submitter.gateway
+        ada = await office.paid("Ada", IBAN)
+        await office.refund(ada)
+        files = path = f"{office.path}/refund-files"
+        if step != "make":
+            path += f"/{(await office.make())['id']}" + "/sent" * (step == "sent")
+        append = gateway.append_and_wait
+
+        async def interrupted(envelope, *arguments):
+            assert isinstance(envelope.body, BeginRefund | EndRefund)
+            if appended:
+                await append(envelope, *arguments)
+            raise Problem("unavailable")
+
+        with monkeypatch.context() as patch:
+            patch.setattr(gateway, "append_and_wait", interrupted)
+            response = await house.organizer.request("DELETE" if step == "discard" else "POST", path)
+        assert response.status_code == 503
+        await house.service.features.bank_refunds.files.catch_up()
+        assert await pots(house, ada) == expected
+        assert [file["state"] for file in (await house.organizer.get(files)).json()["items"]] == states
+
+
+async def test_a_new_file_loses_what_was_refunded_meanwhile(monkeypatch):
+    """Nothing can be downloaded whose money is not set aside."""
+    async with a_house() as house:
+        office, records = await an_office(house), house.service.base.stores.refund_files.records
+        ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo", OTHER)
+        await office.refund(ada, bo)
+        add = records.add
+
+        async def add_late(record):
+            await office.pay(ada, -2500)
+            return await add(record)
+
+        monkeypatch.setattr(records, "add", add_late)
+        assert await office.transfers(await office.make()) == [(OTHER, "25.00")]
+
+
+@pytest.mark.parametrize("is_sent", [True, False])
+async def test_a_file_of_release_0_7_is_set_aside_after_the_update(is_sent):
+    """Its entries name no payment and may have undecided money, which discarding it does not decide."""
+    async with a_house(rules_version=10) as house:
+        office, stores = await an_office(house), house.service.base.stores
+        ada = await office.paid("Ada", IBAN)
+        await office.cancel(ada)
+        old = RecordStore(house.documents, house.signer, house.entropy, "refund-file", dict)
+        accounts = RecordStore(house.documents, house.signer, house.entropy, "refund-account", dict)
+        account = (await accounts.get("acme", ada["id"])).value
+        entry = {"registration": ada["id"], "amount_minor": 2500, "money": "", "account": account}
+        await old.add(old.new("acme", "refund-1", {"entries": [entry]}, 1, event=office.event))
+        assert await office.owed() == [("Ada", 2500, IBAN, "refund-1")]
+        await adopt_journal(house)
+        await house.service.features.bank_refunds.files.catch_up()
+        assert await pots(house, ada) == (0, 0, 2500, 0)
+        assert await office.transfers({"id": "refund-1"}) == [(IBAN, "25.00")]
+        path = f"{office.path}/refund-files/refund-1"
+        await (house.organizer.post(f"{path}/sent") if is_sent else house.organizer.delete(path))
+        assert await pots(house, ada) == ((0, 0, 0, 2500) if is_sent else (2500, 0, 0, 0))
+        assert not (await stores.refund_files.records.get("acme", "refund-1")).value.entries[0].refused
+
+
+async def test_release_0_7_reads_the_account_that_was_entered_under_rules_10():
+    """The account that paid is kept beside it."""
+    async with a_house(rules_version=10) as house:
+        office = await an_office(house)
+        ada = await office.paid("Ada", IBAN)
+        await office.refund(ada)
+        await enter(house, await link_of(house, ada), OTHER)
+        accounts = RecordStore(house.documents, house.signer, house.entropy, "refund-account", dict)
+        stored = (await accounts.get("acme", ada["id"])).value
+        key, content = (
+            (await house.vault.keys([stored["key"]]))[stored["key"]],
+            msgspec.convert(stored["content"], bytes),
+        )
+        assert OTHER.encode() in decrypt_secret(content, key, office.event, ada["id"])
+        assert (stored["holder"], stored["entered"]) == (1, True)
+        await adopt_journal(house)
+        (refund,) = await office.refunds()
+        assert (refund["account"]["iban"], refund["paid_from"][0]["iban"]) == (OTHER, IBAN)
+
+
+@pytest.mark.parametrize(("rules_version", "sizes"), [(10, [1, 1]), (11, [2])])
+async def test_two_accounts_get_their_own_money(rules_version, sizes):
+    """Rules 10 have one entry for a registration, so they need two files."""
+    async with a_house(rules_version=rules_version) as house:
+        office = await an_office(house)
+        ada = await paid_by_transfer(house, office.event, "Ada")
+        await office.import_transfer(ada, IBAN, 10)
+        await office.import_transfer(ada, OTHER, 15, "Her Mother")
+        await office.refund(ada)
+        assert await office.owed() == [("Ada", 1000, IBAN, None), ("Ada", 1500, OTHER, None)]
+        files = []
+        while await office.owed():
+            file = await office.make()
+            files.append(await office.transfers(file))
+            assert not (await house.organizer.post(f"{office.path}/refund-files/{file['id']}/sent")).json()[
+                "refused"
+            ]
+        assert [len(transfers) for transfers in files] == sizes
+        assert [transfer for transfers in files for transfer in transfers] == [
+            (IBAN, "10.00"),
+            (OTHER, "15.00"),
+        ]
+
+
+async def test_a_refund_stays_the_payers_when_all_tickets_are_transferred():
+    """The new holder's account is only for their own money. The payer can enter another one."""
+    async with a_house() as house:
+        office = await an_office(house)
+        ada = await paid_by_transfer(house, office.event, "Ada", 2)
+        await office.import_transfer(ada, IBAN, 50)
+        path = f"/v1/registrations/{ada['id']}"
+        await house.organizer.post(f"{path}/cancel", json={"seat": ada["seats"][1]["number"]})
+        await office.waive_fee(ada)
+        await house.organizer.post(f"{path}/transfer", json={"contact": person("Bo")["contact"]})
+        bo = await link_of(house, ada)
+        assert (await enter(house, bo, OTHER)).status_code == 204
+        (refund,) = await office.refunds()
+        assert (await office.owed(), refund["previous_holder"]) == ([("Ada", 2500, IBAN, None)], True)
+        assert "DE89 … 3000" not in (await house.public.get(f"/r/{bo}")).text
+        body = {"account_holder": "Bo", "iban": OTHER}
+        for_ada = await house.public.put(
+            f"/v1/registrations/{bo}/refund-account?order={refund['order']}", json=body
+        )
+        assert for_ada.json()["type"].endswith("organizers_only")
+        assert (await enter(house, house.signer.order_link(ada["id"], 1), THIRD)).status_code == 204
+        await office.refund(ada)
+        assert await office.transfers(await office.make()) == [(THIRD, "50.00")]
+
+
+async def test_another_account_is_marked():
+    """The list, the console and the history name the account that paid, until the person is erased."""
+    async with a_console() as (house, _, browser):
+        office = await an_office(house)
+        ada = await office.paid("Ada", IBAN)
+        await office.refund(ada)
+        member, history = await browser(), f"/v1/registrations/{ada['id']}/history"
+        page = f"/console/events/{office.event}/payments/refunds"
+        await enter(house, await link_of(house, ada), IBAN)
+        assert "Not the account that paid" not in await member.open(page)
+        await enter(house, await link_of(house, ada), OTHER)
+        (refund,) = await office.refunds()
+        assert refund["paid_from"] == [{"account_holder": "Ada Löwe", "iban": IBAN}]
+        for path in (page, f"/console/events/{office.event}/people/{ada['id']}"):
+            text = await member.open(path)
+            assert ("Not the account that paid" in text, IBAN in text, OTHER in text) == (True, True, True)
+        entries = (await house.organizer.get(history)).json()["items"]
+        assert [(entry["by"], entry["iban"], entry["paid_from"]) for entry in entries if "iban" in entry] == [
+            ("registrant", OTHER, [IBAN])
+        ]
+        await house.organizer.post(f"{office.path}/erasures", json={"email": "ada@example.org"})
+        accounts = house.service.base.stores.refund_accounts
+        assert await accounts.entered("acme", [refund["order"]]) == {}
+        assert IBAN not in (await house.organizer.get(history)).text
