@@ -14,7 +14,6 @@ from msgspec import UNSET
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.feature_interfaces import SeriesReader
-from veltrix.commands.rules_versions import RulesVersions
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.money.course_fees import course_fees
@@ -71,12 +70,10 @@ class BookingLookup:
         ports: Ports,
         signer: Signer,
         event_cache: EventCache,
-        rules: RulesVersions,
         series_reader: SeriesReader,
     ) -> None:
         self._ports = ports
         self._event_cache = event_cache
-        self._rules = rules
         self._series_reader = series_reader
         self._bookings = booking_records(ports.documents, signer, ports.entropy)
         self._rebookings = rebooking_records(ports.documents, signer, ports.entropy)
@@ -147,13 +144,6 @@ class BookingLookup:
         return (
             {} if not fees or await self._series_reader.is_sold_individually(occurrences[0].event) else fees
         )
-
-    async def have_rules_version(self, occurrences: Sequence[BookedOccurrence], version: int) -> bool:
-        """Whether the partitions of all these occurrences have adopted at least this rules version."""
-        partitions = {
-            (await self._event_cache.find(occurrence.event.id)).partition for occurrence in occurrences
-        }
-        return all([await self._rules.adopted(partition, version) for partition in sorted(partitions)])
 
     async def related_registration_ids(self, organizer: str, registration: Registration) -> list[str]:
         """The ids of this registration, of the others in its booking, and of all their rebookings."""
@@ -299,10 +289,6 @@ def has_refund_terms(occurrence: BookedOccurrence, now_ms: int) -> bool:
 
 def booking_statement(occurrences: Iterable[BookedOccurrence]) -> Statement:
     return statement_of_all((event, registration) for registration, event in occurrences)
-
-
-def total_refund_due(occurrences: Sequence[BookedOccurrence]) -> int:
-    return booking_statement(occurrences).refundable_minor
 
 
 def total_retainable(occurrences: Sequence[BookedOccurrence]) -> int:

@@ -12,7 +12,9 @@ from veltrix.domain.commands import JoinOccurrence
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.identifiers import received_id
 from veltrix.jobs.system_commands import SystemCommands
+from veltrix.series.occurrence_generator import series_api_key
 from veltrix.series.rebooking.job import RebookingJob
+from veltrix.series.rebooking.rebooking_legacy import LegacyParams
 from veltrix.web.problems import Problem
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -124,6 +126,36 @@ async def test_a_job_that_has_left_never_gives_up(monkeypatch):
         monkeypatch.setattr(SystemCommands, "submit_named", fail_first)
         new = (await rebook(house, link, events[1])).json()["link"]
         assert (failures, await sums(house, new)) == ([], ("confirmed", 2500, 2500))
+
+
+async def test_a_job_of_release_0_7_is_finished_under_the_current_rules():
+    """Its debits and credits move the money."""
+    async with a_house() as house:
+        link, path, events = await paid_ticket(house)
+        jobs, params = house.service.jobs, LegacyParams(path.rpartition("/")[2], events[1])
+        job = await jobs.start(
+            series_api_key("acme", "srs_1"), jobs.kinds["series-date"], params, event=events[0]
+        )
+        assert (await jobs.wait_for(job, limits.WAIT_MAX_S)).value.status == "done"
+        new = (await house.public.get(f"/v1/registrations/{link}/other-dates")).json()["instead"]["link"]
+        assert (await sums(house, link), await sums(house, new)) == (
+            ("cancelled", 0, 0),
+            ("confirmed", 2500, 2500),
+        )
+
+
+async def test_money_in_a_refund_file_does_not_pay_for_another_occurrence():
+    """The bank sends it, so the new occurrence is held until it is paid."""
+    async with a_house() as house:
+        link, path, events = await paid_ticket(house)
+        assert (await house.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
+        assert (await house.organizer.post(f"{path}/money-returns")).is_success
+        account = {"account_holder": "Ada Lovelace", "iban": "DE02120300000000202051"}
+        assert (await house.organizer.put(f"{path}/refund-account", json=account)).is_success
+        assert (await house.organizer.post(f"/v1/events/{events[0]}/refund-files", json={})).is_success
+        assert "you pay €25.00 for another one" in (await house.public.get(f"/r/{link}")).text
+        new = (await rebook(house, link, events[1])).json()["link"]
+        assert await sums(house, new) == ("held", 2500, 0)
 
 
 @both_rules

@@ -28,9 +28,9 @@ async def booked(house, rules=None, **more):
 
 
 @asynccontextmanager
-async def a_school():
+async def a_school(**changes):
     """A house whose organizer writes invoices."""
-    async with a_house(partitions=3) as house:
+    async with a_house(partitions=3, **changes) as house:
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         yield house
 

@@ -149,9 +149,7 @@ class Foundation:
         self.submitter = self._build_submitter(settings)
 
         self.system_commands = SystemCommands(self.ports.clock, self.submitter.gateway)
-        self.booked_occurrences = BookingLookup(
-            self.ports, self.signer, self.event_cache, self.submitter.rules, self.stores.series
-        )
+        self.booked_occurrences = BookingLookup(self.ports, self.signer, self.event_cache, self.stores.series)
         self.refund_accounts = self._build_refund_accounts()
         self.journal = Journal(
             ports.journal, ports.queries, ports.log.identity.partitions, FactConverter(), _NoChargeObserver()

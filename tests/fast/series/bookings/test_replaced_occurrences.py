@@ -64,8 +64,8 @@ async def open_in_february(house):
 
 @pytest.mark.parametrize(("paid_minor", "still_due"), [(15000, []), (13500, ["€15.00"])])
 async def test_nobody_is_asked_for_money_that_goes_along(paid_minor, still_due):
-    """The invoice for the new date is written when the money is there."""
-    async with a_school() as house:
+    """Under rules 10 the new date has an invoice of its own, which is issued when the money is there."""
+    async with a_school(rules_version=10) as house:
         new = await replaced(house, paid_minor)
         path = f"/v1/registrations/{new}/invoices"
         said = words((await house.organizer.get(f"{path}/1/pdf")).content)
