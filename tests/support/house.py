@@ -246,6 +246,13 @@ class House:
                 head = await self.ledger.head(0)
                 await asyncio.sleep(0)
 
+    async def adopt_newest_rules(self) -> None:
+        """Remove the pin of the rules, as an operator would."""
+        await self.pause()
+        self._rules_version = NEWEST_RULES
+        await self.decide()
+        await self.adopted()
+
     async def appended(self) -> int:
         """How many records were appended to the first partition, decided or not."""
         _, end = await self.log.bounds(0)

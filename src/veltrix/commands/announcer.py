@@ -7,11 +7,20 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from veltrix.domain.commands import Cancel, Command, Move, RecordPayment, ReleaseHold, ReturnMoney, Withdraw
+from veltrix.domain.commands import (
+    Cancel,
+    Command,
+    Move,
+    RecordPayment,
+    RecordRefund,
+    ReleaseHold,
+    ReturnMoney,
+    Withdraw,
+)
 from veltrix.domain.registration import Registration
 
-_MAY_REFUND = Cancel | Move | RecordPayment | ReleaseHold | ReturnMoney | Withdraw
-"""After these, a registration may be overpaid."""
+_MAY_REFUND = Cancel | Move | RecordPayment | RecordRefund | ReleaseHold | ReturnMoney | Withdraw
+"""These may change what is owed of an online payment."""
 _MAY_RETURN_VISIT = Cancel | ReleaseHold | Withdraw
 
 

@@ -197,6 +197,7 @@ NEARLY_PAID_PERCENT: Final = 90
 HOLD_AFTER_QUESTION_DAYS: Final = 3
 PAYMENTS_MAX: Final = 50  # of one registration
 REFUNDS_MAX: Final = 200  # likewise, with failed ones
+ORGANIZERS_CHECKED_MAX: Final = 100_000  # for failed online refunds, after a start
 FORMER_HOLDERS_MAX: Final = 50  # transfers of one ticket with a price
 PAYMENT_QUESTIONS_PER_REGISTRATION_MAX: Final = 20
 PAYMENT_QUESTIONS_MAX: Final = 1_000

@@ -11,6 +11,7 @@ from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.gateway import CommandGateway, DecidedCommand
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Command, Envelope
+from veltrix.domain.event import Event
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Outcome
 from veltrix.ports.system import Clock
@@ -67,7 +68,7 @@ class SystemCommands:
         yet; the caller should retry."""
         event = entry.event
         envelope = Envelope(
-            command_id((event.organizer, about, event.id, "system", name)),
+            named_command_id(event, about, name),
             event.organizer,
             event.id,
             command,
@@ -89,6 +90,10 @@ class SystemCommands:
             gateway.unwatch("", awaited)
         if gateway.progress[partition].next_offset < end:
             raise Problem("unavailable").retry_after(5)
+
+
+def named_command_id(event: Event, about: str, name: str) -> str:
+    return command_id((event.organizer, about, event.id, "system", name))
 
 
 def system_command_id(entry: CachedEvent, subject: str, key_id: str) -> str:

@@ -4,16 +4,19 @@ import asyncio
 from contextlib import asynccontextmanager
 
 from tests.support.house import POLL_S, a_house, person, strong_key
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 
 TERMS = {"payment": {"online": {"minutes": 30}}}
 
 
 @asynccontextmanager
-async def a_shop(partitions=1, **changes):
+async def a_shop(partitions=1, rules_version=NEWEST_RULES, **changes):
     """A house whose organizer has an account at a provider, and an event that is paid online."""
     provider = SimulatedProvider()
-    async with a_house(payment_providers={"stripe": provider}, partitions=partitions) as house:
+    async with a_house(
+        payment_providers={"stripe": provider}, partitions=partitions, rules_version=rules_version
+    ) as house:
         await house.adopted()
         account = {"provider": "stripe", "secret": "rk_test_1"}
         assert (await house.organizer.put("/v1/payment-account", json=account)).status_code == 200

@@ -91,7 +91,10 @@ class PaymentPages:
         path = f"/v1/events/{event}"
         found = (await visitor.api.get(f"{path}/online-payment-problems"))["items"][:_LISTED]
         for each in found:
-            failed = each["owed"] = [refund for refund in each["refunds"] if refund["owed"]]
+            each["owed"] = [refund for refund in each["refunds"] if refund["owed"]]
+            failed = each["failed"] = [
+                refund for refund in each["refunds"] if refund["owed"] or refund["unsettled"]
+            ]
             each["person"] = failed[-1]["registration"] if failed else each["registration"]
         names = await names_of(visitor, event, [each["person"] for each in found])
         return [each | {"name": names.get(each["person"])} for each in found]

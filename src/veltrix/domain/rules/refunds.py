@@ -94,11 +94,10 @@ def begin_refund(context: Context, body: BeginRefund) -> Decided:
     books = bookkeeper_of(after)
     if body.refund in books.refunds:
         return accepted()
-    positions = [
-        position
-        for position in books.refundable()
-        if position.payment in body.payments and (position.pot is Pot.OWED or not body.owed_only)
-    ]
+    positions = [position for position in books.refundable() if position.payment in body.payments]
+    if body.owed_only:  # only the organizer asks a provider again for a refund that has failed
+        may_retry = body.source is not MoneySource.PROVIDER
+        positions = [key for key in positions if key.pot is Pot.OWED and (may_retry or not key.refund)]
     parts = _withdraw(context, after, books, body.amount_minor, positions, accept_less=body.accept_less)
     if isinstance(parts, Decided):
         return parts
@@ -160,6 +159,7 @@ def _sent_without_id(books: Bookkeeper, body: EndRefund, new_id: str) -> Refund 
         if (refund.status, refund.source, refund.reference)
         == (RefundStatus.SENT, MoneySource.PROVIDER, body.reference)
         and 0 < body.amount_minor <= refund.amount_minor
+        and not (body.refund and refund.id.startswith(body.reference))  # that is another sender's id
     ]
     if body.status is not RefundStatus.FAILED or not candidates:
         return None

@@ -3,23 +3,26 @@ providers' webhooks."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from copy import deepcopy
 from typing import Annotated, Final
 
 import msgspec
-from msgspec import UNSET, Meta
+from msgspec import Meta
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
-from veltrix.domain.money.refunds import returnable_minor
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import MoneySource
+from veltrix.domain.statement import statement_of
 from veltrix.events.operations import load_own_event
+from veltrix.payments.online.failed_refunds import FailedRefund
+from veltrix.payments.online.holdings import holding_of
 from veltrix.payments.online.lifecycle import OnlinePayments, ask_again_s
 from veltrix.payments.online.payer import payer_of
-from veltrix.payments.online.records import PaymentRecord, RefundReason, Stage
-from veltrix.payments.online.refunds import left_of
+from veltrix.payments.online.purchases import opened_of
+from veltrix.payments.online.records import OnlineRefund, PaymentRecord, RefundReason, Stage
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_provider import RefundState
@@ -49,8 +52,8 @@ class PayBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class RefundBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Give money back the way it came. Without `amount_minor`, all that is left of the payment. With
-    `accept_less`, tickets that stay cost that much less; otherwise the money is owed again."""
+    """Refund to the original payment method. Without `amount_minor`, all that is left of the payment. With
+    `accept_less`, tickets that stay valid cost that much less; otherwise the amount is due again."""
 
     payment: Annotated[str, Meta(max_length=64, examples=["pay_0123456789abcdef0123456789abcdef"])]
     amount_minor: Annotated[int, Meta(ge=1, le=limits.PRICE_MAX_MINOR)] | None = None
@@ -58,13 +61,13 @@ class RefundBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class DismissBody(msgspec.Struct, forbid_unknown_fields=True):
-    """What you did. `returned`: you gave the money of the failed refunds back in another way."""
+    """What you did. `returned`: you returned the money of the failed refunds in another way."""
 
     returned: bool = False
 
 
 class Giver(msgspec.Struct):
-    """Who paid for a ticket and passed it on. Name and address are null if they are not known."""
+    """The previous holder who paid for a ticket. Name and address are null if they are not known."""
 
     name: str | None
     email: str | None
@@ -72,8 +75,8 @@ class Giver(msgspec.Struct):
 
 class RefundOut(msgspec.Struct):
     """A refund of money that `registration` had. `detail` says why it failed, in the provider's words.
-    `unsettled`: it failed, and you have not dealt with that. `owed`: it failed, and the money was not sent
-    since. `owed_to` says who gets it then, if the ticket was passed on."""
+    `unsettled`: it failed, and you have not dealt with that. `owed`: it failed, and its money is still owed;
+    `amount_minor` is then the part that is. `owed_to` says who gets it, if the ticket was transferred."""
 
     id: str
     registration: str
@@ -113,7 +116,7 @@ class PaymentList(msgspec.Struct):
 
 
 class UnsentRefunds(msgspec.Struct):
-    """What is not sent if everybody gets their money back, in minor units, and how many `registrations` get
+    """What is not sent if everybody is refunded, in minor units, and how many `registrations` get
     nothing because of that."""
 
     unsent_minor: int = 0
@@ -180,10 +183,10 @@ class OnlinePaymentOperations:
                 request, "online-payments", subject, command, body
             ),
         )
-        answer = json_response(payment_out(record))
+        response = json_response(payment_out(record))
         if record.value.stage is Stage.WAITING:
-            answer.headers.append((b"retry-after", b"%d" % ask_again_s(self._payments.wait_s(record))))
-        return answer
+            response.headers.append((b"retry-after", b"%d" % ask_again_s(self._payments.wait_s(record))))
+        return response
 
     @Operation(
         "GET",
@@ -201,12 +204,12 @@ class OnlinePaymentOperations:
         event = (await load_own_event(self._event_cache, request)).event
         query = request.query("cursor", "limit")
         limit, before = page_size(query), parse_time_cursor(query, "online-payments", event.id)
-        found = await self._payments.records.page(event.organizer, limit + 1, event=event.id, before=before)
+        records = await self._payments.records.page(event.organizer, limit + 1, event=event.id, before=before)
         following = None
-        if len(found) > limit:
-            last = found[limit - 1]
+        if len(records) > limit:
+            last = records[limit - 1]
             following = encode_time_cursor("online-payments", event.id, last.document.created_ms, last.id)
-        return json_response(PaymentList([await self._out(each) for each in found[:limit]], following))
+        return json_response(PaymentList([await self._out(record) for record in records[:limit]], following))
 
     @Operation(
         "GET",
@@ -223,14 +226,16 @@ class OnlinePaymentOperations:
         """The payments of a registration."""
         request.query()
         subject = await self._registrations.resolve(request)
-        paid = subject.registration.payment
-        wanted: list[str] = []
-        if paid is not UNSET:
-            wanted += [each.reference for each in paid.money or () if each.source is MoneySource.PROVIDER]
-            wanted += [paid.opened.id] if paid.opened is not UNSET else []
-        organizer = subject.entry.event.organizer
-        found = [await self._payments.records.get(organizer, each) for each in dict.fromkeys(wanted)]
-        return json_response(PaymentList([await self._out(each) for each in found if each is not None], None))
+        event, registration = subject.entry.event, subject.registration
+        payment_ids = [
+            line.payment.id
+            for line in statement_of(event, registration).payments
+            if line.held_minor and line.payment.source is MoneySource.PROVIDER
+        ]
+        if (checkout := opened_of(registration)) is not None and checkout.id not in payment_ids:
+            payment_ids.append(checkout.id)
+        records = [await self._payments.records.get(event.organizer, identity) for identity in payment_ids]
+        return json_response(PaymentList([await self._out(record) for record in records if record], None))
 
     @Operation(
         "POST",
@@ -246,7 +251,7 @@ class OnlinePaymentOperations:
         problems=(*BY_REF_CHANGING, "no_payment_account", "unknown_payment"),
     )
     async def refund(self, request: HttpRequest) -> HttpResponse:
-        """Ask for a refund. Whoever works on the payment at the same moment does not stop that."""
+        """Request a refund, even while a worker changes the payment."""
         body = await request.json(_refund, self._settings.current.body_max_bytes)
         for _ in range(_TRIES):
             if (record := await self._with_refund(request, body)) is not None:
@@ -254,26 +259,28 @@ class OnlinePaymentOperations:
         raise Problem("unavailable").retry_after(1)
 
     async def _with_refund(self, request: HttpRequest, body: RefundBody) -> Record[PaymentRecord] | None:
-        """The payment with the refund that is asked for. None if it changed meanwhile. Raises `Problem`."""
+        """The payment with the requested refund. None if it changed meanwhile. Raises `Problem`."""
         subject = await self._registrations.resolve(request)
         organizer, registration = subject.entry.event.organizer, subject.registration
         record = await self._payments.records.get(organizer, body.payment)
+        holding = holding_of(subject.entry.event, registration, body.payment)
         if record is None or not (
-            left_of(registration, record.id)
-            or registration.id in {record.value.registration, *record.value.versions}
+            holding.line.held_minor or registration.id in {record.value.registration, *record.value.versions}
         ):
             raise Problem("unknown_payment")
         key = request.idempotency_key() or ""
-        if key and any(each.key == key for each in record.value.refunds):
+        if key and any(refund.key == key for refund in record.value.refunds):
             return record
-        left_minor = min(left_of(registration, record.id), record.value.returnable_minor)
+        left_minor = min(holding.unsent_minor, record.value.returnable_minor)
         amount_minor = left_minor if body.amount_minor is None else body.amount_minor
         if not 0 < amount_minor <= left_minor:
             most = MoneyParam(left_minor, record.value.currency)
             raise invalid_body(FieldFault("/amount_minor", "too_large", {"most": most}))
         value = deepcopy(record.value)
-        for earlier in value.refunds:
-            earlier.seen = earlier.seen or earlier.state is RefundState.FAILED
+        failures = await self._payments.failures.of(
+            Record(value, record.document), {registration.id: holding}
+        )
+        _settle_retried([failure for failure in failures if failure.holding is holding], amount_minor)
         refund = self._payments.refunds.add(
             value, record.id, amount_minor, RefundReason.DECIDED, registration
         )
@@ -295,8 +302,8 @@ class OnlinePaymentOperations:
         """The payments of an event that need somebody."""
         request.query()
         event = (await load_own_event(self._event_cache, request)).event
-        found = await self._payments.problems.of(event.organizer, event.id)
-        return json_response(PaymentList([await self._out(each) for each in found], None))
+        records = await self._payments.problems.of(event.organizer, event.id)
+        return json_response(PaymentList([await self._out(record) for record in records], None))
 
     @Operation(
         "GET",
@@ -310,17 +317,17 @@ class OnlinePaymentOperations:
         problems=("unknown_event",),
     )
     async def unsent(self, request: HttpRequest) -> HttpResponse:
-        """The money of an event that does not go back by itself."""
+        """The money of an event that cannot be refunded automatically."""
         request.query()
         event, sums = (await load_own_event(self._event_cache, request)).event, UnsentRefunds()
         unsent = await self._payments.problems.unsent(event.organizer)
-        for registration in unsent.registrations():
-            found = await self._queries.registration(registration)
-            if found is not None and found.event == event.id:
-                back_minor = returnable_minor(found, cancelled=True)
-                unsent_minor = unsent.minor(found, cancelled=True)
+        for identity, payments in unsent.by_registration.items():
+            if payments[0].event.id == event.id and (
+                registration := await self._queries.registration(identity)
+            ):
+                refund_minor, unsent_minor = unsent.preview(registration, cancelled=True)
                 sums.unsent_minor += unsent_minor
-                sums.registrations += 0 < back_minor == unsent_minor
+                sums.registrations += 0 < refund_minor == unsent_minor
         return json_response(sums)
 
     @Operation(
@@ -349,15 +356,20 @@ class OnlinePaymentOperations:
         return json_response(await self._out(changed))
 
     async def _out(self, record: Record[PaymentRecord]) -> PaymentShown:
-        """A payment as its organizer sees it: with whom to send what the provider could not return."""
-        shown = payment_out(await self._payments.problems.with_recorded(record))
-        for refund in shown.refunds:
-            holder = await self._queries.registration(refund.registration) if refund.owed else None
-            money = holder.payment.money or () if holder and holder.payment else ()
-            if any(each.of_giver and each.reference == record.id for each in money):
-                payer = await payer_of(self._queries, self._vault, record.value)
+        """A payment as its organizer sees it, with the state of its failed refunds."""
+        response = payment_out(record)
+        refunds = {refund.id: refund for refund in response.refunds}
+        for failure in await self._payments.failures.of(record):
+            refund = refunds[failure.refund.id]
+            refund.unsettled = failure.is_open and refund.id not in record.value.dismissed
+            if not failure.owed_minor:
+                continue
+            refund.owed, refund.amount_minor = True, failure.owed_minor
+            refund.registration = failure.holding.registration.id
+            if failure.holding.line.by_previous_holder:
+                payer = await payer_of(self._queries, self._vault, record.value, failure.holding)
                 refund.owed_to = Giver(payer.name, payer.email) if payer else Giver(None, None)
-        return shown
+        return response
 
     @Operation(
         "POST",
@@ -368,7 +380,7 @@ class OnlinePaymentOperations:
         open_to=Audience.EVERYBODY,
     )
     async def notice(self, request: HttpRequest) -> HttpResponse:
-        """See to a payment that the provider names. What happened to it is looked up there."""
+        """Make the payment due that a webhook names. Its state is then fetched from the provider."""
         body = await request.body(limits.PROVIDER_NOTICE_MAX_BYTES)
         organizer, account = (
             request.params["organizer"],
@@ -390,8 +402,15 @@ class OnlinePaymentOperations:
         return HttpResponse(200)
 
 
+def _settle_retried(failures: Sequence[FailedRefund], amount_minor: int) -> None:
+    """Mark the failed refunds whose money a new refund takes completely."""
+    for failure in failures:
+        amount_minor -= failure.owed_minor
+        failure.refund.seen = failure.refund.seen or amount_minor >= 0
+
+
 def payment_out(record: Record[PaymentRecord]) -> PaymentShown:
-    """A payment as people see it."""
+    """A payment as its payer sees it."""
     value = record.value
     return PaymentShown(
         record.id,
@@ -403,20 +422,21 @@ def payment_out(record: Record[PaymentRecord]) -> PaymentShown:
         value.fee_minor,
         format_timestamp(value.paid_ms) if value.paid_ms else None,
         value.disputed,
-        [
-            RefundOut(
-                each.id,
-                each.registration,
-                each.amount_minor,
-                each.state,
-                each.reason,
-                format_timestamp(each.at_ms),
-                each.detail,
-                value.waits(each),
-                each.is_owed,
-                None,
-            )
-            for each in value.refunds
-        ],
+        [_refund_out(refund) for refund in value.refunds],
         value.problem,
+    )
+
+
+def _refund_out(refund: OnlineRefund) -> RefundOut:
+    return RefundOut(
+        refund.id,
+        refund.registration,
+        refund.amount_minor,
+        refund.state,
+        refund.reason,
+        format_timestamp(refund.at_ms),
+        refund.detail,
+        unsettled=False,
+        owed=False,
+        owed_to=None,
     )

@@ -3,156 +3,186 @@ refund."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from copy import deepcopy
+from dataclasses import dataclass, replace
 from typing import Final
 
-from msgspec import UNSET
+from msgspec.structs import replace as replace_fields
 
 from veltrix.domain import limits
-from veltrix.domain.commands import RecordPayment
+from veltrix.domain.account import MoneySource
+from veltrix.domain.commands import RecordRefund
 from veltrix.domain.credentials import Signer
+from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.registration import MoneySource, Registration
-from veltrix.payments.online.records import OnlineRefund, PaymentRecord, Submit
-from veltrix.payments.online.refunds import OnlineRefundProcessor, left_of
-from veltrix.payments.online.unsent_refunds import UnrefundablePayments
-from veltrix.ports.payment_provider import RefundState
+from veltrix.domain.registration import Registration
+from veltrix.domain.statement import if_decided, statement_of
+from veltrix.payments.online.failed_refunds import FailedRefund, FailedRefunds
+from veltrix.payments.online.holdings import holding_of
+from veltrix.payments.online.records import DISPUTE, PaymentRecord, Submit
+from veltrix.payments.online.refunds import OnlineRefundProcessor
 from veltrix.ports.registration import Ports
 from veltrix.records.store import Record, RecordStore
 
-_TRIES: Final = 5
+_WRITE_ATTEMPTS: Final = 5
+
+
+@dataclass(frozen=True, slots=True)
+class _StuckMoney:
+    """A payment with a chargeback or a failed refund, in one registration."""
+
+    record: Record[PaymentRecord]
+    event: Event
+    failed_minor: int
+
+
+@dataclass(frozen=True, slots=True)
+class UnsendableMoney:
+    """Previews which part of a refund the provider will not send, so that the organizer can be warned."""
+
+    by_registration: Mapping[str, Sequence[_StuckMoney]]
+
+    def minor(self, registration: Registration, *, cancelled: bool, percent: int = 0) -> int:
+        return self.preview(registration, cancelled=cancelled, percent=percent)[1]
+
+    def preview(self, registration: Registration, *, cancelled: bool, percent: int = 0) -> tuple[int, int]:
+        """What the organizer's decision would refund, and the part of it that is not sent. A full refund
+        includes what is owed already; a percentage comes on top of that."""
+        payments = self.by_registration.get(registration.id)
+        if not payments:
+            return 0, 0
+        event = replace(payments[0].event, status=EventStatus.CANCELLED) if cancelled else payments[0].event
+        after = if_decided(event, registration, percent=percent)
+        before_minor, after_minor = (statement_of(event, side).owed_minor for side in (registration, after))
+        if after_minor <= before_minor:
+            return 0, 0
+        unsent_minor = 0
+        for stuck in payments:
+            owed_minor = holding_of(event, after, stuck.record.id).line.owed_minor
+            if percent:
+                owed_minor -= holding_of(event, registration, stuck.record.id).line.owed_minor
+            failed_minor = 0 if percent else min(owed_minor, stuck.failed_minor)
+            is_taken = stuck.record.value.is_taken(owed_minor - failed_minor)
+            unsent_minor += owed_minor if is_taken else failed_minor
+        return after_minor - (before_minor if percent else 0), unsent_minor
 
 
 class PaymentProblemIndex:
-    """Lists them by event, because an event may have very many payments."""
+    """An index by event, because an event may have very many payments."""
 
     def __init__(
         self,
         ports: Ports,
         signer: Signer,
         payments: RecordStore[PaymentRecord],
+        failures: FailedRefunds,
         refunds: OnlineRefundProcessor,
         submit: Submit,
     ) -> None:
-        self._queries = ports.queries
-        self._refunds = refunds
-        self._submit = submit
         self._clock = ports.clock
         self._payments = payments
-        self._listed = RecordStore(ports.documents, signer, ports.entropy, "payment_problem", bytes)
+        self._failures = failures
+        self._refunds = refunds
+        self._submit = submit
+        self._index = RecordStore(ports.documents, signer, ports.entropy, "payment_problem", bytes)
+
+    async def indexed(self, organizer: str, event: str = "") -> list[Record[PaymentRecord]]:
+        """The payments that may have a problem, even a dismissed one, the newest first."""
+        records, before = list[Record[PaymentRecord]](), None
+        while page := await self._index.page(organizer, limits.PAGE_MAX_ROWS, event=event, before=before):
+            records += [record for item in page if (record := await self._payments.get(organizer, item.id))]
+            before = page[-1].document.created_ms, page[-1].id
+        return records
 
     async def of(self, organizer: str, event: str) -> list[Record[PaymentRecord]]:
-        """The payments of an event that need somebody, the newest first."""
-        return [each for each in await self._all(organizer, event) if each.value.problems]
+        """The payments of an event that the organizer has not dealt with, the newest first."""
+        return [
+            record
+            for record in await self.indexed(organizer, event)
+            if _open_problems(record.value, await self._failures.of(record))
+        ]
 
-    async def unsent(self, organizer: str) -> UnrefundablePayments:
-        """The money that does not go back by itself, of all events: one payment may be for several dates."""
-        return UnrefundablePayments(
-            {each.id: each.value for each in await self._all(organizer) if each.value.is_stuck}
-        )
-
-    async def _all(self, organizer: str, event: str = "") -> list[Record[PaymentRecord]]:
-        present, before = list[Record[PaymentRecord]](), None
-        while listed := await self._listed.page(organizer, limits.PAGE_MAX_ROWS, event=event, before=before):
-            found = [await self._payments.get(organizer, each.id) for each in listed]
-            present += [await self.with_recorded(each) for each in found if each is not None]
-            before = listed[-1].document.created_ms, listed[-1].id
-        return present
-
-    async def with_recorded(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
-        """The payment without owing failed refunds that the organizer has sent and recorded for their
-        registration. Nothing is stored."""
-        owed = dict.fromkeys(each.registration for each in record.value.refunds if each.is_owed)
-        if not owed:
-            return record
-        value = deepcopy(record.value)
-        failed = [each for each in value.refunds if each.state is RefundState.FAILED]
-        for identity in owed:
-            found = await self._queries.registration(identity)
-            own = [each for each in failed if each.registration == identity]
-            if found and _recorded_minor(found, record.id, own[0]) >= sum(each.amount_minor for each in own):
-                value.saw(found.id, found.version)
-                for refund in own:
-                    refund.seen = True
-        return Record(value, record.document)
+    async def unsent(self, organizer: str) -> UnsendableMoney:
+        """Covers all events, because one payment may be for several occurrences."""
+        by_registration: dict[str, list[_StuckMoney]] = {}
+        for record in await self.indexed(organizer):
+            value = record.value
+            if not value.is_stuck:
+                continue
+            known_ids = (value.registration, *value.dates, *value.versions)
+            holdings = await self._failures.holdings.follow(record.id, (), known_ids)
+            failures = await self._failures.of(record, holdings)
+            for identity, holding in holdings.items():
+                failed_minor = sum(failure.owed_minor for failure in failures if failure.holding is holding)
+                by_registration.setdefault(identity, []).append(
+                    _StuckMoney(record, holding.event, failed_minor)
+                )
+        return UnsendableMoney(by_registration)
 
     async def update(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
-        """List a payment, or take it off the list."""
-        needed, document = bool(record.value.problems) or record.value.is_stuck, record.document
-        if needed == record.value.listed:
+        """Add a payment to the index, or remove it."""
+        belongs, document = record.value.has_open_dispute or record.value.is_stuck, record.document
+        if belongs == record.value.listed:
             return record
-        if needed:
+        if belongs:
             now_ms = self._clock.now_ms()
-            await self._listed.add(
-                self._listed.new(document.organizer, record.id, b"", now_ms, event=document.event)
+            await self._index.add(
+                self._index.new(document.organizer, record.id, b"", now_ms, event=document.event)
             )
         else:
-            await self._listed.remove(document.organizer, record.id)
-        value = deepcopy(record.value)
-        value.listed = needed
-        return await self._payments.change(record, value) or record
+            await self._index.remove(document.organizer, record.id)
+        return await self._payments.change(record, replace_fields(record.value, listed=belongs)) or record
 
     async def dismiss(self, record: Record[PaymentRecord], *, returned: bool) -> Record[PaymentRecord] | None:
-        """Somebody has dealt with what is wrong in this record, and perhaps `returned` the money of failed
-        refunds in another way. None if that is not decided yet, or others go on changing the record; then it
-        can be repeated."""
-        dealt_with, organizer, known = (
-            record.value.problems,
-            record.document.organizer,
-            deepcopy(record.value),
-        )
-        if not await self._settle(record, known, returned=returned):
-            return None
-        seen = {each.id for each in known.refunds if each.seen}
-        for _ in range(_TRIES):
-            latest = await self._payments.get(organizer, record.id)
+        """Note that the organizer has dealt with the problems of this record, and perhaps `returned` the
+        money of failed refunds in another way. None if the request must be repeated."""
+        draft = Record(deepcopy(record.value), record.document)
+        failures = await self._failures.of(draft)
+        problems, settled = _open_problems(draft.value, failures), set[str]()
+        for failure in failures:
+            if returned and failure.is_open and not await self._record_return(draft, failure):
+                return None
+            if returned or failure.refund.nothing_owed:
+                settled.add(failure.refund.id)
+        for _ in range(_WRITE_ATTEMPTS):
+            latest = await self._payments.get(record.document.organizer, record.id)
             if latest is None:
                 return None
             value = deepcopy(latest.value)
-            value.dismissed += [each for each in dealt_with if each not in value.dismissed]
+            value.dismissed += [problem for problem in problems if problem not in value.dismissed]
             for refund in value.refunds:
-                refund.seen = refund.seen or refund.id in seen
-            for registration, version in known.versions.items():  # or the money would seem to be left over
+                refund.seen = refund.seen or refund.id in settled
+            for registration, version in draft.value.versions.items():
                 value.saw(registration, version)
-            changed = await self._payments.change(latest, value)
-            if changed is not None:
+            if (changed := await self._payments.change(latest, value)) is not None:
                 return await self.update(changed)
         return None
 
-    async def _settle(self, record: Record[PaymentRecord], value: PaymentRecord, *, returned: bool) -> bool:
-        """Note in `value` the failed refunds whose money went back otherwise. With `returned`, that is all:
-        it is recorded, as far as nobody did that for the registration. False if that is not decided yet."""
-        owed = [each for each in value.refunds if each.is_owed]
-        for identity in dict.fromkeys(each.registration for each in owed):
-            found = await self._queries.registration(identity)
-            if found is None:
-                continue
-            value.saw(found.id, found.version)
-            refunds = [each for each in owed if each.registration == identity]
-            recorded_minor = _recorded_minor(found, record.id, refunds[0])
-            for refund in refunds:
-                rest_minor = min(refund.amount_minor - recorded_minor, left_of(found, record.id))
-                recorded_minor = max(0, recorded_minor - refund.amount_minor)
-                refund.seen = rest_minor <= 0 and (returned or refund.recorded)
-                if returned and not refund.seen:
-                    body = RecordPayment(found.id, found.person, -rest_minor, record.id, MoneySource.BY_HAND)
-                    settled = await self._submit(record, body, f"{refund.id}/by-hand")
-                    if settled is None:
-                        return False
-                    value.decided(settled)
-                    refund.seen = settled.decision.outcome is Outcome.ACCEPTED
-                if returned and refund.seen:
-                    await self._refunds.tell_payer(record, refund, found)
+    async def _record_return(self, draft: Record[PaymentRecord], failure: FailedRefund) -> bool:
+        """Record that the organizer has refunded this money. False if that is undecided or refused."""
+        refund, registration = failure.refund, failure.holding.registration
+        amount_minor = failure.owed_minor or min(refund.amount_minor, failure.holding.unsent_minor)
+        if not amount_minor:
+            return True
+        if refund.recorded:
+            command = RecordRefund(
+                registration.id, registration.person, amount_minor, MoneySource.BY_HAND, draft.id, (draft.id,)
+            )
+            name = f"{refund.id}/by-hand"
+            decided = await self._submit(draft, command, name)
+            if decided is not None and decided.replayed and decided.decision.outcome is not Outcome.ACCEPTED:
+                decided = await self._submit(draft, command, f"{name}/{registration.version}")
+            if decided is None or decided.decision.outcome is not Outcome.ACCEPTED:
+                return False
+            after = draft.value.decided(decided) or registration
+            failure.holding = holding_of(failure.holding.event, after, draft.id)
+        returned = replace_fields(refund, amount_minor=amount_minor, seen=True)
+        await self._refunds.notify_payer(draft, returned, failure.holding)
         return True
 
 
-def _recorded_minor(registration: Registration, payment: str, since: OnlineRefund) -> int:
-    """How much of a payment the organizer recorded as given back for a registration, since this refund."""
-    returned = () if registration.payment is UNSET else registration.payment.returned or ()
-    return sum(
-        part.amount_minor
-        for each in returned
-        if each.reference != payment and (each.at_ms or 0) >= since.at_ms
-        for part in each.taken or ()
-        if part.reference == payment
-    )
+def _open_problems(value: PaymentRecord, failures: Sequence[FailedRefund]) -> list[str]:
+    """The names of the problems that were not dismissed: ids of refunds, and `DISPUTE`."""
+    refund_ids = [failure.refund.id for failure in failures if failure.is_open]
+    return [name for name in (*refund_ids, *[DISPUTE] * value.disputed) if name not in value.dismissed]

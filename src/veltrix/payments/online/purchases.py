@@ -8,7 +8,6 @@ command. The commands are idempotent, so they can be repeated after a crash.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 from typing import Final, NamedTuple
 
 from msgspec import UNSET
@@ -22,16 +21,14 @@ from veltrix.commands.booked_occurrences import (
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.feature_interfaces import OnlineSales
 from veltrix.commands.gateway import DecidedCommand
-from veltrix.commands.rules_versions import RulesVersions
 from veltrix.domain import limits
 from veltrix.domain.commands import ClosePayment, Command, OpenPayment, RecordPayment
 from veltrix.domain.credentials import Signer
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import MoneySource, OpenedPayment, Registration, RegistrationStatus
 from veltrix.domain.rules.bookings import awaits_payment, is_incomplete
-from veltrix.domain.rules_versions import VERSION_8
 from veltrix.jobs.system_commands import SystemCommands
-from veltrix.payments.online.records import PaymentRecord
+from veltrix.payments.online.records import COMMAND_TOPIC, PaymentRecord
 from veltrix.ports.registration import Ports
 from veltrix.records.bookings import booking_records
 from veltrix.records.store import Record
@@ -45,22 +42,21 @@ _WAITED_MS: Final = 10_000
 
 
 class RecordedPaymentResult(NamedTuple):
-    """Money that was recorded, and what became of that."""
+    """A registration's share of a payment, and the decision about recording it."""
 
     registration: Registration
     amount_minor: int
-    settled: DecidedCommand
+    decided: DecidedCommand
 
 
 class Purchases:
-    """Finds the registrations of payments, and sends their commands."""
+    """Finds the registrations of payments, and submits their commands."""
 
     def __init__(
         self,
         ports: Ports,
         signer: Signer,
         event_cache: EventCache,
-        rules: RulesVersions,
         system_commands: SystemCommands,
         online_sales: OnlineSales,
         booked_occurrences: BookingLookup,
@@ -68,7 +64,6 @@ class Purchases:
     ) -> None:
         self._ports = ports
         self._event_cache = event_cache
-        self._rules = rules
         self._online_sales = online_sales
         self._commands = system_commands
         self._bookings = booking_records(ports.documents, signer, ports.entropy)
@@ -78,8 +73,8 @@ class Purchases:
     async def owed_with(
         self, organizer: str, registration: Registration, *, all_dates: bool
     ) -> list[Registration]:
-        """What is paid together: this registration, or all dates of its booking that wait for their payment.
-        `all_dates`: also those that are confirmed already, because they were to be paid at the door."""
+        """The registrations that are paid together: this one, or all of its booking that await payment.
+        `all_dates`: also those that are already confirmed, because they were to be paid at the door."""
         if not is_incomplete(registration):
             unpaid = (
                 await self.unpaid(registration, await self.dates.occurrences_of(registration))
@@ -89,104 +84,98 @@ class Purchases:
             return unpaid or [registration]
         assert registration.booking is not UNSET, "it was booked with others"
         booking = await self._bookings.get(organizer, registration.booking)
-        dates = [] if booking is None else [each.registration for each in booking.value.registrations()]
-        unpaid = [each for each in await self._found(dates) if awaits_payment(each)]
+        dates = [] if booking is None else [booked.registration for booked in booking.value.registrations()]
+        unpaid = [booked for booked in await self._load(dates) if awaits_payment(booked)]
         return await without_cancelled_events(self._event_cache, unpaid) or [registration]
 
     async def unpaid(self, own: Registration, dates: Sequence[BookedOccurrence]) -> list[Registration]:
-        """The confirmed ones among the dates of `own` that one payment pays: all that are owed, unless a
-        payment is open for only some of them."""
+        """The confirmed registrations among these occurrences that one payment covers: all with an amount
+        due, unless a checkout is open for only some of them."""
         owed = [
-            each.registration
-            for each in dates
-            if each.is_active
-            and each.due_minor > 0
-            and each.registration.status is RegistrationStatus.CONFIRMED
-            and each.registration.seats[0].currency == own.seats[0].currency
-            and await self._online_sales.accepts_real_payments(each.event)
+            occurrence.registration
+            for occurrence in dates
+            if occurrence.is_active
+            and occurrence.due_minor > 0
+            and occurrence.registration.status is RegistrationStatus.CONFIRMED
+            and occurrence.registration.seats[0].currency == own.seats[0].currency
+            and await self._online_sales.accepts_real_payments(occurrence.event)
         ]
-        first = next((each for each in owed if each.id == own.id), owed[0] if owed else own)
-        return [each for each in owed if _opened_id(each) == _opened_id(first)]
+        first = next((unpaid for unpaid in owed if unpaid.id == own.id), owed[0] if owed else own)
+        return [unpaid for unpaid in owed if _opened_id(unpaid) == _opened_id(first)]
 
     async def of(self, value: PaymentRecord) -> list[Registration]:
         """What a payment pays for; the registration of its record comes first."""
-        return await self._found([*value.dates] or [value.registration])
+        return await self._load([*value.dates] or [value.registration])
 
     async def begun(
         self, record: Record[PaymentRecord], bought: Sequence[Registration]
     ) -> list[Registration] | None:
         """What a payment pays for, once all of it is held for that. Empty if something is not, and None if
         that is not decided yet."""
-        found: list[Registration] = []
-        for each in bought:
-            opened = opened_of(each)
-            after: Registration | None = each
+        held: list[Registration] = []
+        for registration in bought:
+            opened = opened_of(registration)
+            after: Registration | None = registration
             if opened is None and record.value.dates:
-                after = await self._open(record, each, "open")
-            elif opened is not None and opened.id == record.id and self._needs_time(record, each):
+                after = await self._open(record, registration, "open")
+            elif opened is not None and opened.id == record.id and self._needs_time(record, registration):
                 minute = self._ports.clock.now_ms() // _EXTENDED_MS  # the provider may fail for long
-                after = await self._open(record, each, f"{_LONGER}/{minute}")
+                after = await self._open(record, registration, f"{_LONGER}/{minute}")
             if after is None:
                 return None
             opened = opened_of(after)
             if opened is None or opened.id != record.id:
                 return []
-            found.append(after)
-        return found
+            held.append(after)
+        return held
 
     async def paid(
         self, record: Record[PaymentRecord], bought: Sequence[Registration], paid_minor: int
     ) -> list[RecordedPaymentResult] | None:
         """Record the money with everything that it pays for. None if that is not decided yet."""
         recorded, dates = [], record.value.dates
-        for each in bought:
-            amount_minor = dates.get(each.id, 0)
-            if each.id == record.value.registration:
+        for registration in bought:
+            amount_minor = dates.get(registration.id, 0)
+            if registration.id == record.value.registration:
                 amount_minor = paid_minor - sum(dates.values()) + amount_minor
             body = RecordPayment(
-                each.id,
-                each.person,
+                registration.id,
+                registration.person,
                 amount_minor,
                 record.id,
                 MoneySource.PROVIDER,
                 question=record.id,
                 practice=record.value.practice,
                 moved=record.value.one_mail or UNSET,
+                payer=record.value.orders.get(registration.id, UNSET),
             )
-            settled = await self.submit(record, body, _named("paid", record, each.id))
-            if settled is None:
+            decided = await self.submit(record, body, _named("paid", record, registration.id))
+            if decided is None:
                 return None
-            recorded.append(RecordedPaymentResult(each, amount_minor, settled))
+            recorded.append(RecordedPaymentResult(registration, amount_minor, decided))
         if dates:
-            await self._tell_booking(record.document.organizer, recorded[0].registration)
+            await self._wake_booking(record.document.organizer, recorded[0].registration)
         if record.value.one_mail:
-            await self._tell_paid(record, recorded)
+            await self._send_paid_mail(record, recorded)
         return recorded
 
     async def closed(self, record: Record[PaymentRecord]) -> bool:
-        """Tell everything that it would have paid for that nobody can make this payment any more. False if
-        that is not decided yet."""
-        for each in [*record.value.dates] or [record.value.registration]:
-            body = ClosePayment(each, record.id)
-            if await self.submit(record, body, _named("closed", record, each)) is None:
+        """Record that the checkout is closed. False if that is not decided yet."""
+        for registration in [*record.value.dates] or [record.value.registration]:
+            body = ClosePayment(registration, record.id)
+            if await self.submit(record, body, _named("closed", record, registration)) is None:
                 return False
         return True
 
     async def submit(self, record: Record[PaymentRecord], body: Command, name: str) -> DecidedCommand | None:
-        """Send a command that follows from a payment; `name` is its part of the id. None if it is not decided
-        yet: then send it again later."""
-        event, about = record.document.event, getattr(body, "registration")  # noqa: B009 - all of them have it
-        if about != record.value.registration:  # perhaps of another event: a date that was booked with it
-            (found,) = await self._found([about])
-            event = found.event
+        """Submit a command that follows from a payment; `name` is part of its id. None if it is not decided
+        yet: then repeat it later."""
+        event, registration_id = record.document.event, getattr(body, "registration")  # noqa: B009 - all of them have it
+        if registration_id != record.value.registration:  # it may belong to another occurrence
+            (registration,) = await self._load([registration_id])
+            event = registration.event
         entry = await self._event_cache.latest(event)
-        if (
-            isinstance(body, RecordPayment)
-            and body.told
-            and not await self._rules.adopted(entry.partition, VERSION_8)
-        ):
-            body = replace(body, told=UNSET)  # then each refund has a mail of its own
-        return await self._commands.submit_named(entry, body, "online payment", f"{record.id}/{name}")
+        return await self._commands.submit_named(entry, body, COMMAND_TOPIC, f"{record.id}/{name}")
 
     async def _open(
         self, record: Record[PaymentRecord], registration: Registration, name: str
@@ -195,14 +184,14 @@ class Purchases:
         booking = registration.booking if is_incomplete(registration) else UNSET
         longer = True if name.startswith(_LONGER) else UNSET
         body = OpenPayment(registration.id, record.id, record.value.practice, booking, longer)
-        settled = await self.submit(record, body, _named(name, record, registration.id))
-        if settled is None:
+        decided = await self.submit(record, body, _named(name, record, registration.id))
+        if decided is None:
             return None
-        if settled.decision.outcome is not Outcome.ACCEPTED:
+        if decided.decision.outcome is not Outcome.ACCEPTED:
             return (
                 None if longer else registration
             )  # somebody else has closed it, and the record says so soon
-        return record.value.decided(settled) or registration
+        return record.value.decided(decided) or registration
 
     def _needs_time(self, record: Record[PaymentRecord], registration: Registration) -> bool:
         """Whether somebody waited for the provider, and would have too little time to pay now."""
@@ -211,35 +200,36 @@ class Purchases:
         soon_ms = now_ms + limits.PAYMENT_LEAST_S * 1000
         return waited_ms >= _WAITED_MS and ends_ms is not None and ends_ms <= soon_ms
 
-    async def _tell_booking(self, organizer: str, paid: Registration) -> None:
-        """Have the dates that cost nothing confirmed soon."""
+    async def _wake_booking(self, organizer: str, paid: Registration) -> None:
+        """Make the booking due, so that its free occurrences are confirmed."""
         assert paid.booking is not UNSET, "it was booked with others"
         while (booking := await self._bookings.get(organizer, paid.booking)) is not None:
             if await self._bookings.change(booking, booking.value, due_ms=self._ports.clock.now_ms()):
                 return
 
-    async def _tell_paid(
+    async def _send_paid_mail(
         self, record: Record[PaymentRecord], recorded: Sequence[RecordedPaymentResult]
     ) -> None:
-        """Have one mail sent about all dates that got money of a payment. Money for a date that somebody does
-        not have any more goes back, with a mail of its own."""
-        accepted = [each for each in recorded if each.settled.decision.outcome is Outcome.ACCEPTED]
+        """Send one mail about all occurrences that the payment paid for. Money for a cancelled one is
+        refunded, with a mail of its own."""
+        accepted = [share for share in recorded if share.decided.decision.outcome is Outcome.ACCEPTED]
         if self._mails is None or not accepted:
             return
         await self._ports.queries.barrier()  # the mail says what is left to pay
-        paid = {each.registration.id: each.amount_minor for each in accepted}
-        (first,) = await self._found([accepted[0].registration.id])
+        paid = {share.registration.id: share.amount_minor for share in accepted}
+        (first,) = await self._load([accepted[0].registration.id])
         dates = await self.dates.occurrences_of(first)
-        told = [each for each in dates if each.is_active and each.registration.id in paid]
-        if paid_minor := sum(paid[each.registration.id] for each in told):
+        paid_occurrences = [
+            occurrence for occurrence in dates if occurrence.is_active and occurrence.registration.id in paid
+        ]
+        if paid_minor := sum(paid[occurrence.registration.id] for occurrence in paid_occurrences):
             await self._mails.notify_paid_or_cancelled(
-                record.document.organizer, record.id, told, paid_minor, total_amount_due(dates)
+                record.document.organizer, record.id, paid_occurrences, paid_minor, total_amount_due(dates)
             )
 
-    async def _found(self, registrations: list[str]) -> list[Registration]:
+    async def _load(self, ids: list[str]) -> list[Registration]:
         queries = self._ports.queries
-        found = [await queries.registration(each) for each in registrations]
-        return [each for each in found if each is not None]
+        return [registration for identity in ids if (registration := await queries.registration(identity))]
 
 
 def opened_of(registration: Registration) -> OpenedPayment | None:

@@ -13,8 +13,10 @@ from msgspec import UNSET, UnsetType
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.domain.commands import Command
 from veltrix.domain.credentials import Signer
+from veltrix.domain.event import Event
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.registration import EncryptedPayload, Registration
+from veltrix.jobs.system_commands import named_command_id
 from veltrix.payments.online.practice_provider import PRACTICE
 from veltrix.ports.documents import Documents
 from veltrix.ports.payment_provider import RefundState
@@ -22,7 +24,9 @@ from veltrix.ports.system import Entropy
 from veltrix.records.store import Record, RecordStore
 
 PAYMENT: Final = "pay_"
-_DISPUTE: Final = "dispute"
+DISPUTE: Final = "dispute"
+COMMAND_TOPIC: Final = "online payment"
+"""A part of the id of every command that follows from a payment."""
 
 
 class Stage(StrEnum):
@@ -35,8 +39,8 @@ class Stage(StrEnum):
 
 
 class RefundReason(StrEnum):
-    """Why money goes back: somebody decided it, it paid for nothing, or it was promised for tickets that were
-    given back."""
+    """Why money is refunded: the organizer decided it, it came too late, it was too much, or it is owed for
+    cancelled tickets."""
 
     DECIDED = "decided"
     TOO_LATE = "too_late"
@@ -45,10 +49,14 @@ class RefundReason(StrEnum):
 
 
 class OnlineRefund(msgspec.Struct):
-    """Money that goes back. `provider_id` is the provider's. `attempt` counts orders to the provider, and
-    `detail` says why it failed. `registration` had the money, unless it was never `recorded`. `seen`: the
-    money of a failed one was sent again, or in another way. `key` is that of the request, which may come
-    again. With `accept_less`, tickets that stay cost that much less."""
+    """A refund as the provider is asked for it. The account of `registration` has it under the same id.
+
+    `provider_id` is the provider's id, `attempt` counts orders to the provider, and `detail` says why it
+    failed. `recorded` is false if the decider refused the payment, so that no account has its money. `key` is
+    the idempotency key of the organizer's request. With `accept_less`, tickets that stay valid cost that much
+    less. `seen`: it failed, and nothing is left to do. `nothing_owed`: the organizer made it, and it failed
+    without leaving money owed, for example because the money pays the tickets again.
+    """
 
     id: str
     amount_minor: int
@@ -63,29 +71,31 @@ class OnlineRefund(msgspec.Struct):
     seen: bool = False
     key: str = ""
     accept_less: bool = False
+    nothing_owed: bool = False
 
     @property
-    def is_owed(self) -> bool:
-        """Whether it failed, and its money stays here until the organizer sends it."""
+    def is_unsettled(self) -> bool:
+        """Whether it failed and was not settled at the last check. `FailedRefunds` has the present state."""
         return self.state is RefundState.FAILED and not self.seen
 
 
 class PaymentRecord(msgspec.Struct):
-    """An online payment, by our id.
+    """The log of the conversation with the provider about one payment, stored under our id.
 
-    `closes_ms` is when the provider ends it by itself, and `attempt` counts orders to open it. `provider_id`
-    and `reference` are the provider's ids of its page and of the money. `fee_minor` is what the provider
-    keeps, if it says so. `withdrawn_minor` is what banks took back after disputes. `problem`: why it could
-    not be opened. `versions` are those of registrations, by id, since which they have its money or gave it
-    back: older ones do not know that. `looked_ms` is when the provider last told of the payment; 0 after a
-    notice. Of its problems, somebody has dealt with those that are `dismissed`, and `listed` says that there
-    are others, or that it `is_stuck`.
-    `at_door`: the provider's page leads back to that of the QR code at the door. If it pays for
-    `dates` that were booked together, these are their registrations, by id, with the part of each. `payer` is
-    the personal data of whoever began it, and `person` the hash of their address. `told` are registrations
-    that were given back with other dates: one mail tells of all their refunds. `on_page`: it was begun on one
-    of our pages, so its `language` is the one that somebody read there. `one_mail`: its dates were confirmed
-    before, and one mail tells that they are paid.
+    The checkout: `closes_ms` is when the provider closes it, `attempt` counts orders to open it, and
+    `problem` says why it could not be opened. `provider_id` and `reference` are the provider's ids of the
+    checkout and of the money. `at_door`: it leads back to the page of the QR code at the door. `on_page`: it
+    was begun on one of our pages, in `language`.
+
+    What it pays for: `dates` has the share of each registration by id, if there are several occurrences.
+    `one_mail`: they were confirmed before, and one mail says that they are paid. `payer` is the personal data
+    of whoever began it, `person` the hash of their address, and `orders` their order in each registration.
+
+    Afterwards: `fee_minor` is the provider's fee if known, `withdrawn_minor` what banks took back after
+    disputes, and `looked_ms` the time of the last poll, or 0 after a webhook. `versions` has the latest
+    version of each registration that is known to have changed its money; an older read is outdated. `told`
+    are registrations whose refunds a mail about several occurrences announces. `dismissed` are the problems
+    that the organizer has dealt with. `listed`: it is in the index of problems.
     """
 
     registration: str
@@ -116,15 +126,16 @@ class PaymentRecord(msgspec.Struct):
     told: list[str] = []
     on_page: bool = False
     one_mail: bool = False
+    orders: dict[str, str] = {}
 
     @property
     def practice(self) -> bool | UnsetType:
-        """Whether no money moves, as commands say it."""
+        """Whether it is in practice mode, in the form that commands use."""
         return True if self.provider == PRACTICE else UNSET
 
-    def decided(self, settled: DecidedCommand) -> Registration | None:
+    def decided(self, command: DecidedCommand) -> Registration | None:
         """Remember the registration's version after a command of ours, and return the registration."""
-        after = None if settled.own is None else settled.own.fact.registration
+        after = None if command.own is None else command.own.fact.registration
         if after is not None:
             self.saw(after.id, after.version)
         return after
@@ -133,44 +144,44 @@ class PaymentRecord(msgspec.Struct):
         """Remember that a registration's money changed with this version."""
         self.versions[registration] = max(self.versions.get(registration, 0), version)
 
-    def waits(self, refund: OnlineRefund) -> bool:
-        """Whether a refund failed, and nobody has dealt with that."""
-        return refund.is_owed and refund.id not in self.dismissed
-
     def has_failed(self, registration: str) -> bool:
-        """Whether this registration has money that the provider could not return."""
-        return any(each.registration == registration and each.is_owed for each in self.refunds)
+        """Whether this registration has money that the provider could not refund."""
+        return any(
+            refund.registration == registration and refund.is_unsettled and not refund.nothing_owed
+            for refund in self.refunds
+        )
 
     @property
-    def problems(self) -> list[str]:
-        """What somebody has to deal with: a dispute, and refunds that failed, by their ids."""
-        found = [each.id for each in self.refunds if self.waits(each)]
-        if self.disputed and _DISPUTE not in self.dismissed:
-            found.append(_DISPUTE)
-        return found
+    def has_open_dispute(self) -> bool:
+        return self.disputed and DISPUTE not in self.dismissed
 
     @property
     def is_stuck(self) -> bool:
-        """Whether some of its money does not go back by itself, also if somebody has dealt with that."""
-        return self.withdrawn_minor > 0 or any(each.is_owed for each in self.refunds)
+        """Whether some of its money cannot be refunded automatically, even if that was dismissed."""
+        return self.withdrawn_minor > 0 or any(refund.is_unsettled for refund in self.refunds)
 
     def is_taken(self, amount_minor: int) -> bool:
-        """Whether so much cannot go back, because a bank has taken money after a dispute."""
+        """Whether a chargeback leaves too little to refund this amount."""
         return self.withdrawn_minor > 0 and amount_minor > self.returnable_minor
 
     @property
     def refunded_minor(self) -> int:
-        """What goes back or went back."""
-        return sum(each.amount_minor for each in self.refunds if each.state is not RefundState.FAILED)
+        """The sum of the refunds that have not failed."""
+        return sum(refund.amount_minor for refund in self.refunds if refund.state is not RefundState.FAILED)
 
     @property
     def returnable_minor(self) -> int:
-        """What can still go back: not what a bank has taken after a dispute."""
+        """What the provider can still refund."""
         return max(0, self.amount_minor - self.refunded_minor - self.withdrawn_minor)
 
 
 Submit = Callable[[Record[PaymentRecord], Command, str], Awaitable[DecidedCommand | None]]
-"""Sends a command that follows from a payment, with its part of the id; None if it is not decided yet."""
+"""Submits a command that follows from a payment, under a name that is part of its id. None if undecided."""
+
+
+def payment_command_id(event: Event, payment: str, name: str) -> str:
+    """The id of the command that `Submit` submits under this name."""
+    return named_command_id(event, COMMAND_TOPIC, f"{payment}/{name}")
 
 
 def payment_id(registration: Registration) -> str:
@@ -180,5 +191,4 @@ def payment_id(registration: Registration) -> str:
 
 
 def payment_records(documents: Documents, signer: Signer, entropy: Entropy) -> RecordStore[PaymentRecord]:
-    """The stored online payments."""
     return RecordStore(documents, signer, entropy, "online_payment", PaymentRecord)

@@ -1,21 +1,26 @@
-"""Schedules a check of online payments before a command that may make them refundable."""
+"""Decides when the refunds of an online payment need a check: after a fact, and, in case that fact is lost,
+a minute after a command that may make money refundable."""
 
 from __future__ import annotations
 
+from collections.abc import Set
 from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.registration import MoneySource, Registration
+from veltrix.domain.account import Account, MoneySource, Pot, RefundStatus
+from veltrix.domain.registration import PaymentState, Registration
 from veltrix.observability.logging import get_logger
 from veltrix.payments.online.records import PaymentRecord
+from veltrix.payments.online.refunds_legacy import old_online_payments
 from veltrix.ports.errors import PortError
 from veltrix.ports.system import Clock
 from veltrix.records.store import RecordStore
 
 _log = get_logger("registration")
 
-_SURELY_MS: Final = 60_000
+_CHECK_AFTER_MS: Final = 60_000
+_NONE: Final = frozenset[str]()
 
 
 class RefundChecks:
@@ -26,20 +31,42 @@ class RefundChecks:
         self._clock = clock
 
     async def expect_refund(self, organizer: str, registration: Registration, told: bool) -> None:
-        """Look at the payments that a registration has money of in a minute, in case the command's fact is
-        lost. `told`: there is a mail about the refund already."""
-        money = () if registration.payment is UNSET else registration.payment.money or ()
-        due_ms = self._clock.now_ms() + _SURELY_MS
+        """Check the registration's online payments in a minute. `told`: a mail announces the refund."""
+        account, due_ms = registration.account, self._clock.now_ms() + _CHECK_AFTER_MS
+        if account is UNSET:
+            payment_ids = old_online_payments(registration)
+        else:
+            payment_ids = _online(account, {funds.payment for funds in account.funds})
         try:
-            for payment in {each.reference for each in money if each.source is MoneySource.PROVIDER}:
-                while (found := await self._records.get(organizer, payment)) is not None:
-                    soon, known = 0 < found.document.due_ms <= due_ms, registration.id in found.value.told
-                    if soon and (known or not told):
+            for payment_id in sorted(payment_ids):
+                while (record := await self._records.get(organizer, payment_id)) is not None:
+                    is_due = 0 < record.document.due_ms <= due_ms
+                    if told and registration.id not in record.value.told:
+                        record.value.told.append(registration.id)
+                    elif is_due:
                         break
-                    if told and not known:
-                        found.value.told.append(registration.id)
-                    next_ms = found.document.due_ms if soon else due_ms
-                    if await self._records.change(found, found.value, due_ms=next_ms) is not None:
+                    next_ms = record.document.due_ms if is_due else due_ms
+                    if await self._records.change(record, record.value, due_ms=next_ms) is not None:
                         break
-        except PortError as error:  # a look every one or two days finds it, too
+        except PortError as error:  # the poll every one or two days finds it too
             _log.warning("refund_not_expected", registration=registration.id, error=str(error))
+
+
+def payments_to_check(registration: Registration) -> Set[str]:
+    """The ids of the online payments of which money is owed, or once failed to be refunded.
+
+    Every process calls this for every fact, so it makes no statement.
+    """
+    account = registration.account
+    if account is UNSET:
+        is_owed = registration.payment_state() is PaymentState.REFUND_OWED
+        return old_online_payments(registration) if is_owed else _NONE
+    payment_ids = {funds.payment for funds in account.funds if funds.pot is Pot.OWED}
+    for refund in account.refunds:
+        if refund.status is RefundStatus.FAILED:
+            payment_ids.update(part.payment for part in refund.parts)
+    return _online(account, payment_ids) if payment_ids else _NONE
+
+
+def _online(account: Account, payment_ids: Set[str]) -> set[str]:
+    return {paid.id for paid in account.payments if paid.source is MoneySource.PROVIDER} & payment_ids

@@ -1,28 +1,32 @@
-"""Refunds online payments to the original payment method.
+"""Sends refunds of online payments to the original payment method.
 
-A refund is first deducted from the registration, so that it cannot be made twice, and then requested from the
-provider. If it fails there, the amount is credited to the registration again, and the organizer sees the
-failure.
+The decider says what is owed. A refund is first stored in the payment's record, then its money is set aside
+(`BeginRefund`), then it is ordered from the provider, and then the result is recorded (`EndRefund`). Each
+step may be repeated after a crash. The money of a failed refund is owed again, and waits for the organizer.
 """
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Container, Mapping
+from collections import Counter
+from collections.abc import Awaitable, Callable, Mapping
 from copy import deepcopy
 from dataclasses import replace
 from typing import Final
 
 from msgspec import UNSET
 
+from veltrix.commands.gateway import DecidedCommand
 from veltrix.domain import limits
-from veltrix.domain.commands import RecordPayment
-from veltrix.domain.money.payers import shares, sum_minor
-from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.registration import AddOnStatus, MoneySource, Registration, RegistrationStatus, Seat
+from veltrix.domain.account import RefundStatus
+from veltrix.domain.outcomes import Outcome
+from veltrix.domain.registration import Registration, RegistrationStatus
 from veltrix.observability.logging import get_logger
 from veltrix.payments.online.accounts import AccountStore, StoredProviderAccount
+from veltrix.payments.online.failed_refunds import FailedRefunds
+from veltrix.payments.online.holdings import Holding, holding_of
 from veltrix.payments.online.payer_mails import PayerRefundMails
 from veltrix.payments.online.records import OnlineRefund, PaymentRecord, RefundReason, Submit
+from veltrix.payments.online.refund_commands import begin_command, end_command
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected
 from veltrix.ports.payment_provider import ProviderRefund, RefundOrder, RefundState
 from veltrix.ports.system import Clock
@@ -31,250 +35,242 @@ from veltrix.records.store import Record, RecordStore
 _log = get_logger("registration")
 
 _SOON_MS: Final = 2_000
-_UNSETTLED: Final = frozenset({RefundState.REQUESTED, RefundState.FAILED})
-"""After a refund that failed, the organizer decides."""
-_NEVER_HAD: Final = frozenset({AddOnStatus.FULL, AddOnStatus.EXPIRED})
-_MAY_FAIL: Final = frozenset({RefundState.ON_ITS_WAY, RefundState.DONE})
-"""A bank may return money days after it arrived."""
+_ACCEPTED: Final = frozenset({RefundState.ON_ITS_WAY, RefundState.DONE})
+"""These may still fail: a bank can return money days after it arrived."""
 
 
 class OnlineRefundProcessor:
-    """Works on the refunds of payments that were made."""
+    """Works on the refunds of paid payments. Private methods change the record's value in place."""
 
     def __init__(
         self,
         records: RecordStore[PaymentRecord],
         accounts: AccountStore,
+        failures: FailedRefunds,
         submit: Submit,
-        turn: Callable[[str], Awaitable[None]],
+        throttle: Callable[[str], Awaitable[None]],
         clock: Clock,
         payer_mails: PayerRefundMails | None,
     ) -> None:
         self._records = records
         self._accounts = accounts
+        self._failures = failures
         self._submit = submit
-        self._turn = turn
+        self._throttle = throttle
         self._clock = clock
         self._payer_mails = payer_mails
 
     def add(
         self,
         value: PaymentRecord,
-        payment: str,
+        payment_id: str,
         amount_minor: int,
         reason: RefundReason,
         registration: Registration,
     ) -> OnlineRefund:
-        """Ask for a refund of money that this registration has, in the record of its payment."""
+        """Request a refund of money that this registration has. The caller stores `value`."""
         number = len(value.refunds) + 1
         refund = OnlineRefund(
-            f"{payment}-{number}", amount_minor, reason, self._clock.now_ms(), registration.id
+            f"{payment_id}-{number}", amount_minor, reason, self._clock.now_ms(), registration.id
         )
         value.refunds.append(refund)
         value.saw(registration.id, registration.version)
         return refund
 
-    def add_rest(
-        self,
-        value: PaymentRecord,
-        payment: str,
-        amount_minor: int,
-        reason: RefundReason,
-        registration: Registration,
-    ) -> None:
-        """Ask for what is to go back to a registration, less what was asked for before and is not settled:
-        the organizer may have been faster. It fails at once if a bank has taken the money back."""
-        amount_minor -= sum(
-            each.amount_minor
-            for each in value.refunds
-            if each.registration == registration.id and not each.seen and each.state in _UNSETTLED
-        )
-        if amount_minor <= 0:
-            return
-        is_taken = value.is_taken(amount_minor)
-        refund = self.add(value, payment, amount_minor, reason, registration)
-        if is_taken:
-            refund.state, refund.detail = RefundState.FAILED, "the bank has taken the money back"
-
     async def advance(
-        self,
-        record: Record[PaymentRecord],
-        holders: Mapping[str, Registration],
-        account: StoredProviderAccount,
-        late: Container[str] = (),
+        self, record: Record[PaymentRecord], holdings: Mapping[str, Holding], account: StoredProviderAccount
     ) -> Record[PaymentRecord]:
-        """Do one step for each refund that is not done, and ask for one if the payment paid for nothing.
-
-        `holders` are the registrations that may have its money, by id. For `late` ones it came when their
-        event was cancelled.
-        """
-        value = deepcopy(record.value)
-        if any(each not in holders or holders[each].version < at for each, at in value.versions.items()):
-            due_ms = self._clock.now_ms() + _SOON_MS  # they do not know yet where the money is
-            return await self._records.change(record, value, due_ms=due_ms) or record
-        unsure = any(refund.state is RefundState.REQUESTED for refund in value.refunds)
-        for refund in value.refunds:  # first, because the money of a failed one would seem to be left over
-            if refund.state in _MAY_FAIL:
-                provider = self._accounts.providers[value.provider]
-                await self._turn(record.document.organizer)
-                found = await provider.look_at_refund(account.opened, refund.provider_id, value.reference)
-                await self._learned(record, value, refund, holders[refund.registration], found)
-                if refund.state is not found.state:  # not decided yet
-                    due_ms = self._clock.now_ms() + _SOON_MS
-                    return await self._records.change(record, value, due_ms=due_ms) or record
-        if self._add_surplus(record.id, value, holders, late):
-            kept = await self._records.change(record, value, due_ms=self._clock.now_ms())
-            if kept is None:  # somebody else works on it
-                return record
-            record, value = kept, deepcopy(value)
-        for refund in value.refunds:
-            if refund.state is RefundState.REQUESTED:
-                await self._order(record, value, refund, holders[refund.registration], account)
-        # What is given back while a refund is requested may look like that one, so there is another look.
-        due_ms = self._clock.now_ms() + _SOON_MS if unsure else self._next_ms(record.id, value)
-        return await self._records.change(record, value, due_ms=due_ms) or record
-
-    def _add_surplus(
-        self,
-        payment: str,
-        value: PaymentRecord,
-        holders: Mapping[str, Registration],
-        late: Container[str],
-    ) -> bool:
-        """Ask for refunds of what paid for nothing, or was promised. True if there are any."""
-        before = len(value.refunds)
-        for holder in holders.values():
-            surplus_minor, reason = surplus_of(holder, payment)
-            if holder.id in late:
-                surplus_minor, reason = left_of(holder, payment), RefundReason.TOO_LATE
-            self.add_rest(value, payment, surplus_minor, reason, holder)
-        return len(value.refunds) > before
-
-    def _next_ms(self, payment: str, value: PaymentRecord) -> int:
-        """When to look again: soon if something is to be done, else every one or two days until nothing can
-        change. Payments of one hour are then not looked at in one hour."""
-        now_ms = self._clock.now_ms()
-        if any(each.state is RefundState.REQUESTED for each in value.refunds):
-            return now_ms + _SOON_MS
-        spread_ms = int(payment[-4:], 16) * limits.DAY_MS >> 16
-        over = now_ms > value.paid_ms + limits.PAYMENT_FOLLOWED_DAYS * limits.DAY_MS
-        return 0 if over else now_ms + limits.DAY_MS + spread_ms
-
-    async def _order(
-        self,
-        record: Record[PaymentRecord],
-        value: PaymentRecord,
-        refund: OnlineRefund,
-        registration: Registration,
-        account: StoredProviderAccount,
-    ) -> None:
-        """Take the money from the registration, and order its refund."""
-        earlier = value.refunds[: value.refunds.index(refund)]
-        gone_minor = sum(each.amount_minor for each in earlier if each.state is not RefundState.FAILED)
-        if gone_minor + refund.amount_minor > value.amount_minor:  # two were asked for at the same time
-            refund.state, refund.detail = RefundState.FAILED, "more would go back than was paid"
-            return
-        if refund.recorded:
-            body = self._money(record, refund, registration, -1)
-            if refund.accept_less:
-                body = replace(body, accept_less=True)
-            if refund.reason is RefundReason.GIVEN_BACK and registration.id in value.told:
-                body = replace(body, told=True)
-            settled = await self._submit(record, body, refund.id)
-            if settled is None:
-                return
-            if settled.decision.outcome is not Outcome.ACCEPTED:
-                refund.state, refund.detail = RefundState.FAILED, settled.decision.detail
-                # A ticket took the money along. What nobody decided is worked out anew, and nothing is owed.
-                is_gone = settled.decision.refusal is Refusal.PAYMENT_REFUSED
-                refund.seen = is_gone and refund.reason is not RefundReason.DECIDED
-                return
-            value.decided(settled)
-        order = RefundOrder(
-            refund.id, refund.attempt, record.id, value.reference, refund.amount_minor, value.currency
-        )
-        await self._turn(record.document.organizer)
-        try:
-            found = await self._accounts.providers[value.provider].refund(account.opened, order)
-        except OutcomeUnknown as error:
-            _log.warning("refund_outcome_unknown", refund=refund.id, error=str(error))
-            refund.attempt += 1
-        except Rejected as error:
-            await self._learned(
-                record, value, refund, registration, ProviderRefund("", RefundState.FAILED, str(error))
-            )
+        """Continue the payment's refunds, and send what is owed. `holdings` are by registration id."""
+        draft = Record(deepcopy(record.value), record.document)
+        if _are_outdated(holdings, draft.value) or not await self._poll_accepted(draft, holdings, account):
+            return await self._store(draft, _SOON_MS) or record
+        # What is owed can only be read from holdings that include the result of every refund.
+        is_complete = not _requested(draft.value) and not _are_outdated(holdings, draft.value)
+        if is_complete and (owed := await self._owed_after_failures(draft, holdings)) is not None:
+            if added := self._request_owed(draft, holdings, owed):
+                if (stored := await self._store(draft, 0)) is None:
+                    return record
+                record, draft = stored, Record(deepcopy(stored.value), stored.document)
+                is_complete = len(_requested(draft.value)) == added
         else:
-            await self._learned(record, value, refund, registration, found)
+            is_complete = False
+        for refund in _requested(draft.value):
+            await self._send(draft, refund, holdings[refund.registration], account)
+            is_complete = is_complete and refund.state in _ACCEPTED
+        if not is_complete:
+            return await self._store(draft, _SOON_MS if _requested(draft.value) else 0) or record
+        return await self._records.change(draft, draft.value, due_ms=self._next_poll_ms(draft)) or record
 
-    async def _learned(
-        self,
-        record: Record[PaymentRecord],
-        value: PaymentRecord,
-        refund: OnlineRefund,
-        registration: Registration,
-        found: ProviderRefund,
+    async def notify_payer(
+        self, record: Record[PaymentRecord], refund: OnlineRefund, holding: Holding
     ) -> None:
-        """Note what the provider says. Money that could not be returned belongs to the registration again."""
-        if found.state is RefundState.FAILED and refund.recorded:
-            body = replace(self._money(record, refund, registration, 1), refund_failed=True)
-            settled = await self._submit(record, body, f"{refund.id}/failed")
-            if settled is None:
-                return
-            value.decided(settled)
-        before, refund.state, refund.detail = refund.state, found.state, found.detail
-        refund.provider_id = found.id or refund.provider_id
-        if found.state is RefundState.FAILED or (found.state in _MAY_FAIL and before not in _MAY_FAIL):
-            await self.tell_payer(record, refund, registration)
-
-    async def tell_payer(
-        self, record: Record[PaymentRecord], refund: OnlineRefund, registration: Registration
-    ) -> None:
-        """Tell who paid what became of a refund, if this registration is somebody else's."""
+        """Mail a payer whom the refund's fact does not reach."""
         if self._payer_mails is None:
             return
         try:
-            await self._payer_mails.tell(record, refund, registration)
-        except PortError as error:  # the money is on its way all the same
+            await self._payer_mails.notify(record, refund, holding)
+        except PortError as error:  # the refund goes on without its mail
             _log.warning("payer_not_told", refund=refund.id, error=str(error))
 
-    def _money(
-        self, record: Record[PaymentRecord], refund: OnlineRefund, registration: Registration, sign: int
-    ) -> RecordPayment:
-        return RecordPayment(
-            registration.id,
-            registration.person,
-            sign * refund.amount_minor,
-            record.id,
-            MoneySource.PROVIDER,
-            practice=record.value.practice,
+    async def _store(self, draft: Record[PaymentRecord], due_in_ms: int) -> Record[PaymentRecord] | None:
+        return await self._records.change(draft, draft.value, due_ms=self._clock.now_ms() + due_in_ms)
+
+    def _next_poll_ms(self, record: Record[PaymentRecord]) -> int:
+        """In one to two days, which spreads the payments of a rush; never once nothing can change."""
+        now_ms = self._clock.now_ms()
+        if now_ms > record.value.paid_ms + limits.PAYMENT_FOLLOWED_DAYS * limits.DAY_MS:
+            return 0
+        return now_ms + limits.DAY_MS + (int(record.id[-4:], 16) * limits.DAY_MS >> 16)
+
+    async def _poll_accepted(
+        self, draft: Record[PaymentRecord], holdings: Mapping[str, Holding], account: StoredProviderAccount
+    ) -> bool:
+        """Fetch the state of the refunds that the provider has accepted. False if a command is undecided."""
+        provider = self._accounts.providers[draft.value.provider]
+        for refund in draft.value.refunds:
+            if refund.state in _ACCEPTED:
+                await self._throttle(draft.document.organizer)
+                result = await provider.look_at_refund(
+                    account.opened, refund.provider_id, draft.value.reference
+                )
+                if not await self._record_result(draft, refund, holdings[refund.registration], result):
+                    return False
+        return True
+
+    async def _owed_after_failures(
+        self, draft: Record[PaymentRecord], holdings: Mapping[str, Holding]
+    ) -> Counter[str] | None:
+        """Update the failed refunds, and return what is to be sent by registration id. None if a failure was
+        entered into an account, so that the holdings must be read again."""
+        owed = Counter({identity: holding.line.automatic_minor for identity, holding in holdings.items()})
+        for failure in await self._failures.of(draft, holdings):
+            refund, registration = failure.refund, failure.holding.registration
+            refund.registration = registration.id
+            draft.value.saw(registration.id, registration.version)
+            if failure.is_legacy:
+                if await self._failures.legacy.enter(draft, refund, failure.holding, failure.owed_minor):
+                    return None
+                owed[registration.id] -= failure.owed_minor
+            refund.seen = failure.is_settled
+        return +owed
+
+    def _request_owed(
+        self, draft: Record[PaymentRecord], holdings: Mapping[str, Holding], owed: Mapping[str, int]
+    ) -> int:
+        """Add refunds, and return their number. One fails at once if a bank has taken the money."""
+        value = draft.value
+        counts = Counter(refund.registration for refund in value.refunds)
+        ids = [identity for identity in owed if counts[identity] < limits.REFUNDS_MAX]
+        for identity in ids:
+            registration, is_taken = holdings[identity].registration, value.is_taken(owed[identity])
+            refund = self.add(value, draft.id, owed[identity], _reason_for(registration), registration)
+            if is_taken:
+                refund.state, refund.detail = RefundState.FAILED, "the bank has taken the money back"
+        return len(ids)
+
+    async def _send(
+        self,
+        draft: Record[PaymentRecord],
+        refund: OnlineRefund,
+        holding: Holding,
+        account: StoredProviderAccount,
+    ) -> None:
+        """Set the money aside, and order the refund. It stays requested if that must be repeated."""
+        value = draft.value
+        earlier = value.refunds[: value.refunds.index(refund)]
+        sent_minor = sum(other.amount_minor for other in earlier if other.state is not RefundState.FAILED)
+        if sent_minor + refund.amount_minor > value.amount_minor:  # two were requested concurrently
+            refund.state, refund.detail = RefundState.FAILED, "more would go back than was paid"
+            return
+        if refund.recorded:
+            if (begun := await self._begin(draft, refund, holding)) is None:
+                return
+            holding = begun
+        order = RefundOrder(
+            refund.id, refund.attempt, draft.id, value.reference, refund.amount_minor, value.currency
         )
+        await self._throttle(draft.document.organizer)
+        try:
+            result = await self._accounts.providers[value.provider].refund(account.opened, order)
+        except OutcomeUnknown as error:
+            _log.warning("refund_outcome_unknown", refund=refund.id, error=str(error))
+            refund.attempt += 1
+            return
+        except Rejected as error:
+            result = ProviderRefund("", RefundState.FAILED, str(error))
+        await self._record_result(draft, refund, holding, result)
+
+    async def _begin(
+        self, draft: Record[PaymentRecord], refund: OnlineRefund, holding: Holding
+    ) -> Holding | None:
+        """The holding once the money is set aside. None if that is undecided or refused."""
+        is_decided = refund.reason is RefundReason.DECIDED
+        command = replace(
+            begin_command(draft, refund, holding.registration),
+            owed_only=not (is_decided or (refund.reason is RefundReason.TOO_LATE and holding.is_gone)),
+            accept_less=refund.accept_less,
+            announced=_is_announced(draft.value, refund),
+        )
+        decided = await self._submit(draft, command, refund.id)
+        if decided is None:
+            return None
+        if decided.decision.outcome is not Outcome.ACCEPTED:  # the money has moved meanwhile
+            refund.state, refund.detail = RefundState.FAILED, decided.decision.detail
+            refund.nothing_owed, refund.seen = is_decided, not is_decided
+            return None
+        return _holding_after(draft, holding, decided)
+
+    async def _record_result(
+        self, draft: Record[PaymentRecord], refund: OnlineRefund, holding: Holding, result: ProviderRefund
+    ) -> bool:
+        """Record what the provider says, first in the account. False if that is not decided yet."""
+        has_failed = result.state is RefundState.FAILED
+        is_sent = result.state in _ACCEPTED and holding.has_refund(refund.id, RefundStatus.SENDING)
+        if is_sent or (has_failed and refund.recorded):
+            status = RefundStatus.SENT if is_sent else RefundStatus.FAILED
+            command = replace(
+                end_command(draft, refund, holding.registration, status),
+                announced=is_sent
+                and _is_announced(draft.value, refund)
+                and not holding.line.by_previous_holder,
+            )
+            decided = await self._submit(draft, command, f"{refund.id}/{status}")
+            if decided is None:
+                return False
+            holding = _holding_after(draft, holding, decided)
+            if has_failed and refund.reason is RefundReason.DECIDED:
+                refund.nothing_owed = not (holding.line.owed_minor or holding.line.undecided_minor)
+        is_news = has_failed or (result.state in _ACCEPTED and refund.state not in _ACCEPTED)
+        refund.state, refund.detail = result.state, result.detail
+        refund.provider_id = result.id or refund.provider_id
+        if is_news:
+            await self.notify_payer(draft, refund, holding)
+        return True
 
 
-def left_of(registration: Registration, payment: str) -> int:
-    """How much of this payment a registration has, in minor units."""
-    money = () if registration.payment is UNSET else registration.payment.money or ()
-    return sum(each.amount_minor for each in money if each.reference == payment)
+def _requested(value: PaymentRecord) -> list[OnlineRefund]:
+    return [refund for refund in value.refunds if refund.state is RefundState.REQUESTED]
 
 
-def surplus_of(registration: Registration, payment: str) -> tuple[int, RefundReason]:
-    """How much of this payment paid for nothing, in minor units, and why: for a hold that had ended, or
-    beyond what all its places cost. What somebody gave back is only in it as far as that was promised or
-    decided."""
-    if registration.payment is UNSET:
-        return 0, RefundReason.DECIDED
+def _are_outdated(holdings: Mapping[str, Holding], value: PaymentRecord) -> bool:
+    return any(
+        identity not in holdings or holdings[identity].registration.version < version
+        for identity, version in value.versions.items()
+    )
+
+
+def _holding_after(draft: Record[PaymentRecord], holding: Holding, decided: DecidedCommand) -> Holding:
+    after = draft.value.decided(decided)
+    return holding if after is None else holding_of(holding.event, after, draft.id)
+
+
+def _is_announced(value: PaymentRecord, refund: OnlineRefund) -> bool:
+    """Whether a mail about several occurrences has told the holder of this refund."""
+    return refund.reason is RefundReason.GIVEN_BACK and refund.registration in value.told
+
+
+def _reason_for(registration: Registration) -> RefundReason:
     if registration.status is RegistrationStatus.EXPIRED:
-        return left_of(registration, payment), RefundReason.TOO_LATE
-    back = shares(registration, [_cost_minor(seat) for seat in registration.seats])
-    decided = any(seat.kept_minor is not UNSET or seat.promised_minor for seat in registration.seats)
-    share_minor = sum_minor(each for each in back if each.reference == payment)
-    return share_minor, RefundReason.GIVEN_BACK if decided else RefundReason.TOO_MUCH
-
-
-def _cost_minor(seat: Seat) -> int:
-    """What the organizer may keep of a seat's price. A ticket that was passed on took its money along."""
-    if seat.passed_on is True:
-        return 0
-    if seat.kept_minor is not UNSET:
-        return seat.kept_minor
-    unpaid = seat.addon is not UNSET and seat.addon.status in _NEVER_HAD
-    return 0 if unpaid and not seat.active else seat.price_minor - (seat.promised_minor or 0)
+        return RefundReason.TOO_LATE
+    is_cancelled = any(seat.kept_minor is not UNSET or seat.promised_minor for seat in registration.seats)
+    return RefundReason.GIVEN_BACK if is_cancelled else RefundReason.TOO_MUCH

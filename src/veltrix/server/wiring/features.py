@@ -35,10 +35,14 @@ from veltrix.organizers.privacy.answer_retention import AnswerRetention
 from veltrix.organizers.websites import WebsiteOperations
 from veltrix.payments.bank.refund_files import RefundFiles
 from veltrix.payments.bank.refund_list import BankRefundList
+from veltrix.payments.online.failed_refunds import FailedRefunds
+from veltrix.payments.online.holdings import HoldingLookup
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.payments.online.payer_mails import PayerRefundMails
 from veltrix.payments.online.practice_tickets import PracticeTicketCleanup
 from veltrix.payments.online.purchases import Purchases
+from veltrix.payments.online.refunds_legacy import LegacyFailures
+from veltrix.records.bookings import rebooking_records
 from veltrix.registrations.actions import RegistrationOperations
 from veltrix.registrations.corrections import CorrectionOperations
 from veltrix.registrations.exports import RegistrationExports
@@ -109,9 +113,7 @@ class MailParts:
                 mailer,
             )
             self.series = SeriesUpdateMails(base.ports.clock, base.mail_reach, mailer)
-            self.payers = PayerRefundMails(
-                base.ports.queries, base.ports.vault, base.event_cache, base.mail_reach, mailer
-            )
+            self.payers = PayerRefundMails(base.ports.queries, base.ports.vault, base.mail_reach, mailer)
 
 
 class RegistrationParts:
@@ -515,12 +517,14 @@ def _online_payments(base: Foundation, mails: MailParts) -> OnlinePayments:
         base.ports,
         base.signer,
         base.event_cache,
-        base.submitter.rules,
         base.system_commands,
         base.stores.payment_accounts,
         base.booked_occurrences,
         mails.bookings,
     )
+    holdings = HoldingLookup(base.ports.queries, base.event_cache)
+    rebookings = rebooking_records(base.ports.documents, base.signer, base.ports.entropy)
+    legacy = LegacyFailures(base.event_cache, base.submitter.gateway, holdings, rebookings, purchases.submit)
     practice_tickets = PracticeTicketCleanup(
         records, base.stores.practice, purchases.submit, base.ports.clock
     )
@@ -532,6 +536,7 @@ def _online_payments(base: Foundation, mails: MailParts) -> OnlinePayments:
         records,
         base.stores.payment_accounts,
         purchases,
+        FailedRefunds(holdings, legacy),
         practice_tickets,
         mails.payers,
     )

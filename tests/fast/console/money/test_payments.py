@@ -25,6 +25,7 @@ from tests.support.series.date_changes import registration as registration_of
 from tests.support.series.series import a_series
 from veltrix.console.common.failed_refunds import why_failed
 from veltrix.domain.identifiers import received_id
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.formatting.formats import format_day
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.payments.online import lifecycle as payments
@@ -366,11 +367,12 @@ async def test_money_that_came_too_late_is_undecided():
             await house.organizer.post(f"/v1/registrations/{ada['id']}/money-returns", json={})
 
 
+@pytest.mark.parametrize("rules", [10, NEWEST_RULES])
 @pytest.mark.parametrize("action", ["returned", "dealt_with"])
-async def test_a_failed_refund_is_owed_to_who_paid(action):
+async def test_a_failed_refund_is_owed_to_who_paid(action, rules):
     """Not to whom they passed the ticket on. Until it was sent, nobody reads that it goes back by itself."""
     provider = SimulatedProvider()
-    async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
+    async with a_console(payment_providers={"stripe": provider}, rules_version=rules) as (house, _, browser):
         await house.adopted()
         await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
         event = await house.open_event(payment={"online": {}})
@@ -397,8 +399,8 @@ async def test_a_failed_refund_is_owed_to_who_paid(action):
         assert "Record that you have given €25.00 back?" in owner.asked
         assert "2 people get a mail." in owner.asked
         assert whose not in await owner.open(page)
-        to, _, text = letters(house)[-1]
-        assert to == "ada@example.org" and "has returned €25.00 to you in another way" in text
+        direct = [to for to, _, text in letters(house) if "has returned €25.00 to you in another way" in text]
+        assert direct == (["ada@example.org"] if rules == 10 else []), "otherwise the fact notifies her"
 
 
 async def test_who_got_money_back_need_not_pay_it_again():

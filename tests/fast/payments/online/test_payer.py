@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from tests.support.house import a_house
-from tests.support.payments.refunds import BO, STEPS, give_back, gone_back, paid
+from tests.support.payments.refunds import BO, STEPS, failed, give_back, gone_back, paid
 from tests.support.payments.shop import (
     a_shop,
     begun,
@@ -19,6 +19,7 @@ from tests.support.payments.shop import (
 )
 from tests.support.series.changes import letters
 from tests.support.series.date_changes import a_course, take
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.notification.mail.seat_lines import balance_of
 from veltrix.registrations.transfers import follow_transfers
 
@@ -39,10 +40,11 @@ async def refunded(house, registration, payment, minor=1000):
     return answer.json()["refunds"][-1]["id"]
 
 
+@pytest.mark.parametrize("updates", [False, True])
 @pytest.mark.parametrize("whole", [True, False])
-async def test_who_paid_hears_of_refunds_for_a_ticket_that_was_passed_on(whole):
-    """Also if one fails later. The mail does not say who has the ticket."""
-    async with a_shop() as (house, provider, event):
+async def test_who_paid_hears_of_refunds_for_a_ticket_that_was_passed_on(whole, updates):
+    """Under old rules, which did not record them. The mail does not say who has the ticket."""
+    async with a_shop(rules_version=10) as (house, provider, event):
         registration, _, payment = await paid(house, provider, event)
         own = await refunded(house, registration, payment, 100)
         await refund_is(house, event, own, "on_its_way", "done")
@@ -55,6 +57,8 @@ async def test_who_paid_hears_of_refunds_for_a_ticket_that_was_passed_on(whole):
         assert given.status_code == 200, given.text
         listed = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         (holder,) = [each["id"] for each in listed if each["contact"]["name"] == "Bo"]
+        if updates:
+            await house.adopt_newest_rules()
         refund = await refunded(house, holder, payment)
         await eventually(lambda: told(house))
         ((to, subject, text),) = letters(house)
@@ -67,6 +71,16 @@ async def test_who_paid_hears_of_refunds_for_a_ticket_that_was_passed_on(whole):
         await eventually(lambda: told(house, 2))
         assert letters(house)[-1][1] == "A refund did not arrive: Party"
         assert own != refund
+
+
+async def test_a_payer_whom_the_account_knows_gets_no_second_mail():
+    """The refund's fact notifies them."""
+    async with a_shop() as (house, provider, event):
+        registration, _, payment = await paid(house, provider, event)
+        await house.organizer.post(f"/v1/registrations/{registration}/transfer", json=BO)
+        await refund_is(house, event, await refunded(house, registration, payment), "on_its_way", "done")
+        await failed(house, provider, event, payment)
+        assert letters(house) == []
 
 
 async def test_the_page_of_who_paid_says_what_became_of_the_money():
@@ -94,7 +108,7 @@ async def test_the_page_of_who_paid_says_what_became_of_the_money():
         returned = await house.organizer.post(f"/v1/registrations/{holder}/money-returns", json={})
         assert returned.status_code == 200, returned.text
         await gone_back(provider, payment, 2500)
-        await eventually(lambda: told(house))
+        await refund_is(house, event, f"{payment}-2", "on_its_way", "done")
         text = html.unescape((await house.public.get(page)).text)
         assert text.count("€12.50 that you had paid was sent back on") == 2
         assert "Bo" not in re.sub(r"<[^>]*>", "", text)
@@ -165,9 +179,11 @@ async def test_who_paid_reads_of_no_refund_when_the_ticket_takes_another_date():
         assert "€12.50 that you had paid was sent back" in (await house.public.get(f"/r/{link}?lang=en")).text
 
 
-async def test_a_refund_is_not_made_of_money_that_a_ticket_took_along_just_before(monkeypatch):
-    """It was paid twice, and the refund of one payment was asked for. Nothing is left for the organizer."""
-    async with a_shop() as (house, provider, event):
+@pytest.mark.parametrize("rules", [10, NEWEST_RULES])
+async def test_a_refund_is_not_made_of_money_that_has_just_moved(monkeypatch, rules):
+    """It was paid twice, and the refund of one payment was requested. Then a ticket takes that money along
+    under old rules, or it is refunded by hand. Nothing is left for the organizer."""
+    async with a_shop(rules_version=rules) as (house, provider, event):
         registration, link = await bought(house, event)
         payment, path = (await begun(house, link))["id"], f"/v1/registrations/{registration}"
         provider.pay(payment)
@@ -177,7 +193,11 @@ async def test_a_refund_is_not_made_of_money_that_a_ticket_took_along_just_befor
         submit = refunds._submit
 
         async def overtaken(*command):
-            await house.organizer.post(f"{path}/transfer", json=BO | {"seat": seat["number"]})
+            monkeypatch.setattr(refunds, "_submit", submit)
+            if rules == 10:
+                await house.organizer.post(f"{path}/transfer", json=BO | {"seat": seat["number"]})
+            else:
+                await house.organizer.post(f"{path}/payments", json={"amount_minor": -2500})
             return await submit(*command)
 
         monkeypatch.setattr(refunds, "_submit", overtaken)
@@ -219,8 +239,8 @@ def until(page):
 
 @pytest.mark.parametrize("whole", [True, False])
 async def test_practice_shows_the_mail_to_who_paid(whole):
-    """As with real money, but it says that none moves."""
-    async with a_house() as house:
+    """As with real money under old rules, but it says that none moves."""
+    async with a_house(rules_version=10) as house:
         await house.adopted()
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await house.open_event(payment={"online": {}})

@@ -11,9 +11,10 @@ MUTANTS = (
         (
             Patch(
                 "veltrix.payments.online.refunds",
-                "        if amount_minor <= 0:\n",
-                "        if True:\n",
+                "        return +owed\n",
+                "        return Counter()\n",
             ),
+            Patch(_PAYMENTS, "if holding.is_gone and late_minor > 0:", "if False:"),
         ),
         seeds=60,
         features=("online",),
@@ -24,8 +25,8 @@ MUTANTS = (
         (
             Patch(
                 _PAYMENTS,
-                "        if found.state is ProviderPaymentState.PAID:\n",
-                "        if found.state is not ProviderPaymentState.CLOSED:\n",
+                "        if status.state is ProviderPaymentState.PAID:\n",
+                "        if status.state is not ProviderPaymentState.CLOSED:\n",
             ),
             Patch(
                 "veltrix.payments.online.purchases",
@@ -42,8 +43,8 @@ MUTANTS = (
         (
             Patch(
                 "veltrix.payments.online.refunds",
-                "        return seat.kept_minor\n",
-                "        return seat.price_minor\n",
+                "if counts[identity] < limits.REFUNDS_MAX]",
+                "if _reason_for(holdings[identity].registration) is not RefundReason.GIVEN_BACK]",
             ),
         ),
         seeds=60,

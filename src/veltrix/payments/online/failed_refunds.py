@@ -1,0 +1,85 @@
+"""Reads from the statements what is still owed of a payment's failed refunds.
+
+That shrinks when the money pays for something else, goes along to another occurrence, or is refunded in
+another way.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from veltrix.domain.amounts import in_turn
+from veltrix.domain.registration import RegistrationStatus
+from veltrix.payments.online.holdings import Holding, HoldingLookup
+from veltrix.payments.online.records import OnlineRefund, PaymentRecord
+from veltrix.payments.online.refunds_legacy import LegacyFailures, account_knows_failure, still_owed_minor
+from veltrix.ports.payment_provider import RefundState
+from veltrix.records.store import Record
+
+
+@dataclass(slots=True)
+class FailedRefund:
+    """`holding` is where its money is. `is_legacy`: the account does not know of the failure, so its money
+    is not part of `failed_minor`."""
+
+    refund: OnlineRefund
+    holding: Holding
+    is_legacy: bool
+    owed_minor: int = 0
+
+    @property
+    def is_open(self) -> bool:
+        """Whether the organizer has to act, or to learn that the refund they made did not happen."""
+        return self.owed_minor > 0 or (self.refund.nothing_owed and not self.refund.seen)
+
+    @property
+    def is_settled(self) -> bool:
+        """Not while an old rebooking has yet to bring the money to its new seats."""
+        is_held = self.holding.registration.status is RegistrationStatus.HELD
+        return not self.is_open and not (self.is_legacy and is_held and not self.holding.line.held_minor)
+
+
+class FailedRefunds:
+    def __init__(self, holdings: HoldingLookup, legacy: LegacyFailures) -> None:
+        self.holdings = holdings
+        self.legacy = legacy
+
+    async def of(
+        self, record: Record[PaymentRecord], loaded: Mapping[str, Holding] | None = None
+    ) -> list[FailedRefund]:
+        """The payment's failed refunds, the newest first. Holdings that are `loaded` are not read again."""
+        failures, holdings = [], dict(loaded or {})
+        for refund in reversed(record.value.refunds):
+            if refund.state is not RefundState.FAILED:
+                continue
+            holding = holdings.get(refund.registration) or await self.holdings.load(
+                refund.registration, record.id
+            )
+            if holding is None:
+                continue
+            holdings[refund.registration] = holding
+            may_be_owed = refund.recorded and not refund.seen and not refund.nothing_owed
+            if may_be_owed and not account_knows_failure(holding, refund):
+                holding = await self.legacy.follow_rebookings(holding)
+                holding = holdings.setdefault(holding.registration.id, holding)
+            is_legacy = may_be_owed and not account_knows_failure(holding, refund)
+            failures.append(FailedRefund(refund, holding, is_legacy))
+        for holding in holdings.values():
+            _assign_owed(holding, [failure for failure in failures if failure.holding is holding])
+        return failures
+
+
+def _assign_owed(holding: Holding, failures: list[FailedRefund]) -> None:
+    known = [failure for failure in failures if account_knows_failure(holding, failure.refund)]
+    _spread(holding.line.failed_minor, [failure for failure in known if not failure.refund.nothing_owed])
+    if legacy := [failure for failure in failures if failure.is_legacy]:
+        _spread(still_owed_minor(holding, [failure.refund for failure in legacy]), legacy)
+    for failure in failures:
+        if not failure.refund.recorded and not failure.refund.seen:  # no account has its money
+            failure.owed_minor = failure.refund.amount_minor
+
+
+def _spread(owed_minor: int, failures: list[FailedRefund]) -> None:
+    for index, part_minor in in_turn(owed_minor, enumerate(item.refund.amount_minor for item in failures)):
+        failures[index].owed_minor = part_minor

@@ -1,0 +1,91 @@
+"""Finds the registrations that hold money of an online payment, and what their statements say about it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from msgspec import UNSET
+
+from veltrix.commands.event_cache import EventCache
+from veltrix.domain import limits
+from veltrix.domain.account import MoneySource, ReceivedPayment, Refund, RefundStatus
+from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.money.orders import order_of
+from veltrix.domain.registration import ACTIVE, Registration
+from veltrix.domain.statement import PaymentLine, statement_of
+from veltrix.ports.queries import Queries
+from veltrix.registrations.transfers import transferred_registration_ids
+
+
+@dataclass(frozen=True, slots=True)
+class Holding:
+    """One payment in one registration. All amounts of `line` are zero if its money has never been there or
+    has moved on. `refunds` are all refunds of the registration's account, by id."""
+
+    event: Event
+    registration: Registration
+    line: PaymentLine
+    refunds: dict[str, Refund]
+
+    @property
+    def is_gone(self) -> bool:
+        """Whether the registration cannot have tickets any more."""
+        return self.registration.status not in ACTIVE or self.event.status is EventStatus.CANCELLED
+
+    @property
+    def unsent_minor(self) -> int:
+        """The most that can be refunded."""
+        return self.line.held_minor - self.line.sending_minor
+
+    def has_refund(self, refund_id: str, status: RefundStatus) -> bool:
+        return refund_id in self.refunds and self.refunds[refund_id].status is status
+
+
+def holding_of(event: Event, registration: Registration, payment_id: str) -> Holding:
+    statement = statement_of(event, registration)
+    line = next((line for line in statement.payments if line.payment.id == payment_id), None)
+    if line is None:
+        payment = ReceivedPayment(
+            payment_id, order_of(registration), MoneySource.PROVIDER, payment_id, 0, "", 0
+        )
+        line = PaymentLine(registration.id, payment, by_previous_holder=False, refund_source=payment.source)
+    return Holding(event, registration, line, {refund.id: refund for refund in statement.refunds})
+
+
+class HoldingLookup:
+    def __init__(self, queries: Queries, event_cache: EventCache) -> None:
+        self._queries = queries
+        self._event_cache = event_cache
+
+    async def load(self, registration_id: str, payment_id: str) -> Holding | None:
+        registration = await self._queries.registration(registration_id)
+        return None if registration is None else await self._holding(registration, payment_id)
+
+    async def follow(
+        self, payment_id: str, bought: Iterable[Registration], known_ids: Iterable[str]
+    ) -> dict[str, Holding]:
+        """By registration id: what the payment paid for, the registrations that are known to have had its
+        money, and those to which tickets of either were transferred or rebooked."""
+        holdings = {registration.id: await self._holding(registration, payment_id) for registration in bought}
+        pending = [*known_ids, *_successor_ids(holdings.values())]
+        for _ in range(limits.PASSED_ON_FOLLOWED):
+            ids = [identity for identity in dict.fromkeys(pending) if identity not in holdings]
+            loaded = [holding for identity in ids if (holding := await self.load(identity, payment_id))]
+            if not loaded:
+                break
+            holdings |= {holding.registration.id: holding for holding in loaded}
+            pending = _successor_ids(loaded)
+        return holdings
+
+    async def _holding(self, registration: Registration, payment_id: str) -> Holding:
+        return holding_of((await self._event_cache.find(registration.event)).event, registration, payment_id)
+
+
+def _successor_ids(holdings: Iterable[Holding]) -> list[str]:
+    ids = []
+    for holding in holdings:
+        ids += transferred_registration_ids(holding.registration)
+        if (account := holding.registration.account) is not UNSET and account.rebooked is not None:
+            ids.append(account.rebooked.to)
+    return ids

@@ -1,0 +1,39 @@
+"""Builds the commands that begin and end an online refund."""
+
+from __future__ import annotations
+
+from veltrix.domain.account import MoneySource, RefundStatus
+from veltrix.domain.commands import BeginRefund, EndRefund
+from veltrix.domain.registration import Registration
+from veltrix.payments.online.records import OnlineRefund, PaymentRecord
+from veltrix.records.store import Record
+
+
+def begin_command(
+    record: Record[PaymentRecord], refund: OnlineRefund, registration: Registration
+) -> BeginRefund:
+    return BeginRefund(
+        registration.id,
+        registration.person,
+        refund.id,
+        refund.amount_minor,
+        MoneySource.PROVIDER,
+        record.id,
+        (record.id,),
+        practice=record.value.practice is True,
+    )
+
+
+def end_command(
+    record: Record[PaymentRecord], refund: OnlineRefund, registration: Registration, status: RefundStatus
+) -> EndRefund:
+    return EndRefund(
+        registration.id,
+        registration.person,
+        refund.id,
+        status,
+        refund.amount_minor,
+        MoneySource.PROVIDER,
+        record.id,
+        practice=record.value.practice is True,
+    )

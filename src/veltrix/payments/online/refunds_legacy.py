@@ -1,0 +1,116 @@
+"""Online refunds under rules 10 and earlier, and what those rules left behind.
+
+Their registrations do not know that a refund has failed: its money is simply owed or undecided again. Only
+the payment's record knows it. Such a failure is kept from being sent again, and is entered into the account
+once the partition has a journal.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from msgspec import UNSET
+
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.gateway import CommandGateway
+from veltrix.domain.account import MoneySource, RefundStatus
+from veltrix.domain.money.orders import refund_id
+from veltrix.domain.outcomes import Outcome
+from veltrix.domain.registration import Registration
+from veltrix.payments.online.holdings import Holding, HoldingLookup
+from veltrix.payments.online.records import OnlineRefund, PaymentRecord, Submit, payment_command_id
+from veltrix.payments.online.refund_commands import begin_command, end_command
+from veltrix.records.bookings import RebookingRecord
+from veltrix.records.store import Record, RecordStore
+
+
+class LegacyFailures:
+    """Failed refunds that the account does not know."""
+
+    def __init__(
+        self,
+        event_cache: EventCache,
+        gateway: CommandGateway,
+        holdings: HoldingLookup,
+        rebookings: RecordStore[RebookingRecord],
+        submit: Submit,
+    ) -> None:
+        self._event_cache = event_cache
+        self._gateway = gateway
+        self._holdings = holdings
+        self._rebookings = rebookings
+        self._submit = submit
+
+    async def follow_rebookings(self, holding: Holding) -> Holding:
+        """Where the money is now. An old rebooking took all of it along, even what was owed."""
+        visited = set[str]()
+        while not holding.line.held_minor and holding.registration.id not in visited:
+            visited.add(holding.registration.id)
+            account = holding.registration.account
+            if account is not UNSET and account.rebooked is not None:
+                break
+            rebooking = await self._rebookings.get(holding.event.organizer, holding.registration.id)
+            if rebooking is not None and rebooking.value.registration:
+                successor = await self._holdings.load(rebooking.value.registration, holding.line.payment.id)
+                holding = successor or holding
+        return holding
+
+    async def enter(
+        self, record: Record[PaymentRecord], refund: OnlineRefund, holding: Holding, owed_minor: int
+    ) -> bool:
+        """Enter a failure into the account without a mail, if there is a journal. Returns whether `holding`
+        may be outdated now. After a crash in between, the account has the refund as being sent."""
+        if not (owed_minor or holding.has_refund(refund.id, RefundStatus.SENDING)):
+            return False
+        if not await self._gateway.has_journal((await self._event_cache.find(holding.event.id)).partition):
+            return False
+        registration = holding.registration
+        begin = replace(
+            begin_command(record, refund, registration),
+            amount_minor=owed_minor,
+            owed_only=owed_minor <= holding.line.automatic_minor,
+        )
+        decided = await self._submit(record, begin, f"{refund.id}/enter/{registration.version}")
+        if decided is not None and decided.decision.outcome is not Outcome.ACCEPTED:
+            return False  # the money has just moved, and its fact makes the payment due again
+        if decided is not None:
+            end = replace(end_command(record, refund, registration, RefundStatus.FAILED), announced=True)
+            decided = await self._submit(record, end, f"{refund.id}/entered")
+        if decided is not None:
+            record.value.decided(decided)
+        return True
+
+
+def account_knows_failure(holding: Holding, refund: OnlineRefund) -> bool:
+    """A failure that was translated for rules 10 but decided by rules 11 is named after its command."""
+    command = payment_command_id(holding.event, holding.line.payment.id, f"{refund.id}/failed")
+    return any(holding.has_refund(name, RefundStatus.FAILED) for name in (refund.id, refund_id(command)))
+
+
+def still_owed_minor(holding: Holding, failures: Sequence[OnlineRefund]) -> int:
+    """What is still owed of failures that the account does not know. Refunds by hand since then count
+    against them, so that money which became owed afterwards is not mistaken for theirs."""
+    payment_id, since_ms = holding.line.payment.id, min(refund.at_ms for refund in failures)
+    returned_minor = sum(
+        part.amount_minor
+        for refund in holding.refunds.values()
+        if refund.status is RefundStatus.SENT and refund.reference != payment_id and refund.at_ms >= since_ms
+        for part in refund.parts
+        if part.payment == payment_id
+    )
+    failed_minor = sum(refund.amount_minor for refund in failures)
+    unflagged_minor = holding.line.automatic_minor + holding.line.undecided_minor
+    return max(0, min(unflagged_minor, failed_minor - returned_minor))
+
+
+def too_late_minor(holding: Holding) -> int:
+    """What is refunded of a payment that has just arrived for tickets that are gone. Old rules do not say
+    that it is owed."""
+    return holding.line.held_minor if holding.registration.account is UNSET else holding.line.automatic_minor
+
+
+def old_online_payments(registration: Registration) -> set[str]:
+    """The ids of the online payments whose money a registration without an account has."""
+    money = () if registration.payment is UNSET else registration.payment.money or ()
+    return {part.reference for part in money if part.source is MoneySource.PROVIDER}

@@ -1,0 +1,349 @@
+"""Online refunds that fail: their money is owed once, under current rules, pinned ones, and across both."""
+
+from contextlib import asynccontextmanager
+
+import pytest
+from msgspec import UNSET
+
+from tests.support.house import notices_of, strong_key
+from tests.support.payments.refunds import BO, failed, give_back, gone_back, paid
+from tests.support.payments.shop import a_shop, begun, bought, eventually, noticed, refund_is
+from tests.support.series.date_changes import a_course
+from veltrix.domain.account import RefundStatus
+from veltrix.domain.commands import ClosePayment
+from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.notices import NoticeKind
+from veltrix.ports.errors import Rejected, Unavailable
+
+pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+both_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])
+TERMS = {
+    "payment": {"online": {}, "at_door": True},
+    "pools": [{"key": "main", "capacity": 9}],
+    "refund_steps": [{"hours": 24, "percent": 100}],
+    "categories": [
+        {"key": "std", "price": {"amount_minor": 4000}},
+        {"key": "meal", "addon_to": [], "price": {"amount_minor": 1500}},
+    ],
+}
+
+
+class Purchase:
+    """Ada's paid tickets, and what the organizer and the provider see of her payment."""
+
+    def __init__(self, house, provider, events, registration, link, payment):
+        self.house, self.provider, self.events = house, provider, events
+        self.registration, self.link, self.payment = registration, link, payment
+        self.path = f"/v1/registrations/{registration}"
+        self.problems_path = f"/v1/events/{events[0]}/online-payment-problems"
+        self.page = provider.page_of(payment)
+
+    async def refund_seat(self, seat=2):
+        """Ada cancels a ticket, and the provider accepts its refund."""
+        assert (await give_back(self.house, self.link, seat)).is_success
+        await refund_is(self.house, self.events[0], f"{self.payment}-1", "on_its_way", "done")
+
+    async def fail(self):
+        await failed(self.house, self.provider, self.events[0], self.payment)
+
+    async def checked(self):
+        """Wait until the worker has checked the payment again, and has nothing left to do."""
+        payments = self.house.service.features.online_payments
+        await payments.due_now("acme", self.payment, {})
+
+        async def rests():
+            record = await payments.records.get("acme", self.payment)
+            return record.document.due_ms > self.house.clock.now_ms() + 3_600_000
+
+        await eventually(rests)
+
+    async def listed(self):
+        """The amounts that the organizer is told to send."""
+        problems = (await self.house.organizer.get(self.problems_path)).json()["items"]
+        return [item["amount_minor"] for problem in problems for item in problem["refunds"] if item["owed"]]
+
+    async def balance(self, registration=""):
+        response = await self.house.organizer.get(f"/v1/registrations/{registration or self.registration}")
+        payment = response.json()["registration"]["payment"]
+        return payment["paid_minor"], payment["due_minor"]
+
+    async def account_refunds(self):
+        account = (await self.house.ledger.registration(self.registration)).account
+        return [] if account is UNSET else [(item.status, item.amount_minor) for item in account.refunds]
+
+    async def post(self, action, body, link=""):
+        client, path = (
+            (self.house.public, f"/v1/registrations/{link}") if link else (self.house.organizer, self.path)
+        )
+        response = await client.post(f"{path}/{action}", json=body, headers={"idempotency-key": strong_key()})
+        assert response.is_success, response.text
+        return response.json()
+
+    async def rebook(self, link=""):
+        """The response about the new registration at the second occurrence."""
+        return await self.post("other-dates", {"event": self.events[1]}, link or self.link)
+
+
+@asynccontextmanager
+async def a_purchase(rules, seats=2, *, series=False, **changes):
+    terms = TERMS | changes
+    async with a_shop(rules_version=rules, **terms) as (house, provider, event):
+        events = (await a_course(house, **terms))[1] if series else [event]
+        yield Purchase(house, provider, events, *await paid(house, provider, events[0], "Ada", seats))
+
+
+@both_rules
+async def test_a_refund_is_sent_once_with_one_mail(rules):
+    """The account has it as sent as soon as the provider has accepted it."""
+    async with a_purchase(rules) as ada:
+        await ada.refund_seat()
+        await ada.checked()
+        assert (ada.page.refunded_minor, await ada.balance()) == (4000, (4000, 0))
+        assert (await notices_of(ada.house))[NoticeKind.REFUNDED] == 1
+        assert await ada.account_refunds() == ([] if rules == 10 else [(RefundStatus.SENT, 4000)])
+
+
+@both_rules
+async def test_a_rejected_refund_waits_for_the_organizers_retry(rules, monkeypatch):
+    """A partial retry leaves the rest listed, and the response already has the new balance."""
+
+    async def reject(*_):
+        raise Rejected("balance_insufficient")
+
+    async with a_purchase(rules) as ada:
+        with monkeypatch.context() as patch:
+            patch.setattr(ada.provider, "refund", reject)
+            await give_back(ada.house, ada.link, 2)
+            assert await eventually(ada.listed) == [4000]
+        for amount_minor, owed_minor in ((1000, 3000), (3000, 0)):
+            await ada.post("refunds", {"payment": ada.payment, "amount_minor": amount_minor})
+            assert await ada.balance() == (4000 + owed_minor, -owed_minor)
+            await ada.checked()
+            assert (ada.page.refunded_minor, sum(await ada.listed())) == (4000 - owed_minor, owed_minor)
+
+
+@both_rules
+async def test_new_money_is_refunded_beside_a_failed_refund(rules):
+    """The failed one is not sent again with it."""
+    async with a_purchase(rules) as ada:
+        await ada.refund_seat()
+        await ada.fail()
+        await give_back(ada.house, ada.link)
+        await gone_back(ada.provider, ada.payment, 4000)
+        await ada.checked()
+        assert (ada.page.refunded_minor, await ada.listed()) == (4000, [4000])
+
+
+@both_rules
+async def test_a_failed_refund_shrinks_when_it_pays_for_an_addon(rules):
+    """Returning the rest in another way leaves nothing due."""
+    async with a_purchase(rules) as ada:
+        await ada.refund_seat()
+        await ada.fail()
+        await ada.post("addons", {"seat": 1, "category": "meal"}, ada.link)
+        assert await ada.listed() == [2500]
+        await ada.house.organizer.post(f"{ada.problems_path}/{ada.payment}/dismiss", json={"returned": True})
+        await ada.checked()
+        assert (await ada.balance(), await ada.listed(), ada.page.refunded_minor) == ((5500, 0), [], 0)
+
+
+@both_rules
+async def test_a_failed_refund_that_was_made_by_hand_is_not_paid_twice(rules):
+    """It leaves the list, even in parts, and a late "returned in another way" records nothing."""
+    async with a_purchase(rules) as ada:
+        await ada.refund_seat()
+        await ada.fail()
+        await ada.post("payments", {"amount_minor": -1000})
+        assert await ada.listed() == [3000]
+        await ada.post("payments", {"amount_minor": -3000})
+        assert (await ada.house.organizer.get(ada.problems_path)).json()["items"] == []
+        await ada.house.organizer.post(f"{ada.problems_path}/{ada.payment}/dismiss", json={"returned": True})
+        await ada.checked()
+        assert (await ada.balance(), ada.page.refunded_minor) == ((4000, 0), 0)
+
+
+@both_rules
+async def test_a_failed_refund_of_undecided_money_is_owed(rules):
+    """The organizer's refund was their decision."""
+    async with a_purchase(rules, refund_steps=[], returning=True) as ada:
+        await give_back(ada.house, ada.link, 2)
+        await ada.post("refunds", {"payment": ada.payment, "amount_minor": 4000})
+        await ada.fail()
+        await ada.checked()
+        assert (await ada.listed(), ada.page.refunded_minor) == ([4000], 0)
+        await ada.house.adopt_newest_rules()
+        await ada.checked()
+        assert (await ada.listed(), await ada.account_refunds()) == ([4000], [(RefundStatus.FAILED, 4000)])
+
+
+@both_rules
+async def test_a_failed_refund_that_pays_the_price_again_is_listed_but_not_owed(rules):
+    """Sending it would make the amount due again."""
+    async with a_purchase(rules) as ada:
+        await ada.post("refunds", {"payment": ada.payment, "amount_minor": 500})
+        assert await ada.balance() == (7500, 500)
+        await ada.fail()
+        await ada.checked()
+        (problem,) = (await ada.house.organizer.get(ada.problems_path)).json()["items"]
+        assert [(refund["unsettled"], refund["owed"]) for refund in problem["refunds"]] == [(True, False)]
+        assert await ada.balance() == (8000, 0)
+
+
+@both_rules
+@pytest.mark.parametrize("action", ["release", "cancel the event"])
+async def test_a_payment_for_tickets_that_are_gone_is_refunded_as_too_late(rules, action):
+    """The organizer is not asked."""
+    async with a_shop(rules_version=rules) as (house, provider, event):
+        registration, link = await bought(house, event)
+        payment = (await begun(house, link))["id"]
+        provider.pay(payment)
+        path = (
+            f"/v1/registrations/{registration}/release"
+            if action == "release"
+            else f"/v1/events/{event}/cancel"
+        )
+        assert (await house.organizer.post(path, json={})).is_success
+        await noticed(house, payment)
+        await gone_back(provider, payment, 2500)
+        (listed,) = (await house.organizer.get(f"/v1/events/{event}/online-payments")).json()["items"]
+        assert [refund["reason"] for refund in listed["refunds"]] == ["too_late"]
+
+
+@pytest.mark.parametrize("updates", [False, True])
+@both_rules
+async def test_a_failed_refund_is_not_sent_again_after_rebooking(rules, updates):
+    """It stays listed, once."""
+    async with a_purchase(rules, series=True) as ada:
+        await ada.refund_seat()
+        await ada.fail()
+        await ada.rebook()
+        if updates:
+            await ada.house.adopt_newest_rules()
+        await ada.checked()
+        assert (ada.page.refunded_minor, await ada.listed()) == (0, [4000])
+        await ada.house.organizer.post(f"{ada.problems_path}/{ada.payment}/dismiss", json={"returned": True})
+        await ada.checked()
+        assert (ada.page.refunded_minor, await ada.listed()) == (0, [])
+
+
+@both_rules
+async def test_a_failed_refund_of_a_cancelled_occurrence_pays_for_another(rules):
+    """Then nothing is owed. If that one is cancelled too, it is a new refund."""
+    async with a_purchase(rules, seats=1, series=True) as ada:
+        await ada.house.organizer.post(f"/v1/events/{ada.events[0]}/cancel")
+        await ada.post("money-returns", {})
+        await refund_is(ada.house, ada.events[0], f"{ada.payment}-1", "on_its_way", "done")
+        await ada.fail()
+        new = (await ada.rebook())["registration"]
+        await ada.checked()
+        assert (await ada.balance(new), await ada.listed(), ada.page.refunded_minor) == ((4000, 0), [], 0)
+        await give_back(ada.house, ada.house.signer.link(new, 1))
+        await gone_back(ada.provider, ada.payment, 4000)
+
+
+async def test_a_new_holder_gets_their_own_money_back_after_rebooking():
+    """Ada paid for the tickets and a meal; Bo pays for a second meal, rebooks, and cancels his."""
+    async with a_purchase(NEWEST_RULES, series=True) as ada:
+        house, provider = ada.house, ada.provider
+
+        async def buy_meal(link, seat):
+            await ada.post("addons", {"seat": seat, "category": "meal"}, link)
+            payment = (await begun(house, link))["id"]
+            provider.pay(payment)
+            await house.public.get(f"/r/{link}/paid")
+            return payment
+
+        adas_meal = await buy_meal(ada.link, 1)
+        await ada.post("transfer", BO)
+        link = house.signer.link(ada.registration, 2)
+        bos_meal = await buy_meal(link, 2)
+        new = await house.ledger.registration((await ada.rebook(link))["registration"])
+        (meal,) = [seat for seat in new.seats if seat.addon and seat.addon.ticket == new.tickets()[1].number]
+        await give_back(house, house.signer.link(new.id, new.holder), meal.number)
+        await gone_back(provider, bos_meal, 1500)
+        assert (ada.page.refunded_minor, provider.page_of(adas_meal).refunded_minor) == (0, 0)
+
+
+async def test_a_closed_checkout_that_is_paid_after_a_transfer_keeps_its_payer():
+    """The decider no longer knows who began it."""
+    async with a_shop() as (house, provider, event):
+        registration, link = await bought(house, event)
+        payment, payments = (await begun(house, link))["id"], house.service.features.online_payments
+        provider.pay(payment)
+        record = await payments.records.get("acme", payment)
+        await payments.purchases.submit(record, ClosePayment(registration, payment), "closed")
+        assert (await house.organizer.post(f"/v1/registrations/{registration}/transfer", json=BO)).is_success
+        await payments.advance(record)
+        account = (await house.ledger.registration(registration)).account
+        assert [paid.payer for paid in account.payments] == [account.buyers[0].order]
+
+
+async def test_an_old_failure_enters_the_account_after_the_update():
+    """Promptly, without a mail, and only with what is still owed. A transferred ticket leaves it behind."""
+    async with a_purchase(10) as ada:
+        await ada.refund_seat()
+        await ada.fail()
+        await ada.post("payments", {"amount_minor": -1000})
+        await ada.post("transfer", BO | {"seat": 1})
+        await ada.checked()
+        mails = await notices_of(ada.house)
+        await ada.house.adopt_newest_rules()
+
+        async def is_entered():
+            return (RefundStatus.FAILED, 3000) in await ada.account_refunds()
+
+        await eventually(is_entered)
+        await ada.checked()
+        assert (await ada.listed(), ada.page.refunded_minor) == ([3000], 0)
+        assert await notices_of(ada.house) == mails
+
+
+async def test_a_refund_of_old_rules_fails_after_the_update():
+    """The account knows it under another id."""
+    async with a_purchase(10) as ada:
+        await ada.refund_seat()
+        await ada.house.adopt_newest_rules()
+        await ada.fail()
+        await ada.checked()
+        assert (await ada.listed(), ada.page.refunded_minor) == ([4000], 0)
+        assert await ada.account_refunds() == [(RefundStatus.FAILED, 4000)]
+
+
+async def test_a_half_done_refund_is_finished_after_the_update(monkeypatch):
+    """Old rules had deducted it, but the provider was down."""
+
+    async def unavailable(*_):
+        raise Unavailable("the provider is down")
+
+    async with a_purchase(10) as ada:
+        with monkeypatch.context() as patch:
+            patch.setattr(ada.provider, "refund", unavailable)
+            await give_back(ada.house, ada.link, 2)
+
+            async def is_deducted():
+                return await ada.balance() == (4000, 0)
+
+            await eventually(is_deducted)
+            await ada.house.adopt_newest_rules()
+        await ada.checked()
+        assert (ada.page.refunded_minor, await ada.balance()) == (4000, (4000, 0))
+
+
+async def test_commands_that_were_translated_just_before_the_update(monkeypatch):
+    """Rules 11 decide them. The failure is not entered a second time, with other money."""
+
+    async def has_no_journal(_partition):
+        return False
+
+    async with a_purchase(NEWEST_RULES) as ada:
+        gateway = ada.house.service.base.submitter.gateway
+        with monkeypatch.context() as patch:
+            patch.setattr(gateway.progress[0], "has_journal", False)
+            patch.setattr(gateway, "has_journal", has_no_journal)
+            await ada.refund_seat()
+            await ada.fail()
+        await give_back(ada.house, ada.link)
+        await gone_back(ada.provider, ada.payment, 4000)
+        await ada.checked()
+        assert (await ada.listed(), ada.page.refunded_minor) == ([4000], 4000)
+        assert await ada.account_refunds() == [(RefundStatus.FAILED, 4000), (RefundStatus.SENT, 4000)]
