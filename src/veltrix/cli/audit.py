@@ -1,4 +1,4 @@
-"""`veltrix audit`: compares the ledger with a replay of the log."""
+"""`veltrix audit`: compares the ledger with a replay of the log, and checks the journal."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ if TYPE_CHECKING:
 
 
 def audit(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False) -> None:
-    """Replay the log and compare the result with the ledger. The platform may keep running.
+    """Replay the log, compare the result with the ledger, and check the journal. The platform may run.
 
-    Exit code 1 if they differ; the first difference is shown.
+    Exit code 1 if they differ, or if the journal does not balance; the first problems are shown.
     """
     config = configured(file, data=data).config
     from veltrix.cli.common.failures import no_data
@@ -58,6 +58,16 @@ def _print(report: AuditReport, seconds: float) -> None:
     if report.difference is not None:
         for name, row in (("ledger", report.difference.ledger), ("replay", report.difference.replay)):
             out.print(Text(f"  {name}: {row if row is not None else '(no such row)'}"), soft_wrap=True)
+    if (journal := report.journal) is not None:
+        checked = (
+            f"Checked {journal.rows:,} rows of the journal for {journal.registrations:,} registration(s)"
+        )
+        out.print(
+            Text(f"The journal was not checked: {journal.skipped}" if journal.skipped else checked),
+            soft_wrap=True,
+        )
+        for problem in journal.problems:
+            out.print(Text(f"  {problem}"), soft_wrap=True)
     if report.passed:
         out.print(Text("VERDICT PASS: the ledger matches the log", style="bold green"))
     else:

@@ -295,6 +295,11 @@ JOURNAL_PAGE_FACTS: Final = 200  # in one transaction
 JOURNAL_PAGE_ROWS: Final = 500
 JOURNAL_HEARD_FACTS_MAX: Final = 10_000  # with money, in a process; older ones are read from the ledger
 JOURNAL_SKIPPED_FACTS_MAX: Final = 2_000  # without money, until the cursor follows; a restart reads them
+REBOOKING_RECORD_BEFORE_MS: Final = 7 * 86_400_000  # is searched so long before its new registration
+REBOOKING_RECORD_AFTER_MS: Final = 3_600_000  # and so long after it, because clocks differ
+AUDIT_PROBLEMS_SHOWN: Final = 10  # of each kind
+AUDIT_JOBS_DUE_MS: Final = 3_600_000  # a job that is due within this time is at work
+AUDIT_JOBS_MAX: Final = 10_000
 ORDER_REGISTRATIONS_MAX: Final = 2_000  # that are read for one order
 
 # -- the audit log -------------------------------------------------------------------------------

@@ -1,28 +1,206 @@
-"""Turns facts into rows of the journal."""
+"""Turns facts into rows of the journal.
+
+Facts of the current rules carry their rows. For those of rules 1 to 10, the rows are the difference between
+the accounts that the bridge derives before and after. So the store remembers the last derived account of each
+such registration, and the present terms of each event.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from typing import Final
 
-from veltrix.domain.facts import Fact, NumberedFact
-from veltrix.domain.journal import Charge, Entry
-from veltrix.ports.journal import JournalBatch, JournalRow
+import msgspec
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from veltrix.domain.account import Account, Pot, Rates
+from veltrix.domain.event import EventSpec
+from veltrix.domain.facts import REFUND, REFUND_FAILED, Fact, FactKind, NumberedFact
+from veltrix.domain.journal import Charge, Entry, EntryKind, charges_between, entries_between
+from veltrix.domain.money.allocation import rates_of
+from veltrix.domain.registration import SEATED, Registration, Seat
+from veltrix.domain.rules.bridge.accounts import derive_account
+from veltrix.formatting.formats import local_day
+from veltrix.journal.rebookings_legacy import LegacyRebookings
+from veltrix.ports.errors import Unavailable
+from veltrix.ports.journal import JournalBatch, JournalRow, JournalStore
+
+_NOTHING: Final = Account("")
+_TRANSFERS: Final = (FactKind.REGISTRATION_TRANSFERRED, FactKind.REGISTRATION_RECEIVED)
+_MAY_END_CHARGES: Final = (FactKind.REGISTRATION_MOVED, FactKind.REGISTRATION_PAYMENT_RECORDED)
+"""After these, a registration that had a price or money may look like a free one."""
+_MAY_BE_MOVES: Final = (EntryKind.PAYMENT, EntryKind.REVERSAL)
+
+
+class _EventTerms(msgspec.Struct, frozen=True):
+    """What the conversion needs of an event. `currency` is that of its prices; `rates` is by category."""
+
+    time_zone: str
+    series: str
+    currency: str
+    rates: dict[str, Rates]
+
+
+_encode = msgspec.json.Encoder().encode
+_decode_terms = msgspec.json.Decoder(_EventTerms).decode
+_decode_account = msgspec.json.Decoder(Account).decode
 
 
 def concerns_journal(fact: Fact) -> bool:
-    return bool(fact.charges or fact.entries)
+    """Whether a fact may have rows, or affect later ones. Every published fact is checked, so it is cheap."""
+    registration = fact.registration
+    if registration is None:
+        return fact.event_after is not None
+    if registration.account is not UNSET:
+        return bool(fact.charges or fact.entries)
+    payment = registration.payment
+    if payment is not UNSET and (payment.paid_minor or payment.returned):
+        return True
+    if registration.has_price():
+        return registration.version > 1 or registration.status in SEATED
+    return fact.kind in _MAY_END_CHARGES
+
+
+class _Page:
+    """The states that some consecutive facts need, and the batch that they add."""
+
+    def __init__(self, stored: dict[str, bytes]) -> None:
+        self.batch = JournalBatch()
+        self._stored = stored
+        self._terms: dict[str, _EventTerms] = {}
+
+    def get(self, subject: str) -> bytes | None:
+        return self.batch.states.get(subject, self._stored.get(subject))
+
+    def put(self, subject: str, state: bytes | None) -> None:
+        if state != self.get(subject):
+            self.batch.states[subject] = state
+
+    def terms(self, event: str) -> _EventTerms:
+        if event not in self._terms:
+            if (state := self.get(event)) is None:
+                raise Unavailable(f"the journal does not know the event {event}; it is being rebuilt")
+            self._terms[event] = _decode_terms(state)
+        return self._terms[event]
+
+    def set_terms(self, event: str, spec: EventSpec) -> None:
+        rates = {category.key: rates_of(category) for category in spec.categories}
+        currency = next((category.currency for category in spec.categories if category.price_minor), "")
+        self._terms[event] = _EventTerms(
+            spec.time_zone, spec.series.id if spec.series else "", currency, rates
+        )
+        self.put(event, _encode(self._terms[event]))
 
 
 class FactConverter:
+    def __init__(self, store: JournalStore, rebookings: LegacyRebookings) -> None:
+        self._store = store
+        self._rebookings = rebookings
+
     async def convert(self, partition: int, facts: Sequence[NumberedFact]) -> JournalBatch:
-        batch = JournalBatch()
+        """The batch of the facts that follow the partition's cursor and concern the journal."""
+        page = _Page(await self._store.states(partition, _subjects(numbered.fact for numbered in facts)))
         for numbered in facts:
             fact, registration = numbered.fact, numbered.fact.registration
-            assert registration is not None
-            where = fact.organizer, fact.event, registration.id, registration.seats[0].currency
-            rows: list[Charge | Entry] = [*fact.charges, *fact.entries]
-            batch.rows += [
-                JournalRow(*where, partition, numbered.seq, index, numbered.log_time_ms, row)
-                for index, row in enumerate(rows)
-            ]
-        return batch
+            if fact.event_after is not None:
+                page.set_terms(fact.event, fact.event_after.spec)
+            if registration is not None and (rows := await self._rows(page, numbered, registration)):
+                where = fact.organizer, fact.event, registration.id, _currency(registration, page)
+                page.batch.rows += [
+                    JournalRow(*where, partition, numbered.seq, index, numbered.log_time_ms, row)
+                    for index, row in enumerate(rows)
+                ]
+        return page.batch
+
+    async def _rows(
+        self, page: _Page, numbered: NumberedFact, registration: Registration
+    ) -> list[Charge | Entry]:
+        fact, terms = numbered.fact, page.terms(numbered.fact.event)
+        charges, entries = fact.charges, fact.entries
+        remembered = page.get(registration.id)
+        if remembered is not None or registration.account is UNSET:
+            today = _day_of(numbered, terms)
+            before = _NOTHING if remembered is None else _decode_account(remembered)
+            after = _account_after(registration, before, terms)
+            # Also for the first rows of the current rules, which open the account at today's VAT rates.
+            charges = charges_between(before, after, today)
+            if registration.account is UNSET:
+                entries = _derived_entries(fact, before, after, today)
+            page.put(registration.id, _state_of(after) if registration.account is UNSET else None)
+        movable = next((entry for entry in entries if entry.kind in _MAY_BE_MOVES), None)
+        if movable is not None and terms.series:
+            arrives = movable.kind is EntryKind.PAYMENT
+            if await self._rebookings.job_of(numbered, terms.series, arrives=arrives):
+                entries = tuple(_as_move(entry, _day_of(numbered, terms)) for entry in entries)
+        return [*charges, *entries]
+
+
+def _subjects(facts: Iterable[Fact]) -> list[str]:
+    subjects: dict[str, None] = {}
+    for fact in facts:
+        subjects[fact.event] = None
+        if fact.registration is not None and fact.registration.version > 1:
+            subjects[fact.registration.id] = None
+    return list(subjects)
+
+
+def _currency(registration: Registration, page: _Page) -> str:
+    """A free seat may name any currency."""
+    priced = (seat.currency for seat in registration.seats if seat.price_minor)
+    return next(priced, "") or page.terms(registration.event).currency or registration.seats[0].currency
+
+
+def _day_of(fact: NumberedFact, terms: _EventTerms) -> str:
+    return local_day(fact.log_time_ms, terms.time_zone).isoformat()
+
+
+def _account_after(registration: Registration, before: Account, terms: _EventTerms) -> Account:
+    """A seat keeps the VAT rates at which it was charged."""
+    if registration.is_practice:
+        return _NOTHING
+    if registration.account is not UNSET:
+        return registration.account
+    charged = {(charge.seat, charge.category): charge.rates for charge in before.charges}
+
+    def rates(seat: Seat) -> Rates:
+        return charged.get((seat.number, seat.category)) or terms.rates.get(seat.category) or rates_of(None)
+
+    return derive_account(registration, rates)
+
+
+def _state_of(account: Account) -> bytes | None:
+    """References are left out, because organizers may have typed them."""
+    if not account.charges and not account.payments:
+        return None
+    payments = tuple(replace(payment, reference="") for payment in account.payments)
+    refunds = tuple(replace(refund, reference="") for refund in account.refunds)
+    return _encode(replace(account, payments=payments, refunds=refunds))
+
+
+def _derived_entries(fact: Fact, before: Account, after: Account, today: str) -> tuple[Entry, ...]:
+    """A derived account shows only that money came or went. The fact says why."""
+    known = {payment.id for payment in before.payments}
+    entries = []
+    for entry in entries_between(before, after, today):
+        if entry.from_pot is entry.to_pot is Pot.OUTSIDE:  # old rules merged or renamed a refund
+            continue
+        if fact.kind in _TRANSFERS:
+            entries.append(_as_move(entry, today))
+        elif entry.kind is EntryKind.PAYMENT and fact.reason == REFUND_FAILED:
+            entries.append(replace(entry, kind=EntryKind.REFUND_FAILED, day=today))
+        elif entry.kind is EntryKind.PAYMENT and entry.payment in known:  # a further instalment
+            entries.append(replace(entry, day=today))
+        elif entry.kind is EntryKind.REVERSAL and fact.reason in (None, REFUND):  # before rules 7
+            entries.append(replace(entry, kind=EntryKind.REFUND))
+        else:
+            entries.append(entry)
+    return tuple(entries)
+
+
+def _as_move(entry: Entry, today: str) -> Entry:
+    if entry.from_pot is Pot.OUTSIDE:
+        return replace(entry, kind=EntryKind.MOVE, from_pot=Pot.TRANSIT, day=today)
+    if entry.to_pot is Pot.OUTSIDE:
+        return replace(entry, kind=EntryKind.MOVE, to_pot=Pot.TRANSIT, day=today)
+    return entry

@@ -17,7 +17,7 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.journal import Charge
 from veltrix.journal.conversion import FactConverter, concerns_journal
 from veltrix.observability.logging import get_logger
-from veltrix.ports.errors import PortError, Unavailable
+from veltrix.ports.errors import Unavailable
 from veltrix.ports.journal import Cursor, JournalRow, JournalStore, RowFilter, RowPosition
 from veltrix.ports.queries import Queries
 
@@ -111,17 +111,8 @@ class Journal:
     async def select(self, selection: RowFilter, after: RowPosition | None, limit: int) -> list[JournalRow]:
         return await self._store.rows(selection, after, limit)
 
-    async def scan(self, selection: RowFilter) -> AsyncIterator[JournalRow]:
-        """All selected rows, the oldest first, read a page at a time."""
-        after = None
-        while True:
-            page = await self.select(selection, after, limits.JOURNAL_PAGE_ROWS)
-            for row in page:
-                yield row
-            if len(page) < limits.JOURNAL_PAGE_ROWS:
-                return
-            after = page[-1].position
-            await _let_others_run()
+    def scan(self, selection: RowFilter) -> AsyncIterator[JournalRow]:
+        return scan_rows(self._store, selection)
 
     async def registrations_of(self, organizer: str, order: str) -> list[str]:
         """The ids of the registrations that ever had a charge of this order or money of its buyer.
@@ -161,7 +152,7 @@ class Journal:
             try:
                 await self._follow(create_throttle())
             except Exception as error:
-                await asyncio.sleep(trouble.again(error, expected=isinstance(error, PortError)))
+                await asyncio.sleep(trouble.again(error, kind=type(error).__name__))
                 continue
             trouble.over()
             await self._wake.wait()
@@ -249,6 +240,19 @@ class Journal:
                 orders[row.organizer][row.row.order] = None
         for organizer, changed in orders.items():
             await self._observer.charges_changed(organizer, list(changed))
+
+
+async def scan_rows(store: JournalStore, selection: RowFilter) -> AsyncIterator[JournalRow]:
+    """All selected rows, the oldest first, read a page at a time."""
+    after = None
+    while True:
+        page = await store.rows(selection, after, limits.JOURNAL_PAGE_ROWS)
+        for row in page:
+            yield row
+        if len(page) < limits.JOURNAL_PAGE_ROWS:
+            return
+        after = page[-1].position
+        await _let_others_run()
 
 
 async def is_in_ledger(queries: Queries, partition: int, cursor: Cursor) -> bool:

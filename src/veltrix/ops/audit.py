@@ -15,6 +15,7 @@ from typing import Any, Final
 from veltrix.adapters.memory import MemoryLedger
 from veltrix.domain import limits
 from veltrix.domain.state import PartitionState
+from veltrix.ops.journal_audit import JournalReport
 from veltrix.ports.errors import Mismatch
 from veltrix.ports.ledger import LedgerRows, Term
 from veltrix.ports.log import Log
@@ -61,11 +62,17 @@ class AuditReport:
     rows: dict[str, int] = field(default_factory=dict)
     difference: Difference | None = None
     reason: str = ""
+    journal: JournalReport | None = None
 
     @property
     def passed(self) -> bool:
-        """Whether the ledger matches the replay."""
+        """Whether the ledger matches the replay, and the journal balances if it was checked."""
         return self.difference is None and not self.reason
+
+    def add_journal(self, journal: JournalReport) -> None:
+        self.journal = journal
+        if journal.problems and not self.reason:
+            self.reason = "the journal does not balance"
 
     def to_json(self) -> dict[str, Any]:
         """For `--json`."""

@@ -37,10 +37,11 @@ INCOMPLETE: Final = ".incomplete"
 _NAME: Final = "%Y-%m-%dT%H-%M-%SZ"
 _NAMED: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ")
 _LONGEST_S: Final = 24 * 3600.0
-_FIRST: Final = ("ledger.db",)
+_FIRST: Final = ("journal.db", "ledger.db")
 _LAST: Final = ("log.db", VAULT)
 """Files may be milliseconds apart. What the log has beyond the others is decided and planned again; what the
-others had beyond the log would be lost. The vault needs the keys of everything in the log."""
+others had beyond the log would be lost. The vault needs the keys of everything in the log. A journal that was
+ahead of the ledger would be rebuilt."""
 
 
 @dataclass(frozen=True, slots=True)

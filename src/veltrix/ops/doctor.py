@@ -44,6 +44,7 @@ from veltrix.ops.payment_accounts import examine_payment_accounts
 from veltrix.ops.preflight.check import examine_engines
 from veltrix.ops.preflight.configuration import judge_files
 from veltrix.ops.progress import examine_progress
+from veltrix.ops.rules_pin import examine_rules
 from veltrix.ports.errors import PortError, TermsBehind
 
 TIMEOUT_S: Final = 5.0
@@ -85,10 +86,12 @@ async def examine_all(loaded: Loaded, options: DoctorOptions, report: Report) ->
         add(await _schemas(config))
         add(await examine_owners(config))
         add(await examine_progress(config))
+        add(await examine_rules(config))
     else:
         disk = not config.data.directory.is_dir() or add(_disk(config.data.directory))
         if add(_data(config)) and disk:
             add(await examine_progress(config))
+            add(await examine_rules(config))
     url = options.url or (config.http.url() if config.clustered else config.http.local_url())
     served = add(await asyncio.to_thread(_service, url))
     add(await examine_payment_accounts(config, url))

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
+from functools import partial
 from typing import TYPE_CHECKING
 
 from veltrix.adapters import sqlite
@@ -13,13 +15,16 @@ from veltrix.adapters.sql.documents import SqlDocuments
 from veltrix.adapters.sql.members import SqlMembers
 from veltrix.app.cluster_extra import require_extra
 from veltrix.app.data_directory import DataDirectory, signer_of
+from veltrix.ports.errors import Mismatch
 
 if TYPE_CHECKING:
     from veltrix.config import Config
     from veltrix.domain.credentials import Signer
     from veltrix.ops.audit import AuditReport, Step
+    from veltrix.ops.journal_audit import JournalReport
     from veltrix.ports.access import Access
     from veltrix.ports.documents import Documents
+    from veltrix.ports.journal import JournalStore
     from veltrix.ports.log import Log
     from veltrix.ports.members import Members
     from veltrix.ports.notification.notices import Deliveries
@@ -27,22 +32,71 @@ if TYPE_CHECKING:
 
 
 async def audit(config: Config, step: Step) -> AuditReport:
-    """Audit the data directory or the cluster of `config`."""
+    """Audit the ledger and the journal of the data directory or the cluster of `config`."""
     from veltrix.ops.audit import audit as run_audit  # needs a ledger in memory, and other commands do not
 
+    queries: Queries
     async with AsyncExitStack() as stack:
         if config.clustered:
             require_extra()
             from veltrix.app.engines import opened_for_audit
 
-            return await run_audit(*await opened_for_audit(config, stack), step)
-        DataDirectory.of(config).refuse_half_copied()
-        directory = config.data.directory
-        log = await sqlite.SqliteLog.open(directory / "log.db", read_only=True)
-        stack.push_async_callback(log.close)
-        ledger = await sqlite.SqliteLedger.open(directory / "ledger.db", read_only=True)
-        stack.push_async_callback(ledger.close)
-        return await run_audit(renumbered(log), ledger, step)
+            log, postgres = await opened_for_audit(config, stack)
+            report, queries = await run_audit(log, postgres, step), postgres
+        else:
+            DataDirectory.of(config).refuse_half_copied()
+            directory = config.data.directory
+            log = own = await sqlite.SqliteLog.open(directory / "log.db", read_only=True)
+            stack.push_async_callback(own.close)
+            queries = ledger = await sqlite.SqliteLedger.open(directory / "ledger.db", read_only=True)
+            stack.push_async_callback(ledger.close)
+            report = await run_audit(renumbered(log), ledger, step)
+        if report.passed:
+            report.add_journal(await audit_journal(config, queries, log.identity.partitions, step))
+        return report
+
+
+async def audit_journal(config: Config, queries: Queries, partitions: int, step: Step) -> JournalReport:
+    """The master key opens the records by which rebookings of the old kind are recognized."""
+    from veltrix.adapters.system import SystemClock, SystemEntropy
+    from veltrix.journal.rebookings_legacy import LegacyRebookings
+    from veltrix.ops.journal_audit import JournalAudit, JournalReport
+
+    key_file = config.secrets.master_key_file
+    if not os.access(key_file, os.R_OK):
+        return JournalReport(skipped=f"the master key {key_file} cannot be read")
+    try:
+        signer = links_signer(config)
+    except Mismatch as error:
+        return JournalReport(skipped=str(error))
+    async with AsyncExitStack() as stack:
+        store, documents = await _journal_and_documents(config, stack)
+        rebookings = LegacyRebookings(documents, signer, SystemEntropy())
+        return await JournalAudit(queries, partitions, store, documents, rebookings).run(
+            SystemClock().now_ms(), partial(step, "Balancing")
+        )
+
+
+async def _journal_and_documents(config: Config, stack: AsyncExitStack) -> tuple[JournalStore, Documents]:
+    """For reading. A file that does not exist yet is an empty store."""
+    from veltrix.adapters.memory import MemoryDocuments, MemoryJournal
+    from veltrix.adapters.sql.journal import SqlJournal
+
+    if config.clustered:
+        from veltrix.adapters.postgres.tables import PostgresTables
+        from veltrix.app.engines import AUDIT_ROLE, opened_postgres
+
+        tables = PostgresTables(await opened_postgres(config, "veltrix-audit", AUDIT_ROLE, stack))
+        return SqlJournal(tables), SqlDocuments(tables)
+    store: JournalStore = MemoryJournal()
+    documents: Documents = MemoryDocuments()
+    if (path := config.data.directory / "journal.db").is_file():
+        store = SqlJournal(sqlite.JournalFile.for_reading(path))
+        stack.push_async_callback(store.close)
+    if (path := config.data.directory / "documents.db").is_file():
+        documents = SqlDocuments(sqlite.DocumentsFile.for_reading(path))
+        stack.push_async_callback(documents.close)
+    return store, documents
 
 
 @asynccontextmanager

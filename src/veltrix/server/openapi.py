@@ -75,6 +75,10 @@ _PATH_PARAMETERS: Final[dict[str, dict[str, Any]]] = {
         "description": "The id of a file with refunds.",
         "schema": {"type": "string", "pattern": "^refund-[0-9a-f]{16}$"},
     },
+    "order": {
+        "description": "The order's id, as in `order` of a registration.",
+        "schema": {"type": "string", "pattern": "^ord_[0-9a-f]{32}$"},
+    },
     "payout": {
         "description": "The provider's id of a payout.",
         "schema": {"type": "string", "pattern": "^[A-Za-z0-9_.-]{1,64}$"},

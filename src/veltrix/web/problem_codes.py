@@ -99,6 +99,7 @@ REJECTIONS: Final[dict[str, int]] = {
     "unknown_payment": 404,
     "unknown_job": 404,
     "unknown_series": 404,
+    "unknown_order": 404,
     "no_card": 404,
     "method_not_allowed": 405,
     "request_timeout": 408,

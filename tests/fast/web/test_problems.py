@@ -434,6 +434,10 @@ async def unknown_payment(house):
     return await house.organizer.post(path)
 
 
+async def unknown_order(house):
+    return await house.organizer.get(f"/v1/orders/ord_{'0' * 32}")
+
+
 async def unknown_series(house):
     """A series that is not there."""
     return await house.organizer.get(f"/v1/series/srs_{'0' * 32}")

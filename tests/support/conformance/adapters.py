@@ -15,6 +15,7 @@ from tests.support.conformance.on_kafka import kafka_feed, kafka_log, kafka_repl
 from tests.support.conformance.on_postgres import (
     postgres_access,
     postgres_documents,
+    postgres_journal,
     postgres_ledger,
     postgres_members,
     postgres_notices,
@@ -38,6 +39,7 @@ from veltrix.adapters.memory import (
     MemoryCoordinator,
     MemoryDocuments,
     MemoryFeed,
+    MemoryJournal,
     MemoryLedger,
     MemoryLog,
     MemoryMailbox,
@@ -51,11 +53,13 @@ from veltrix.adapters.memory import (
 from veltrix.adapters.spool import Spool
 from veltrix.adapters.sql.access import SqlAccess
 from veltrix.adapters.sql.documents import SqlDocuments
+from veltrix.adapters.sql.journal import SqlJournal
 from veltrix.adapters.sql.members import SqlMembers
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.adapters.sqlite import (
     AccessFile,
     DocumentsFile,
+    JournalFile,
     MembersFile,
     OutreachFile,
     SqliteCoordinator,
@@ -69,6 +73,7 @@ from veltrix.ports.access import Access
 from veltrix.ports.coordinator import Coordinator
 from veltrix.ports.documents import Documents
 from veltrix.ports.feed import Feed, Replies
+from veltrix.ports.journal import JournalStore
 from veltrix.ports.ledger import Ledger, LedgerRows
 from veltrix.ports.log import Log
 from veltrix.ports.members import Members
@@ -269,6 +274,11 @@ DOCUMENTS: dict[str, Entry[Documents]] = {
     "memory": _in_memory(MemoryDocuments),
     "sqlite": _in_tables(SqlDocuments, DocumentsFile, "documents.db"),
     "postgres": Entry(postgres_documents, lasting=True, engine="postgres_server"),
+}
+JOURNALS: dict[str, Entry[JournalStore]] = {
+    "memory": _in_memory(MemoryJournal),
+    "sqlite": _in_tables(SqlJournal, JournalFile, "journal.db"),
+    "postgres": Entry(postgres_journal, lasting=True, engine="postgres_server"),
 }
 MEMBERS: dict[str, Entry[Members]] = {
     "memory": _in_memory(MemoryMembers),

@@ -17,6 +17,7 @@ from tests.support.conformance.adapters import (
     DELIVERIES,
     DOCUMENTS,
     FEEDS,
+    JOURNALS,
     LEDGERS,
     LOGS,
     MEMBERS,
@@ -39,6 +40,7 @@ from veltrix.ports.access import Access
 from veltrix.ports.coordinator import Coordinator
 from veltrix.ports.documents import Documents
 from veltrix.ports.feed import Feed, Replies
+from veltrix.ports.journal import JournalStore
 from veltrix.ports.log import Log
 from veltrix.ports.members import Members
 from veltrix.ports.notification.channel import MailTransport
@@ -210,6 +212,13 @@ async def lasting_access(request, tmp_path: Path) -> AsyncIterator[Subject[Acces
 @pytest.fixture(params=params(DOCUMENTS))
 async def documents(request, tmp_path: Path) -> AsyncIterator[Subject[Documents]]:
     """A store of documents."""
+    subject = await opened(request, tmp_path)
+    yield subject
+    await subject.close()
+
+
+@pytest.fixture(params=params(JOURNALS))
+async def journal_store(request, tmp_path: Path) -> AsyncIterator[Subject[JournalStore]]:
     subject = await opened(request, tmp_path)
     yield subject
     await subject.close()

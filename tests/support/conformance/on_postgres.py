@@ -25,6 +25,7 @@ from veltrix.adapters.postgres import (
 from veltrix.adapters.postgres.roles import NOTIFICATION, OWNER, PROCESSING, REGISTRATION
 from veltrix.adapters.sql.access import SqlAccess
 from veltrix.adapters.sql.documents import SqlDocuments
+from veltrix.adapters.sql.journal import SqlJournal
 from veltrix.adapters.sql.members import SqlMembers
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 
@@ -41,6 +42,8 @@ DELETE FROM registration.api_keys; DELETE FROM notification.attempts; DELETE FRO
 DELETE FROM notification.bounces; DELETE FROM outreach.endpoints; DELETE FROM outreach.suppressions;
 DELETE FROM outreach.templates; DELETE FROM outreach.orders; DELETE FROM registration.documents;
 DELETE FROM registration.members; DELETE FROM registration.sign_ins; DELETE FROM registration.sessions;
+DELETE FROM registration.journal_rows; DELETE FROM registration.journal_cursors;
+DELETE FROM registration.journal_states;
 UPDATE notification.tallies SET pending = 0, attempting = 0, accepted = 0, refused = 0, unknown = 0,
     suppressed = 0, dead = 0, expired = 0;
 UPDATE notification.progress SET seq = 0, place = 0;
@@ -150,6 +153,10 @@ async def postgres_access(directory: Path, engine: PostgresServer) -> SqlAccess:
 async def postgres_documents(directory: Path, engine: PostgresServer) -> SqlDocuments:
     """Registration's store of documents."""
     return SqlDocuments(OwnTables(await opened_server(directory, engine, REGISTRATION)))
+
+
+async def postgres_journal(directory: Path, engine: PostgresServer) -> SqlJournal:
+    return SqlJournal(OwnTables(await opened_server(directory, engine, REGISTRATION)))
 
 
 async def postgres_members(directory: Path, engine: PostgresServer) -> SqlMembers:

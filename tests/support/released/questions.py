@@ -92,6 +92,8 @@ async def listed_examples(platform: Platform, organizer: str) -> AsyncIterator[E
     for name, path in LISTS.items():
         for item in await items(path):
             yield Example(organizer, {name: item["id"]})
+    for order in dict.fromkeys(row["order"] for row in await items("/v1/journal")):
+        yield Example(organizer, {"order": order})
     for template in await items("/v1/templates"):
         yield Example(organizer, {"kind": template["kind"], "locale": template["locale"]})
     for event in await items("/v1/events?limit=100"):

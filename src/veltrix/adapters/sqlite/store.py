@@ -25,6 +25,11 @@ class FileStore:
         """Open the store, creating it when it is missing; raises `Mismatch` or `Unavailable`."""
         return cls(Database(Path(path), cls.kind, synchronous=synchronous))
 
+    @classmethod
+    def for_reading(cls, path: Path) -> Self:
+        """Open an existing store without changing it; raises as `open` does."""
+        return cls(Database(path, cls.kind, read_only=True))
+
     async def close(self) -> None:
         """Wait for a running commit, then close."""
         self._snapshots.close()

@@ -58,12 +58,10 @@ NOTICES: Final = (0, 1, 1, 2)
 SETTLED_MS: Final = 900_000
 """Payments are settled when nothing is to be done for them within this time."""
 _DUE: Final = 100
-_READS: Final = frozenset({"look", "look_at_refund", "check", "document", "documents", "latest", "due"}) | {
-    "cursors",
-    "states",
-    "rows",
-    "registrations_of",
-}
+_READS: Final = frozenset(
+    {"look", "look_at_refund", "check", "document", "documents", "latest", "due"}
+    | {"cursors", "states", "rows", "registrations_of"}
+)
 
 
 class _Remote:

@@ -28,6 +28,7 @@ from veltrix.door.access import DoorDevices
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.journal.conversion import FactConverter
 from veltrix.journal.journal import Journal
+from veltrix.journal.rebookings_legacy import LegacyRebookings
 from veltrix.messaging.deliverability import DeliverabilityChecker
 from veltrix.observability.tracing import Tracer
 from veltrix.payments.bank.refund_accounts import RefundAccounts
@@ -151,8 +152,13 @@ class Foundation:
         self.system_commands = SystemCommands(self.ports.clock, self.submitter.gateway)
         self.booked_occurrences = BookingLookup(self.ports, self.signer, self.event_cache, self.stores.series)
         self.refund_accounts = self._build_refund_accounts()
+        rebookings = LegacyRebookings(ports.documents, signer, ports.entropy)
         self.journal = Journal(
-            ports.journal, ports.queries, ports.log.identity.partitions, FactConverter(), _NoChargeObserver()
+            ports.journal,
+            ports.queries,
+            ports.log.identity.partitions,
+            FactConverter(ports.journal, rebookings),
+            _NoChargeObserver(),
         )
         self.rows = RegistrationRows(self.ports.vault, self.signer, self.stores.notes)
         self.mail_reach = DeliverabilityChecker(self.settings, self.signer, self.notification)

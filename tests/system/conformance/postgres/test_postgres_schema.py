@@ -165,6 +165,8 @@ REFUSED = [
     (AUDIT, PLATFORM, "UPDATE notification.notices SET status = 'dead'"),
     (AUDIT, PLATFORM, "SELECT * FROM registration.api_keys"),
     (AUDIT, PLATFORM, "SELECT * FROM outreach.secrets"),
+    (AUDIT, PLATFORM, "DELETE FROM registration.journal_rows"),
+    (REGISTRATION, PLATFORM, "UPDATE registration.journal_rows SET day = ''"),
     (AUDIT, VAULT, ""),
 ]
 

@@ -7,7 +7,7 @@ from old facts add up to the account that the current rules open.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import Final
 
@@ -19,6 +19,7 @@ from veltrix.domain.account import (
     Funds,
     MoneySource,
     Pot,
+    Rates,
     ReceivedPayment,
     Refund,
     RefundStatus,
@@ -43,10 +44,15 @@ def account_of(spec: EventSpec, registration: Registration) -> Account:
     """The account of any registration; an empty one if it costs nothing and has no money."""
     if registration.account is not UNSET:
         return registration.account
-    return _plain_account(spec, registration) or _derived_account(spec, registration)
+    return derive_account(registration, lambda seat: rates_of(spec.category(seat.category)))
 
 
-def _plain_account(spec: EventSpec, registration: Registration) -> Account | None:
+def derive_account(registration: Registration, rates: Callable[[Seat], Rates]) -> Account:
+    """The account of a registration that has none, with these VAT rates."""
+    return _plain_account(registration, rates) or _full_account(registration, rates)
+
+
+def _plain_account(registration: Registration, rates: Callable[[Seat], Rates]) -> Account | None:
     """A shortcut for lists and totals: most registrations are unpaid, or exactly paid by one payment."""
     order, charged_order = order_of(registration), _charged_order(registration)
     charges, total_minor = [], 0
@@ -54,9 +60,10 @@ def _plain_account(spec: EventSpec, registration: Registration) -> Account | Non
         if seat.kept_minor or seat.held_until_ms is not None:
             return None
         if seat.price_minor and is_charged(registration, seat):
-            rates = rates_of(spec.category(seat.category))
             charges.append(
-                SeatCharge(seat.number, charged_order, Pot.PRICE, seat.price_minor, seat.category, rates)
+                SeatCharge(
+                    seat.number, charged_order, Pot.PRICE, seat.price_minor, seat.category, rates(seat)
+                )
             )
             total_minor += seat.price_minor
     payment = registration.payment
@@ -77,10 +84,10 @@ def _plain_account(spec: EventSpec, registration: Registration) -> Account | Non
     return Account(order, tuple(charges), tuple(funds), (received,))
 
 
-def _derived_account(spec: EventSpec, registration: Registration) -> Account:
+def _full_account(registration: Registration, rates: Callable[[Seat], Rates]) -> Account:
     books, order = Bookkeeper(Account(order_of(registration))), _charged_order(registration)
     for seat in registration.seats:
-        books.rates[seat.number] = seat.category, rates_of(spec.category(seat.category))
+        books.rates[seat.number] = seat.category, rates(seat)
         if is_charged(registration, seat):
             books.charge(Claim(seat.number, order, Pot.PRICE), seat.price_minor)
         books.charge(Claim(seat.number, order, Pot.FEE), seat.fee_minor)

@@ -43,3 +43,6 @@ CREATE TABLE IF NOT EXISTS registration.journal_states (
 GRANT SELECT, INSERT, DELETE ON registration.journal_rows TO veltrix_registration;
 GRANT SELECT, INSERT, UPDATE, DELETE ON registration.journal_cursors, registration.journal_states
     TO veltrix_registration;
+-- The audit compares the rows, and needs the records of rebookings and jobs, which are encrypted.
+GRANT USAGE ON SCHEMA registration TO veltrix_audit;
+GRANT SELECT ON registration.journal_rows, registration.journal_cursors, registration.documents TO veltrix_audit;

@@ -1,0 +1,149 @@
+"""The API of the journal: an organizer's rows, and an order with its sums and rows."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from dataclasses import replace
+from datetime import date
+from typing import Final
+
+from veltrix.commands.consistent_reads import wait_for_consistency
+from veltrix.commands.event_cache import EventCache
+from veltrix.domain import limits
+from veltrix.domain.event import Event
+from veltrix.domain.identifiers import ORDER, is_id
+from veltrix.domain.registration import Registration
+from veltrix.journal.journal import Journal
+from veltrix.journal.schemas import JournalPage, OrderOut, journal_row_out, order_out
+from veltrix.ports.access import Scope
+from veltrix.ports.journal import RowFilter, RowPosition
+from veltrix.ports.queries import Queries
+from veltrix.web.cursors import encode_cursor, page_size, parse_cursor
+from veltrix.web.operations import CURSOR, LIMIT, ORGANIZER, STRONG, BodySchema, Operation, QueryParam
+from veltrix.web.problems import Problem, invalid_query
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
+
+_DAY: Final = {"type": "string", "format": "date"}
+_POSITION: Final = re.compile(r"(\d{1,18})\.(\d{1,5})\.(\d{1,18})\.(\d{1,9})", re.ASCII)
+_PAGE: Final = BodySchema(JournalPage, meaning="A page, the oldest first")
+
+
+class JournalOperations:
+    def __init__(self, queries: Queries, event_cache: EventCache, journal: Journal) -> None:
+        self._queries = queries
+        self._event_cache = event_cache
+        self._journal = journal
+
+    @Operation(
+        "GET",
+        "/v1/journal",
+        "listJournal",
+        "List the journal",
+        ORGANIZER,
+        "Every charge, and every movement of money. Rows never change; a correction is a new row.",
+        scope=Scope.READ,
+        by_event=True,
+        query=(
+            QueryParam("event", "Only rows of this event.", {"type": "string"}),
+            QueryParam("from", "Only rows from this day on, such as `2031-03-01`.", _DAY),
+            QueryParam("to", "Only rows up to this day.", _DAY),
+            *(CURSOR, LIMIT, STRONG),
+        ),
+        answers={200: _PAGE},
+        problems=("unknown_event", "bad_cursor", "overloaded"),
+    )
+    async def list_rows(self, request: HttpRequest) -> HttpResponse:
+        query = request.query("event", "from", "to", "cursor", "limit", "consistency")
+        key = request.organizer_key
+        selection = RowFilter(key.organizer, "", key.events, _day(query, "from"), _day(query, "to"))
+        await self._catch_up(query)
+        if "event" in query:
+            event = (await self._event_cache.latest(query["event"])).event
+            if event.organizer != key.organizer or not key.sees(event.id):
+                raise Problem("unknown_event")
+            selection = replace(selection, events=frozenset({event.id}))
+        return await self._page(selection, query)
+
+    @Operation(
+        "GET",
+        "/v1/orders/{order}",
+        "getOrder",
+        "Read an order",
+        ORGANIZER,
+        "What one buyer is charged and has paid, across all dates and transfers. An order exists from its "
+        "first charge or payment on.",
+        scope=Scope.READ,
+        by_event=True,
+        query=(STRONG,),
+        answers={200: BodySchema(OrderOut, meaning="The order")},
+        problems=("unknown_order", "overloaded"),
+    )
+    async def get_order(self, request: HttpRequest) -> HttpResponse:
+        await self._catch_up(request.query("consistency"))
+        return json_response(order_out(request.params["order"], await self._registrations(request)))
+
+    @Operation(
+        "GET",
+        "/v1/orders/{order}/journal",
+        "listOrderJournal",
+        "List the journal of an order",
+        ORGANIZER,
+        "The rows of the journal that belong to this order.",
+        scope=Scope.READ,
+        by_event=True,
+        query=(CURSOR, LIMIT, STRONG),
+        answers={200: _PAGE},
+        problems=("unknown_order", "bad_cursor", "overloaded"),
+    )
+    async def list_order_rows(self, request: HttpRequest) -> HttpResponse:
+        query, key = request.query("cursor", "limit", "consistency"), request.organizer_key
+        await self._catch_up(query)
+        await self._registrations(request)
+        return await self._page(RowFilter(key.organizer, request.params["order"], key.events), query)
+
+    async def _catch_up(self, query: dict[str, str]) -> None:
+        """Raises `Problem` if that takes long, as it can while old data is converted."""
+        await wait_for_consistency(self._queries, query)
+        try:
+            async with asyncio.timeout(limits.WAIT_DEFAULT_S):
+                await self._journal.catch_up()
+        except TimeoutError:
+            raise Problem("overloaded").retry_after(10) from None
+
+    async def _registrations(self, request: HttpRequest) -> list[tuple[Event, Registration]]:
+        """Those of the order in the path that the key may see. Raises `Problem` if there are none."""
+        key, order, visible = request.organizer_key, request.params["order"], []
+        ids = await self._journal.registrations_of(key.organizer, order) if is_id(ORDER, order) else []
+        for registration_id in ids:
+            registration = await self._queries.registration(registration_id)
+            if registration is not None and key.sees(registration.event):
+                visible.append(((await self._event_cache.latest(registration.event)).event, registration))
+        if not visible:
+            raise Problem("unknown_order")
+        return visible
+
+    async def _page(self, selection: RowFilter, query: dict[str, str]) -> HttpResponse:
+        owner, limit = selection.order or selection.organizer, page_size(query)
+        rows = await self._journal.select(selection, _position(query, owner), limit + 1)
+        next_cursor = None
+        if len(rows) > limit:
+            next_cursor = encode_cursor("journal", owner, ".".join(map(str, rows[limit - 1].position)))
+        return json_response(JournalPage([journal_row_out(row) for row in rows[:limit]], next_cursor))
+
+
+def _day(query: dict[str, str], name: str) -> str:
+    try:
+        return date.fromisoformat(query[name]).isoformat() if name in query else ""
+    except ValueError:
+        raise invalid_query(name, "wrong_type", expected="YYYY-MM-DD") from None
+
+
+def _position(query: dict[str, str], owner: str) -> RowPosition | None:
+    text = parse_cursor(query, "journal", owner, str)
+    if text is None:
+        return None
+    match = _POSITION.fullmatch(text)
+    if match is None:
+        raise Problem("bad_cursor")
+    return RowPosition(*map(int, match.groups()))

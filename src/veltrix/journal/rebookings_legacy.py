@@ -1,0 +1,86 @@
+"""Recognizes the facts with which a rebooking job of the old kind moved money.
+
+Such a job debits each payment at the old occurrence and credits it at the new one, with commands that look
+like a reversal and a payment. Only their ids tell them apart, which derive from the job's id. This module
+repeats how releases up to 0.7.0 made both, so it never changes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from msgspec import UNSET
+
+from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
+from veltrix.domain.facts import DATE_CHANGED, FactKind, NumberedFact
+from veltrix.domain.identifiers import CommandIds, command_id
+from veltrix.domain.registration import Registration, Source
+from veltrix.encoding.encryption import DecryptionError
+from veltrix.ports.documents import Documents
+from veltrix.ports.system import Entropy
+from veltrix.records.bookings import RebookingRecord, rebooking_records
+from veltrix.records.store import Record
+
+_ATTEMPTS: Final = 20
+_PAYMENTS: Final = 51
+_RECORDS_PER_PAGE: Final = 100
+
+
+class LegacyRebookings:
+    def __init__(self, documents: Documents, signer: Signer, entropy: Entropy) -> None:
+        self._records = rebooking_records(documents, signer, entropy)
+
+    async def job_of(self, numbered: NumberedFact, series: str, *, arrives: bool) -> str:
+        """The id of the job whose credit (`arrives`) or debit caused this fact; empty if there is none."""
+        fact, registration = numbered.fact, numbered.fact.registration
+        if registration is None or (arrives and registration.source is not Source.ORGANIZER):
+            return ""
+        if fact.kind is FactKind.REGISTRATION_PAYMENT_RECORDED and fact.reason != DATE_CHANGED:
+            return ""
+        if arrives and registration.booking is not UNSET:  # a job names the booking after itself
+            return _sender(numbered, [_job_id(registration.booking)])
+        try:
+            if arrives:
+                record = await self._record_leading_to(fact.organizer, registration)
+            else:
+                record = await self._records.get(fact.organizer, registration.id)
+        except DecryptionError:  # a lost master key was replaced
+            return ""
+        return "" if record is None else _sender(numbered, _attempts(record, series))
+
+    async def _record_leading_to(
+        self, organizer: str, registration: Registration
+    ) -> Record[RebookingRecord] | None:
+        """Records are stored by the old registration. A job adds its record before it makes the new one."""
+        before = registration.decided_ms + limits.REBOOKING_RECORD_AFTER_MS, ""
+        while before[0] >= registration.decided_ms - limits.REBOOKING_RECORD_BEFORE_MS:
+            records = await self._records.page(organizer, _RECORDS_PER_PAGE, before=before)
+            for record in records:
+                if record.value.registration == registration.id:
+                    return record
+            if len(records) < _RECORDS_PER_PAGE:
+                break
+            before = records[-1].document.created_ms, records[-1].id
+        return None
+
+
+def _job_id(same_digits: str) -> str:
+    return f"job_{same_digits.partition('_')[2]}"
+
+
+def _attempts(record: Record[RebookingRecord], series: str) -> Iterator[str]:
+    """The ids of the jobs that may have tried this rebooking."""
+    document, once = record.document, f"{record.id} {record.value.to}"
+    for attempt in range(_ATTEMPTS):
+        key = f"{once} {attempt}" if attempt else once
+        yield _job_id(command_id((document.organizer, "job", "series-date", document.event, series, key)))
+
+
+def _sender(numbered: NumberedFact, jobs: Iterable[str]) -> str:
+    ids = CommandIds((numbered.fact.organizer, "another date", numbered.fact.event, "system"))
+    for job in jobs:
+        if any(ids.of(f"{job}/money-{number}") == numbered.command for number in range(_PAYMENTS)):
+            return job
+    return ""

@@ -1,0 +1,154 @@
+"""The response bodies of the journal and of orders."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import msgspec
+
+from veltrix.domain.account import MoneySource, Pot, RefundStatus
+from veltrix.domain.event import Event
+from veltrix.domain.journal import Charge, EntryKind
+from veltrix.domain.registration import Registration
+from veltrix.domain.statement import order_statement
+from veltrix.ports.journal import JournalRow
+from veltrix.schemas.registration_responses import format_timestamp
+
+
+class JournalChargeOut(msgspec.Struct):
+    """A change of what an order is charged for a seat. A negative amount lowers it."""
+
+    seat: int
+    category: str
+    pot: Pot
+    tax_bp: int
+
+
+class JournalEntryOut(msgspec.Struct):
+    """A part of one payment moves from one pot into another."""
+
+    kind: EntryKind
+    payment: str
+    payer: str
+    source: MoneySource
+    refund: str | None
+    from_pot: Pot
+    from_seat: int | None
+    to_pot: Pot
+    to_seat: int | None
+
+
+class JournalRowOut(msgspec.Struct):
+    """A row of the journal: either a `charge` or an `entry`. The other one is null."""
+
+    id: str
+    recorded_at: str
+    day: str
+    event: str
+    registration: str
+    order: str
+    amount_minor: int
+    currency: str
+    charge: JournalChargeOut | None
+    entry: JournalEntryOut | None
+
+
+class JournalPage(msgspec.Struct):
+    """A page of the journal, the oldest first."""
+
+    items: list[JournalRowOut]
+    next_cursor: str | None
+
+
+class OrderRegistrationOut(msgspec.Struct):
+    """A registration that has or had a part of an order."""
+
+    id: str
+    event: str
+    status: str
+
+
+class OrderPaymentOut(msgspec.Struct):
+    """The part of a payment that one registration of an order has, or had until it was refunded."""
+
+    id: str
+    registration: str
+    payer: str
+    source: MoneySource
+    reference: str
+    paid_minor: int
+    refunded_minor: int
+
+
+class OrderRefundOut(msgspec.Struct):
+    """A refund that returns money of an order's buyer."""
+
+    id: str
+    status: RefundStatus
+    source: MoneySource
+    amount_minor: int
+
+
+class OrderOut(msgspec.Struct):
+    """What one buyer is charged, with the money that pays it, and the refunds of their payments."""
+
+    id: str
+    currency: str
+    total_minor: int
+    fee_minor: int
+    paid_minor: int
+    due_minor: int
+    undecided_minor: int
+    owed_minor: int
+    sending_minor: int
+    refunded_minor: int
+    registrations: list[OrderRegistrationOut]
+    payments: list[OrderPaymentOut]
+    refunds: list[OrderRefundOut]
+
+
+def journal_row_out(stored: JournalRow) -> JournalRowOut:
+    row, charge, entry = stored.row, None, None
+    if isinstance(row, Charge):
+        charge = JournalChargeOut(row.seat, row.category, row.pot, row.tax_bp)
+    else:
+        entry = JournalEntryOut(
+            *(row.kind, row.payment, row.payer, row.source, row.refund or None),
+            *(row.from_pot, row.from_seat or None, row.to_pot, row.to_seat or None),
+        )
+    return JournalRowOut(
+        f"{stored.partition}.{stored.seq}.{stored.index}",
+        *(format_timestamp(stored.at_ms), row.day, stored.event, stored.registration, row.order),
+        *(row.amount_minor, stored.currency, charge, entry),
+    )
+
+
+def order_out(order: str, registrations: Sequence[tuple[Event, Registration]]) -> OrderOut:
+    statement = order_statement(order, registrations)
+    return OrderOut(
+        id=order,
+        currency=statement.currency,
+        total_minor=statement.total_minor,
+        fee_minor=statement.fee_minor,
+        paid_minor=statement.paid_minor,
+        due_minor=statement.due_minor,
+        undecided_minor=statement.undecided_minor,
+        owed_minor=statement.owed_minor,
+        sending_minor=statement.sending_minor,
+        refunded_minor=statement.refunded_minor,
+        registrations=[
+            OrderRegistrationOut(registration.id, event.id, registration.status)
+            for event, registration in registrations
+        ],
+        payments=[
+            OrderPaymentOut(
+                *(line.payment.id, line.registration, line.payment.payer, line.payment.source),
+                *(line.payment.reference, line.held_minor, line.refunded_minor),
+            )
+            for line in statement.payments
+        ],
+        refunds=[
+            OrderRefundOut(refund.id, refund.status, refund.source, refund.amount_minor)
+            for refund in statement.refunds
+        ],
+    )

@@ -1,0 +1,195 @@
+"""The audit of the journal: its rows add up to the accounts, and no money is stuck in transit.
+
+It derives all rows from the ledger's facts again, so it also covers those that are not stored yet, and then
+compares the stored ones. It only reads, and the platform can keep running.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from itertools import islice
+from typing import NamedTuple
+
+from msgspec import UNSET
+
+from veltrix.adapters.memory import MemoryJournal
+from veltrix.domain import limits
+from veltrix.domain.account import Pot
+from veltrix.domain.facts import NumberedFact
+from veltrix.domain.journal import Charge, Entry
+from veltrix.domain.money.allocation import rates_of
+from veltrix.domain.registration import Registration
+from veltrix.domain.rules.bridge.accounts import derive_account
+from veltrix.jobs.runner import KIND as JOB
+from veltrix.journal.conversion import FactConverter, concerns_journal
+from veltrix.journal.journal import is_in_ledger, scan_rows
+from veltrix.journal.rebookings_legacy import LegacyRebookings
+from veltrix.ports.documents import Documents
+from veltrix.ports.journal import Cursor, JournalBatch, JournalRow, JournalStore, RowFilter, RowPosition
+from veltrix.ports.queries import Queries
+
+
+@dataclass(slots=True)
+class JournalReport:
+    """What was checked, and the first problems. `skipped` says why nothing was."""
+
+    registrations: int = 0
+    rows: int = 0
+    problems: list[str] = field(default_factory=list)
+    skipped: str = ""
+
+
+class _Transit(NamedTuple):
+    """Money whose moves must add up to zero: one payment, or all that one rebooking of the old kind moves."""
+
+    organizer: str
+    currency: str
+    subject: str
+
+
+class _Derived:
+    """The journal as the ledger's facts lead to it."""
+
+    def __init__(self, queries: Queries, rebookings: LegacyRebookings) -> None:
+        self._queries = queries
+        self._rebookings = rebookings
+        self._states = MemoryJournal()
+        self._converter = FactConverter(self._states, rebookings)
+        self._series: dict[str, str] = {}
+        self.last_seqs = Counter[int]()
+        self.rows: dict[RowPosition, JournalRow] = {}
+        self.registrations: dict[str, Registration] = {}
+        self.transit = Counter[_Transit]()
+        self.last_moves: dict[_Transit, JournalRow] = {}
+
+    async def read(self, partitions: int, progress: Callable[[int, int], None]) -> None:
+        """Add the facts that the ledger has by now."""
+        heads = [await self._queries.head(partition) for partition in range(partitions)]
+        ends = {head.partition: head.next_seq - 1 for head in heads if head is not None}
+        for partition, end in ends.items():
+            while (seq := self.last_seqs[partition]) < end:
+                facts = await self._queries.facts(partition, seq, limits.JOURNAL_PAGE_FACTS)
+                if not facts:
+                    break
+                await self._add(partition, facts)
+                progress(self.last_seqs.total(), sum(ends.values()))
+
+    async def _add(self, partition: int, facts: Sequence[NumberedFact]) -> None:
+        concerned = {fact.seq: fact for fact in facts if concerns_journal(fact.fact)}
+        batch = await self._converter.convert(partition, list(concerned.values()))
+        before, after = Cursor(self.last_seqs[partition]), Cursor(facts[-1].seq)
+        await self._states.append(partition, before, after, JournalBatch(states=batch.states))
+        self.last_seqs[partition] = after.seq
+        for fact in (numbered.fact for numbered in facts):
+            registration, event = fact.registration, fact.event_after
+            if event is not None and event.spec.series is not None:
+                self._series[event.id] = event.spec.series.id
+            if registration is not None and (
+                registration.id in self.registrations or registration.has_price() or concerns_journal(fact)
+            ):
+                self.registrations[registration.id] = registration
+        for row in batch.rows:
+            self.rows[row.position] = row
+            if isinstance(row.row, Entry) and Pot.TRANSIT in (row.row.from_pot, row.row.to_pot):
+                await self._add_move(concerned[row.seq], row, row.row)
+
+    async def _add_move(self, fact: NumberedFact, row: JournalRow, entry: Entry) -> None:
+        arrives, job = entry.from_pot is Pot.TRANSIT, ""
+        if series := self._series.get(row.event):
+            job = await self._rebookings.job_of(fact, series, arrives=arrives)
+        transit = _Transit(row.organizer, row.currency, job or entry.payment)
+        self.transit[transit] += -entry.amount_minor if arrives else entry.amount_minor
+        if not arrives or transit not in self.last_moves:
+            self.last_moves[transit] = row
+
+
+@dataclass(frozen=True, slots=True)
+class JournalAudit:
+    queries: Queries
+    partitions: int
+    store: JournalStore
+    documents: Documents
+    rebookings: LegacyRebookings
+
+    async def run(self, now_ms: int, progress: Callable[[int, int], None]) -> JournalReport:
+        cursors = await self.store.cursors()  # first, so that the derived rows include all up to them
+        derived = _Derived(self.queries, self.rebookings)
+        await derived.read(self.partitions, progress)
+        stuck = await self._stuck(derived, now_ms, progress)
+        problems = list(islice(_unbalanced(derived), limits.AUDIT_PROBLEMS_SHOWN))
+        problems += stuck[: limits.AUDIT_PROBLEMS_SHOWN]
+        if (row := await self._differing_row(derived, cursors)) is not None:
+            problems.append(
+                f"the stored rows of {row.registration} are not those of its facts (partition "
+                f"{row.partition}, fact {row.seq}); rebuild the journal"
+            )
+        return JournalReport(len(derived.registrations), len(derived.rows), problems)
+
+    async def _stuck(self, derived: _Derived, now_ms: int, progress: Callable[[int, int], None]) -> list[str]:
+        """Money is stuck if no job is at work on its event. One that has just ended has left new facts."""
+        suspects = [transit for transit, amount_minor in derived.transit.items() if amount_minor]
+        if not suspects:
+            return []
+        jobs = await self.documents.due(JOB, now_ms + limits.AUDIT_JOBS_DUE_MS, limits.AUDIT_JOBS_MAX)
+        busy_events = {job.event for job in jobs}
+        await derived.read(self.partitions, progress)
+        return [
+            f"{amount_minor} {transit.currency} (minor units) of {transit.subject} are stuck in transit "
+            f"at {row.registration}"
+            for transit in suspects
+            if (amount_minor := derived.transit[transit])
+            and (row := derived.last_moves[transit]).event not in busy_events
+        ]
+
+    async def _differing_row(self, derived: _Derived, cursors: Mapping[int, Cursor]) -> JournalRow | None:
+        """A partition that is ahead of a restored ledger is left out: the next start rebuilds it."""
+        stored_seqs = Counter[int]()
+        for partition, cursor in cursors.items():
+            if await is_in_ledger(self.queries, partition, cursor):
+                stored_seqs[partition] = cursor.seq
+        expected = {at: row for at, row in derived.rows.items() if row.seq <= stored_seqs[row.partition]}
+        for organizer in sorted({row.organizer for row in derived.rows.values()}):
+            async for row in scan_rows(self.store, RowFilter(organizer)):
+                if row.seq <= stored_seqs[row.partition] and expected.pop(row.position, None) != row:
+                    return row
+        return next(iter(expected.values()), None)
+
+
+def _unbalanced(derived: _Derived) -> Iterator[str]:
+    rows = defaultdict[str, list[Charge | Entry]](list)
+    for row in derived.rows.values():
+        rows[row.registration].append(row.row)
+    for registration in derived.registrations.values():
+        if _sums_of_rows(rows[registration.id]) != _sums_of_account(registration):
+            yield f"the rows of {registration.id} do not add up to its account"
+
+
+_Sums = Counter[tuple[str, str, int, Pot]]
+"""By payment, order, seat and pot. Charges have no payment."""
+
+
+def _sums_of_rows(rows: Iterable[Charge | Entry]) -> _Sums:
+    sums = _Sums()
+    for row in rows:
+        if isinstance(row, Charge):
+            sums["", row.order, row.seat, row.pot] += row.amount_minor
+            continue
+        for pot, seat, sign in ((row.from_pot, row.from_seat, -1), (row.to_pot, row.to_seat, 1)):
+            if pot not in (Pot.OUTSIDE, Pot.TRANSIT):
+                sums[row.payment, row.order, seat, pot] += sign * row.amount_minor
+    return sums
+
+
+def _sums_of_account(registration: Registration) -> _Sums:
+    sums, account = _Sums(), registration.account
+    if registration.is_practice:
+        return sums
+    if account is UNSET:
+        account = derive_account(registration, lambda _seat: rates_of(None))
+    for charge in account.charges:
+        sums["", charge.order, charge.seat, charge.pot] += charge.amount_minor
+    for funds in account.funds:
+        sums[funds.payment, funds.order, funds.seat, funds.pot] += funds.amount_minor
+    return sums

@@ -1,0 +1,63 @@
+"""Tells `veltrix doctor` whether the rules version is pinned, and what that holds back."""
+
+from __future__ import annotations
+
+from contextlib import AsyncExitStack
+from typing import Final
+
+from veltrix.config import Config
+from veltrix.config.runtime import overlaid
+from veltrix.domain.limits import NEWEST_RULES
+from veltrix.ops.findings import CheckResult, ok, skipped, warning
+from veltrix.ops.records import opened_records
+from veltrix.ports.errors import PortError
+
+_NAME: Final = "rules version"
+_SETTING: Final = "processing.rules_version"
+_HELD_BACK: Final = (
+    "refunds that are tracked until they arrive, and transfers and rebookings that keep every fee and payer"
+)
+
+
+async def examine_rules(config: Config) -> list[CheckResult]:
+    try:
+        pinned = await _pinned_version(config)
+        async with opened_records(config, write=False) as (log, ledger):
+            heads = [await ledger.head(partition) for partition in range(log.identity.partitions)]
+    except PortError as error:
+        return [skipped(_NAME, str(error), "fix log and ledger first")]
+    oldest = min((head.rules_version for head in heads if head is not None), default=pinned)
+    return [judge_rules(pinned, oldest, clustered=config.clustered)]
+
+
+def judge_rules(pinned: int, oldest: int, *, clustered: bool) -> CheckResult:
+    """`oldest` is the lowest version that a partition has adopted."""
+    if oldest >= NEWEST_RULES:
+        return ok(_NAME, f"every partition decides by the newest rules ({NEWEST_RULES})")
+    held_back = f"holds back rules {NEWEST_RULES}: {_HELD_BACK}"
+    if pinned >= NEWEST_RULES:
+        return warning(
+            _NAME,
+            f"a partition still decides by rules {oldest}, which {held_back}",
+            f"update and start every process, and check that none has {_SETTING} in its own configuration",
+        )
+    raise_it = f"run: veltrix cluster settings set {_SETTING}={NEWEST_RULES}"
+    return warning(
+        _NAME,
+        f"{_SETTING} is pinned at {pinned}, which {held_back}",
+        "once you no longer need to go back to an older release, "
+        + (raise_it if clustered else "remove the setting and restart Veltrix"),
+    )
+
+
+async def _pinned_version(config: Config) -> int:
+    if not config.clustered:
+        return config.processing.rules_version
+    from veltrix.adapters.etcd import EtcdClusterSettings
+    from veltrix.app.engines import opened_etcd
+
+    async with AsyncExitStack() as stack:
+        settings = EtcdClusterSettings(await opened_etcd(config, stack))
+        stack.push_async_callback(settings.close)
+        in_force, _ = overlaid(config, (await settings.get()).values)
+    return in_force.processing.rules_version

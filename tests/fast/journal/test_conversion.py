@@ -1,0 +1,110 @@
+"""Facts of rules 1 to 10 get rows that say what happened, and that add up to their accounts."""
+
+from collections import Counter
+from dataclasses import replace
+
+import pytest
+
+from tests.support.domain.partition import sealed
+from tests.support.journal import FactList, Sale, audit_problems
+from tests.support.released.rules_replay import path_of, read_recording, recorded_versions
+from veltrix.domain import commands as ask
+from veltrix.domain.account import Pot
+from veltrix.domain.journal import Charge, Entry, EntryKind
+from veltrix.encoding.wire import decode_fact
+
+DAY_S = 86_400
+
+
+def money(rows):
+    """What came and went, or moved between registrations."""
+    entries = [row for row in rows if isinstance(row, Entry) and row.kind is not EntryKind.ALLOCATION]
+    return [(entry.kind, entry.amount_minor, entry.day) for entry in entries]
+
+
+def charged_by_rate(rows):
+    sums = Counter()
+    for row in rows:
+        if isinstance(row, Charge):
+            sums[row.tax_bp] += row.amount_minor
+    return {rate: amount for rate, amount in sums.items() if amount}
+
+
+def set_vat(sale, tax_bp):
+    event = sale.partition.event(sale.event)
+    categories = tuple(replace(category, tax_bp=tax_bp) for category in event.spec.categories)
+    sale.ask(ask.ChangeEvent(replace(event.spec, categories=categories), event.version))
+
+
+async def test_each_instalment_has_its_own_day():
+    """Although old rules merge those with one reference. The day is the event's, or a named one."""
+    sale = Sale(10)
+    registration = sale.register("std")
+    sale.pay(registration, 3_000, "RF1", day="2027-01-02")
+    sale.partition.later(20 * DAY_S + 15.5 * 3_600)  # 23:30 in UTC
+    sale.pay(registration, 7_000, "RF1")
+    assert money(await sale.rows()) == [("payment", 3_000, "2027-01-02"), ("payment", 7_000, "2027-02-05")]
+
+
+async def test_a_seat_keeps_the_vat_rate_of_its_sale():
+    """A later rate applies to later sales. Cancelling takes back what was charged, also after the update."""
+    sale = Sale(10)
+    first, second = sale.register("std"), sale.register("std")
+    set_vat(sale, 700)
+    sale.pay(first, 10_000)
+    sale.register("std")
+    assert charged_by_rate(await sale.rows()) == {1_900: 20_000, 700: 10_000}
+    sale.update()
+    sale.ask(ask.Cancel(second))
+    assert charged_by_rate(await sale.rows()) == {1_900: 10_000, 700: 10_000}
+
+
+@pytest.mark.parametrize("rules", [6, 10])
+async def test_a_refund_is_no_reversal(rules):
+    """Also before rules 7, which kept no list of refunds."""
+    sale = Sale(rules)
+    registration = sale.register("std")
+    sale.pay(registration, 12_000)
+    sale.pay(registration, -2_000)
+    assert money(await sale.rows())[-1][:2] == ("refund", 2_000)
+
+
+async def test_a_mistake_is_a_reversal():
+    """It is no refund."""
+    sale = Sale(10)
+    registration = sale.register("std")
+    sale.pay(registration, 10_000)
+    sale.pay(registration, -10_000, mistaken=True)
+    assert [kind for kind, _, _ in money(await sale.rows())] == ["payment", "reversal"]
+
+
+async def test_the_money_of_a_split_ticket_moves():
+    """On the day of the transfer. Nothing leaves or arrives."""
+    sale = Sale(10)
+    registration = sale.register("std", "std")
+    sale.pay(registration, 20_000, day="2027-01-02")
+    paid = len(await sale.rows())
+    sale.ask(ask.Transfer(registration, "friend", sealed("cmd_1"), seat=2))
+    rows = (await sale.rows())[paid:]
+    assert money(rows) == [("move", 10_000, "2027-01-15")] * 2
+    assert [(row.from_pot, row.to_pot) for row in rows if isinstance(row, Entry)] == [
+        (Pot.PRICE, Pot.TRANSIT),
+        (Pot.TRANSIT, Pot.PRICE),
+    ]
+
+
+async def test_a_change_to_a_free_ticket_ends_the_charge():
+    """The registration then looks like one that never cost anything."""
+    sale = Sale(3)
+    registration = sale.partition.registered(sale.event, "std")
+    sale.ask(ask.Move(registration, 1, "free"))
+    assert [row.amount_minor for row in await sale.rows()] == [10_000, -10_000]
+
+
+@pytest.mark.parametrize("version", recorded_versions())
+async def test_the_recorded_logs_of_every_rules_version_balance(version):
+    """They come without the records of their rebookings, so only those may leave money in transit."""
+    for log in read_recording(path_of(version)).logs:
+        facts = [decode_fact(bytes(fact)) for step in log.steps for fact in step.result.facts]
+        problems = await audit_problems(FactList(facts, log.partition), partitions=log.partition + 1)
+        assert [problem for problem in problems if " of job_" not in problem] == [], log.source

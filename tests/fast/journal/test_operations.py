@@ -1,0 +1,106 @@
+"""The API of the journal and of orders."""
+
+from dataclasses import replace
+
+import pytest
+
+from tests.support.house import a_house, local_today, person
+from tests.support.payments.transfers import TERMS
+from veltrix.domain import limits
+from veltrix.ports.access import Scope
+from veltrix.web.authentication import new_api_key
+from veltrix.web.cursors import encode_cursor
+
+
+async def bought(house, paid_minor, seats=1):
+    """A registration for a new event, at 25.00 a seat."""
+    event = await house.open_event(**TERMS)
+    made = (await house.register(event, person(seats=seats, payment="transfer"))).json()["registration"]
+    paid = await house.organizer.post(
+        f"/v1/registrations/{made['id']}/payments", json={"amount_minor": paid_minor}
+    )
+    assert paid.status_code == 200, paid.text
+    return (await house.organizer.get(f"/v1/registrations/{made['id']}")).json()["registration"]
+
+
+async def items(client, path="/v1/journal", **params):
+    response = await client.get(path, params=params)
+    assert response.status_code == 200, response.text
+    return response.json()["items"]
+
+
+def problem(response):
+    return response.json()["type"].rpartition(":")[2]
+
+
+@pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
+async def test_an_order_has_its_sums_and_rows(rules):
+    """As soon as a payment is acknowledged, also while the rules are pinned."""
+    async with a_house(rules_version=rules) as house:
+        made, _ = await bought(house, 1000), await bought(house, 2500)
+        order = (await house.organizer.get(f"/v1/orders/{made['order']}?consistency=strong")).json()
+        assert (order["total_minor"], order["paid_minor"], order["due_minor"]) == (2500, 1000, 1500)
+        assert order["registrations"] == [{"id": made["id"], "event": made["event"], "status": "held"}]
+        charge, entry = await items(house.organizer, f"/v1/orders/{made['order']}/journal")
+        assert (charge["amount_minor"], charge["currency"], charge["entry"]) == (2500, "EUR", None)
+        assert charge["charge"] == {"seat": 1, "category": "std", "pot": "price", "tax_bp": 0}
+        assert (entry["amount_minor"], entry["charge"], entry["entry"]["kind"]) == (1000, None, "payment")
+        assert entry["entry"]["payment"] == order["payments"][0]["id"]
+
+
+async def test_an_order_keeps_a_transferred_ticket():
+    """It then spans two registrations, and its sums stay."""
+    async with a_house() as house:
+        made = await bought(house, 5000, seats=2)
+        body = {"seat": 2, "contact": {"name": "Bo", "email": "bo@example.org"}}
+        assert (await house.organizer.post(f"/v1/registrations/{made['id']}/transfer", json=body)).is_success
+        order = (await house.organizer.get(f"/v1/orders/{made['order']}")).json()
+        assert (order["total_minor"], order["paid_minor"], len(order["registrations"])) == (5000, 5000, 2)
+
+
+async def test_the_journal_is_paged_and_filtered():
+    """Across partitions, by event and by day."""
+    async with a_house(partitions=3) as house:
+        first_day = local_today().isoformat()
+        made = [await bought(house, 2500) for _ in range(3)]
+        rows = await items(house.organizer)
+        assert [row["order"] for row in rows[::2]] == [registration["order"] for registration in made]
+        page = (await house.organizer.get("/v1/journal?limit=3")).json()
+        rest = (await house.organizer.get(f"/v1/journal?limit=3&cursor={page['next_cursor']}")).json()
+        assert (page["items"] + rest["items"], rest["next_cursor"]) == (rows, None)
+        assert await items(house.organizer, event=made[1]["event"]) == rows[2:4]
+        assert await items(house.organizer, **{"from": first_day, "to": "2999-01-01"}) == rows
+        assert await items(house.organizer, to="2020-01-01") == []
+
+
+@pytest.mark.parametrize(
+    ("path", "expected"),
+    [
+        ("/v1/journal?from=yesterday", "invalid_query"),
+        ("/v1/journal?to=2031-02-30", "invalid_query"),
+        ("/v1/journal?event=", "unknown_event"),
+        (f"/v1/journal?cursor={encode_cursor('journal', 'acme', '1.2')}", "bad_cursor"),
+        (f"/v1/journal?cursor={encode_cursor('journal', 'other', '1.0.1.0')}", "bad_cursor"),
+        ("/v1/orders/%00", "unknown_order"),
+    ],
+)
+async def test_wrong_input_is_a_problem(path, expected):
+    """Days, events, cursors and ids are checked."""
+    async with a_house() as house:
+        assert problem(await house.organizer.get(path)) == expected
+
+
+async def test_a_key_sees_only_its_organizer_and_events():
+    """Other orders and events do not exist for it."""
+    async with a_house() as house:
+        seen, hidden = await bought(house, 2500), await bought(house, 2500)
+        key, text = new_api_key("acme", [Scope.READ], house.entropy, house.clock)
+        await house.access.add(replace(key, events=frozenset({seen["event"]})))
+        limited, foreign = house.client(text), house.client(await house.new_key("read", organizer="other"))
+        assert {row["order"] for row in await items(limited)} == {seen["order"]}
+        assert (await limited.get(f"/v1/orders/{seen['order']}")).status_code == 200
+        assert await items(foreign) == []
+        for client in (limited, foreign):
+            assert problem(await client.get(f"/v1/journal?event={hidden['event']}")) == "unknown_event"
+            assert problem(await client.get(f"/v1/orders/{hidden['order']}")) == "unknown_order"
+            assert problem(await client.get(f"/v1/orders/{hidden['order']}/journal")) == "unknown_order"

@@ -1,0 +1,65 @@
+"""A rebooking moves money through transit under all rules, and real payments stay payments."""
+
+import pytest
+
+from tests.support.house import a_house, person
+from tests.support.journal import house_problems
+from tests.support.payments.transfers import TERMS
+from tests.support.series.date_changes import a_course, registration, take
+from veltrix.domain import limits
+from veltrix.domain.account import MoneySource
+from veltrix.domain.commands import RecordPayment
+from veltrix.series.rebooking.offers import Rebookings
+
+pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+PRICED = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
+
+
+async def rebooked(house, *amounts_minor):
+    """Pay these amounts for one occurrence, and rebook to another. Returns the new registration."""
+    _, events = await a_course(house, categories=PRICED, **TERMS)
+    made = (await house.register(events[0], person("Ada", payment="transfer"))).json()
+    for amount_minor in amounts_minor:
+        path = f"/v1/registrations/{made['registration']['id']}/payments"
+        assert (await house.organizer.post(path, json={"amount_minor": amount_minor})).status_code == 200
+    moved = await take(house, made["link"], events[1])
+    assert moved.status_code == 303, moved.text
+    return await registration(house, moved.headers["location"].split("/r/")[1].partition("?")[0])
+
+
+async def sums_by_kind(house):
+    sums = {}
+    for row in (await house.organizer.get("/v1/journal")).json()["items"]:
+        if row["entry"] and row["entry"]["kind"] != "allocation":
+            sums[row["entry"]["kind"]] = sums.get(row["entry"]["kind"], 0) + row["amount_minor"]
+    return sums
+
+
+@pytest.mark.parametrize("amounts_minor", [(1500, 2000), (1000,)])
+@pytest.mark.parametrize(
+    ("rules", "job"), [(10, "old"), (limits.NEWEST_RULES, "old"), (limits.NEWEST_RULES, "new")]
+)
+async def test_rebooked_money_is_paid_once(rules, job, amounts_minor, monkeypatch):
+    """Paid in full or in part. A job of the old kind may also run after the update."""
+    async with a_house(partitions=3, rules_version=rules) as house:
+        if job == "old":
+            rebookings: Rebookings = house.service.features.series.rebooking
+            monkeypatch.setattr(rebookings, "_gateway", WithoutJournal())
+        await rebooked(house, *amounts_minor)
+        assert await sums_by_kind(house) == {"payment": sum(amounts_minor), "move": 2 * sum(amounts_minor)}
+        assert await house_problems(house) == []
+
+
+class WithoutJournal:
+    async def has_journal(self, partition):
+        return False
+
+
+async def test_a_shared_payment_is_no_move():
+    """It has the same mark, and may be for a registration that a rebooking made."""
+    async with a_house(rules_version=10) as house:
+        new = await house.ledger.registration((await rebooked(house, 1000))["id"])
+        base = house.service.base
+        shared = RecordPayment(new.id, new.person, 1000, "", MoneySource.BY_HAND, moved=True)
+        assert await base.system_commands.submit_one(await base.event_cache.latest(new.event), shared)
+        assert await sums_by_kind(house) == {"payment": 2000, "move": 2000}

@@ -1,0 +1,117 @@
+"""The audit finds what is planted in the journal, and the doctor names a pin."""
+
+from dataclasses import replace
+
+import pytest
+from msgspec.structs import replace as replace_fields
+
+from tests.support.domain.partition import ORGANIZER
+from tests.support.journal import Sale, a_journal, all_rows, audit_problems, no_rebookings
+from veltrix.adapters.memory import MemoryDocuments, MemoryJournal
+from veltrix.domain.commands import Actor, JoinOccurrence, LeaveOccurrence
+from veltrix.domain.limits import NEWEST_RULES
+from veltrix.ops.audit import AuditReport
+from veltrix.ops.findings import State
+from veltrix.ops.journal_audit import JournalAudit, JournalReport
+from veltrix.ops.rules_pin import judge_rules
+from veltrix.ports.documents import Document
+from veltrix.ports.journal import Cursor, JournalBatch
+
+
+def paid():
+    sale = Sale()
+    registration = sale.register("std")
+    sale.pay(registration, 10_000)
+    return sale, registration
+
+
+def half_rebooked():
+    """The old registration has left. Returns the sale, and the command with which the new one joins."""
+    sale, old = paid()
+    new = sale.partition.registration(sale.register("std"))
+    sale.ask(LeaveOccurrence(old, sale.partition.registration(old).person, new.id, (1,)), actor=Actor.SYSTEM)
+    handover = sale.partition.registration(old).account.rebooked
+    return sale, JoinOccurrence(new.id, new.person, (2,), handover, True)
+
+
+async def problems_with(sale, documents):
+    audit = JournalAudit(sale.ledger, 1, MemoryJournal(), documents, no_rebookings())
+    return (await audit.run(1_000, lambda done, total: None)).problems
+
+
+async def test_a_fact_without_its_entry_is_found():
+    """The audit fails, and names the registration."""
+    sale, registration = paid()
+    sale.ledger.all[-1].fact.entries = ()
+    problems, report = await audit_problems(sale.ledger), AuditReport()
+    assert problems == [f"the rows of {registration} do not add up to its account"]
+    report.add_journal(JournalReport(problems=problems))
+    assert not report.passed
+
+
+@pytest.mark.parametrize(
+    "damage",
+    [
+        lambda rows: rows[1:],
+        lambda rows: [*rows, replace(rows[0], index=9)],
+        lambda rows: [replace(rows[0], row=replace_fields(rows[0].row, tax_bp=700)), rows[1]],
+    ],
+)
+async def test_a_damaged_store_is_found(damage):
+    """A row is missing, added or changed."""
+    (sale, registration), sound, damaged = paid(), MemoryJournal(), MemoryJournal()
+    rows = await all_rows(a_journal(sale.ledger, sound))
+    await damaged.append(0, Cursor(), (await sound.cursors())[0], JournalBatch(damage(rows)))
+    (problem,) = await audit_problems(sale.ledger, damaged)
+    assert problem.startswith(f"the stored rows of {registration} are not those of its facts")
+
+
+async def test_a_store_that_lags_or_awaits_its_rebuild_is_sound():
+    """The next start repairs both."""
+    (sale, registration), store = paid(), MemoryJournal()
+    await all_rows(a_journal(sale.ledger, store))
+    sale.pay(registration, 500)
+    assert await audit_problems(sale.ledger, store) == []
+    del sale.ledger.all[-2:]
+    assert await audit_problems(sale.ledger, store) == []
+
+
+async def test_money_in_transit_is_stuck_unless_a_job_is_at_work():
+    """A job that is finished, far in the future or for another event does not count."""
+    (sale, _), documents = half_rebooked(), MemoryDocuments()
+    job = Document(ORGANIZER, "job", "job_1", b"", 0, sale.event, due_ms=21_000)
+    await documents.add(
+        [
+            replace(job, id="job_2", due_ms=0),
+            replace(job, id="job_3", due_ms=10**10),
+            replace(job, id="job_4", event="evt_2"),
+        ]
+    )
+    (problem,) = await problems_with(sale, documents)
+    assert problem.startswith("10000 EUR (minor units) of pay_")
+    await documents.add([job])
+    assert await problems_with(sale, documents) == []
+
+
+async def test_a_rebooking_that_ends_during_the_audit_is_not_stuck():
+    """Its job is gone by the time that the audit looks for it."""
+    sale, join = half_rebooked()
+
+    class Finishing(MemoryDocuments):
+        async def due(self, *arguments):
+            sale.ask(join, actor=Actor.SYSTEM)
+            return []
+
+    assert await problems_with(sale, Finishing()) == []
+
+
+def test_the_doctor_names_a_pin_and_what_it_holds_back():
+    """Without a pin, it names the partition that has not adopted the rules."""
+    pinned = judge_rules(10, 10, clustered=True)
+    assert pinned.state is State.WARNING
+    assert pinned.said.startswith(
+        f"processing.rules_version is pinned at 10, which holds back rules {NEWEST_RULES}: "
+    )
+    assert pinned.remedy.endswith(f"settings set processing.rules_version={NEWEST_RULES}")
+    assert "still decides by rules 10" in judge_rules(NEWEST_RULES, 10, clustered=True).said
+    assert judge_rules(10, NEWEST_RULES, clustered=False).state is State.OK

@@ -1,0 +1,66 @@
+"""The data of every release gets a journal whose balances are those that the release showed."""
+
+import sqlite3
+from collections import Counter
+from contextlib import AsyncExitStack, closing
+
+import pytest
+
+from tests.support.filling.served import config_of
+from tests.support.journal import a_journal, all_rows
+from tests.support.released.stored import ORGANIZER, RELEASES
+from veltrix.adapters.sql.documents import SqlDocuments
+from veltrix.adapters.sql.journal import SqlJournal
+from veltrix.adapters.sqlite import DocumentsFile, JournalFile, SqliteLedger
+from veltrix.adapters.system import SystemEntropy
+from veltrix.app.data_directory import signer_of
+from veltrix.domain.account import Pot
+from veltrix.domain.journal import Charge
+from veltrix.journal.rebookings_legacy import LegacyRebookings
+from veltrix.ops.stores import audit_journal
+
+PARTITIONS = 16
+
+
+def shown_balances(answer):
+    """The total and the paid amount of each registration anywhere in an answer."""
+    if isinstance(answer, dict) and str(answer.get("id")).startswith("reg_") and answer.get("payment"):
+        payment = answer["payment"]
+        if "total_minor" in payment and not payment.get("practice"):
+            yield answer["id"], (payment["total_minor"], payment["paid_minor"])
+    for part in answer.values() if isinstance(answer, dict) else answer if isinstance(answer, list) else ():
+        yield from shown_balances(part)
+
+
+@pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.folder.name)
+async def test_balances_stay_the_same(release, tmp_path):
+    """The audit accepts the stored journal, until a row is deleted."""
+    config, data = config_of(tmp_path), tmp_path / "data"
+    release.unpack_embedded(data)
+    async with AsyncExitStack() as stack:
+        ledger = await SqliteLedger.open(data / "ledger.db", read_only=True)
+        store = SqlJournal(await JournalFile.open(data / "journal.db", synchronous="OFF"))
+        documents = SqlDocuments(await DocumentsFile.open(data / "documents.db"))
+        for opened in (ledger, store, documents):
+            stack.push_async_callback(opened.close)
+        rebookings = LegacyRebookings(documents, signer_of(config), SystemEntropy())
+        rows = await all_rows(a_journal(ledger, store, PARTITIONS, rebookings=rebookings), ORGANIZER)
+        report = await audit_journal(config, ledger, PARTITIONS, lambda *_: None)
+        assert (report.problems, report.skipped) == ([], "")
+        with closing(sqlite3.connect(data / "journal.db")) as connection, connection:
+            assert connection.execute("DELETE FROM journal_rows WHERE rowid = 1").rowcount == 1
+        assert (await audit_journal(config, ledger, PARTITIONS, lambda *_: None)).problems
+
+    totals, paid, beyond = Counter(), Counter(), (Pot.OUTSIDE, Pot.TRANSIT)
+    for stored in rows:
+        row = stored.row
+        if isinstance(row, Charge):
+            totals[stored.registration] += row.amount_minor * (row.pot is not Pot.UNDECIDED)
+        else:
+            paid[stored.registration] += row.amount_minor * (
+                (row.from_pot in beyond) - (row.to_pot in beyond)
+            )
+    answers = [answer for asked, answer in release.answers("embedded").items() if asked.who == ORGANIZER]
+    shown = dict(shown_balances(answers))
+    assert len(shown) > 20 or release.folder.name == "0.1.0", "only the first release showed no balances"
+    assert {registration: (totals[registration], paid[registration]) for registration in shown} == shown

@@ -1,0 +1,119 @@
+"""The port `JournalStore`: the rows of all facts, with a cursor for each partition."""
+
+import asyncio
+from dataclasses import replace
+
+import pytest
+
+from veltrix.domain.account import MoneySource, Pot
+from veltrix.domain.journal import Charge, Entry, EntryKind
+from veltrix.ports.errors import Unavailable
+from veltrix.ports.journal import Cursor, JournalBatch, JournalRow, RowFilter
+
+ACME = RowFilter("acme")
+
+
+def charge(order, day):
+    return Charge(order, 1, "std", Pot.PRICE, 1900, 2**40, day)
+
+
+def entry(order, payer, day):
+    return Entry(
+        order, EntryKind.PAYMENT, "pay_1", payer, MoneySource.TRANSFER, 5, Pot.OUTSIDE, 0, Pot.PRICE, 1, day
+    )
+
+
+CHARGED = JournalRow("acme", "evt_1", "reg_9", "EUR", 0, 1, 0, 100, charge("ord_a", "2031-01-31"))
+PAID = JournalRow("acme", "evt_1", "reg_9", "EUR", 0, 1, 1, 100, entry("ord_a", "ord_a", "2031-01-02"))
+FOREIGN = JournalRow("other", "evt_3", "reg_3", "CHF", 0, 2, 0, 150, charge("ord_a", "2031-02-01"))
+PAID_FOR = JournalRow("acme", "evt_1", "reg_1", "EUR", 0, 3, 0, 300, entry("ord_b", "ord_a", "2031-02-03"))
+ELSEWHERE = JournalRow("acme", "evt_2", "reg_5", "EUR", 1, 7, 0, 200, charge("ord_a", "2031-02-01"))
+CURSORS = {0: Cursor(3, "c"), 1: Cursor(7, "g")}
+
+
+@pytest.fixture
+async def filled(journal_store):
+    store = journal_store.it
+    first = JournalBatch([CHARGED, PAID, FOREIGN, PAID_FOR], {"evt_1": b"\x00terms", "reg_9": b"account"})
+    assert await store.append(0, Cursor(), CURSORS[0], first)
+    assert await store.append(1, Cursor(), CURSORS[1], JournalBatch([ELSEWHERE], {"evt_2": b"other"}))
+    return store
+
+
+async def test_rows_are_listed_by_time_across_partitions(filled):
+    """A page continues after a position, also within one fact."""
+    assert await filled.rows(ACME, None, 10) == [CHARGED, PAID, ELSEWHERE, PAID_FOR]
+    assert await filled.rows(ACME, CHARGED.position, 2) == [PAID, ELSEWHERE]
+    assert await filled.rows(ACME, PAID_FOR.position, 2) == []
+    assert await filled.rows(RowFilter("other"), None, 10) == [FOREIGN]
+
+
+@pytest.mark.parametrize(
+    ("conditions", "expected"),
+    [
+        ({"order": "ord_a"}, [CHARGED, PAID, ELSEWHERE]),
+        ({"events": frozenset({"evt_2", "evt_3"})}, [ELSEWHERE]),
+        ({"first_day": "2031-01-31", "last_day": "2031-02-01"}, [CHARGED, ELSEWHERE]),
+        ({"order": "ord_a", "events": frozenset({"evt_1"}), "last_day": "2031-01-30"}, [PAID]),
+    ],
+)
+async def test_rows_meet_all_conditions(filled, conditions, expected):
+    """Days are those of the rows, and both limits are included."""
+    assert await filled.rows(replace(ACME, **conditions), None, 10) == expected
+
+
+async def test_an_order_has_the_registrations_of_its_rows_and_of_its_money(filled):
+    """Each comes once, the oldest first, and none of another organizer."""
+    assert await filled.registrations_of("acme", "ord_a", 10) == ["reg_9", "reg_5", "reg_1"]
+    assert await filled.registrations_of("acme", "ord_a", 1) == ["reg_9"]
+    assert await filled.registrations_of("acme", "ord_b", 10) == ["reg_1"]
+    assert await filled.registrations_of("acme", "ord_c", 10) == []
+
+
+@pytest.mark.parametrize("stale", [Cursor(), Cursor(2, "c"), Cursor(3, "another fact")])
+async def test_a_stale_cursor_changes_nothing(filled, stale):
+    """Neither by appending nor by resetting."""
+    batch = JournalBatch([replace(CHARGED, seq=4)], {"reg_9": None})
+    assert not await filled.append(0, stale, Cursor(4, "d"), batch)
+    assert not await filled.reset(0, stale)
+    assert await filled.cursors() == CURSORS
+    assert len(await filled.rows(ACME, None, 10)) == 4
+    assert await filled.states(0, ["reg_9"]) == {"reg_9": b"account"}
+
+
+async def test_of_several_writers_one_wins(journal_store):
+    """For the first batch of a partition, and for a later one."""
+    store = journal_store.it
+    for before, after in ((Cursor(), Cursor(1, "a")), (Cursor(1, "a"), Cursor(2, "b"))):
+        batch = JournalBatch([replace(CHARGED, seq=after.seq)])
+        results = await asyncio.gather(*(store.append(0, before, after, batch) for _ in range(3)))
+        assert sorted(results) == [False, False, True]
+    assert [row.seq for row in await store.rows(ACME, None, 10)] == [1, 2]
+
+
+async def test_states_are_replaced_and_deleted(filled):
+    """However many there are."""
+    many = {f"reg_{number}0": b"new" for number in range(120)}
+    rows = [replace(CHARGED, seq=4, index=index) for index in range(120)]
+    batch = JournalBatch(rows, many | {"evt_1": b"changed", "reg_9": None, "reg_8": None})
+    assert await filled.append(0, CURSORS[0], Cursor(4, "d"), batch)
+    assert await filled.states(0, [*many, "evt_1", "evt_2", "reg_9"]) == many | {"evt_1": b"changed"}
+    assert await filled.states(0, []) == {}
+    assert len(await filled.rows(ACME, None, 500)) == 124
+
+
+async def test_a_reset_empties_one_partition(filled):
+    """It can be filled again."""
+    assert await filled.reset(0, CURSORS[0])
+    assert await filled.cursors() == {1: CURSORS[1]}
+    assert await filled.rows(ACME, None, 10) == [ELSEWHERE]
+    assert (await filled.states(0, ["evt_1"]), await filled.states(1, ["evt_2"])) == ({}, {"evt_2": b"other"})
+    assert await filled.append(0, Cursor(), Cursor(1, "a"), JournalBatch([CHARGED]))
+
+
+async def test_a_closed_store_is_unavailable(journal_store):
+    """Closing twice does no harm."""
+    await journal_store.it.close()
+    await journal_store.it.close()
+    with pytest.raises(Unavailable):
+        await journal_store.it.cursors()

@@ -1,0 +1,122 @@
+"""A ledger that is only a list of facts, and the journal and its audit on top of it."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+
+from tests.support.domain.conference import TRANSFER
+from tests.support.domain.partition import ORGANIZER, category, event_spec, under_rules
+from veltrix.adapters.memory import MemoryDocuments, MemoryJournal
+from veltrix.adapters.system import SystemEntropy
+from veltrix.domain.account import MoneySource
+from veltrix.domain.commands import Actor, AdoptRules, RecordPayment
+from veltrix.domain.credentials import Signer
+from veltrix.domain.event import PaymentTerms
+from veltrix.domain.facts import NumberedFact
+from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.registration import PaymentMethod
+from veltrix.journal.conversion import FactConverter
+from veltrix.journal.journal import Journal
+from veltrix.journal.rebookings_legacy import LegacyRebookings
+from veltrix.ops.journal_audit import JournalAudit
+from veltrix.ports.journal import RowFilter
+
+
+class FactList:
+    """The facts of one partition. `reads` counts those that were read."""
+
+    def __init__(self, facts=(), partition=0):
+        self.all, self.partition, self.reads = list(facts), partition, 0
+
+    async def head(self, partition):
+        is_mine = partition == self.partition
+        return SimpleNamespace(partition=partition, next_seq=len(self.all) + 1) if is_mine else None
+
+    async def facts(self, partition, after_seq, limit):
+        page = self.all[after_seq : after_seq + limit] if partition == self.partition else []
+        self.reads += len(page)
+        return page
+
+    async def barrier(self):
+        pass
+
+
+class Observer:
+    """Remembers the orders that it was told of, or raises `error`."""
+
+    def __init__(self):
+        self.orders, self.error = [], None
+
+    async def charges_changed(self, organizer, orders):
+        if self.error is not None:
+            raise self.error
+        self.orders += [(organizer, order) for order in orders]
+
+
+def no_rebookings():
+    return LegacyRebookings(MemoryDocuments(), Signer(b"s" * 32), SystemEntropy())
+
+
+def a_journal(queries, store, partitions=1, *, observer=None, rebookings=None):
+    converter = FactConverter(store, rebookings or no_rebookings())
+    return Journal(store, queries, partitions, converter, observer or Observer())
+
+
+async def all_rows(journal, organizer=ORGANIZER):
+    await journal.catch_up()
+    return [row async for row in journal.scan(RowFilter(organizer))]
+
+
+async def audit_problems(queries, store=None, partitions=1):
+    audit = JournalAudit(queries, partitions, store or MemoryJournal(), MemoryDocuments(), no_rebookings())
+    return (await audit.run(0, lambda done, total: None)).problems
+
+
+async def house_problems(house):
+    """What the audit says about the journal of a house."""
+    rebookings = LegacyRebookings(house.documents, house.signer, house.entropy)
+    partitions = house.log.identity.partitions
+    audit = JournalAudit(house.ledger, partitions, house.journal_store, house.documents, rebookings)
+    return (await audit.run(house.clock.now_ms(), lambda done, total: None)).problems
+
+
+class Sale:
+    """An event with a ticket for 100.00 at 19 % VAT and a free one, whose facts go to `ledger`."""
+
+    def __init__(self, rules=NEWEST_RULES):
+        self.partition, self.ledger = under_rules(rules), FactList()
+        judge = self.partition.judge
+
+        def record(envelope):
+            judgement = judge(envelope)
+            for fact in judgement.facts:
+                seq, now_ms = len(self.ledger.all) + 1, self.partition.now_ms
+                self.ledger.all.append(NumberedFact(0, seq, seq, envelope.id, now_ms, "", fact))
+            return judgement
+
+        self.partition.judge = record
+        categories = category("std", price_minor=10_000, tax_bp=1_900), category("free")
+        terms = PaymentTerms(at_door=True, transfer=TRANSFER)
+        self.event = self.partition.create(event_spec(500, categories=categories, payment=terms))
+
+    def ask(self, command, **options):
+        decision = self.partition.ask(command, self.event, **options).decision
+        assert decision.refusal is None, decision.detail
+        return decision
+
+    def register(self, *categories):
+        return self.partition.registered(self.event, *categories, payment=PaymentMethod.AT_DOOR)
+
+    def pay(self, registration, amount_minor, reference="", **fields):
+        person = self.partition.registration(registration).person
+        self.ask(RecordPayment(registration, person, amount_minor, reference, MoneySource.TRANSFER, **fields))
+
+    def update(self):
+        self.partition.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
+
+    async def rows(self):
+        """The charges and entries so far, which the audit accepts."""
+        store = MemoryJournal()
+        rows = await all_rows(a_journal(self.ledger, store))
+        assert await audit_problems(self.ledger, store) == []
+        return [row.row for row in rows]
