@@ -5,15 +5,19 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from datetime import date
 
-from tests.support.house import person, strong_key
-from tests.support.invoices.business import ADDRESS, BANK, SELLER, a_business, invoiced, workbook_rows
+import pytest
+
+from tests.support.house import a_house, person, strong_key
+from tests.support.invoices.business import ADDRESS, BANK, SELLER, invoiced, workbook_rows
 from tests.support.payments.shop import a_shop, begun, bought, came, eventually, noticed
 from tests.support.series.bookings import book, booking
+from tests.support.series.date_changes import a_course
 from tests.support.series.series import jump
 from veltrix.domain import limits
 from veltrix.invoices.accounting_reader import BooksReader
 
 FEBRUARY, MARCH, APRIL = "2031-02", "2031-03", "2031-04"
+WITH_OLD_RULES_TOO = pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
 BOB = {"name": "Bob", "email": "bob@example.org"}
 
 
@@ -55,7 +59,7 @@ class Treasurer:
         response = await self.house.organizer.post(
             f"/v1/registrations/{registration}/{action}", json=body, headers={"idempotency-key": strong_key()}
         )
-        assert response.status_code == 200, response.text
+        assert response.is_success, response.text
 
     async def order(self, name="Ada", seats=1):
         response = await self.house.register(self.event, person(name, seats, payment="at_door"))
@@ -85,15 +89,18 @@ class Treasurer:
 
 
 @asynccontextmanager
-async def in_february():
-    async with a_business(**OFFER) as (house, event):
+async def in_february(rules=limits.NEWEST_RULES):
+    async with a_house(rules_version=rules) as house:
+        await house.adopted()
+        await house.organizer.put("/v1/invoice-details", json=SELLER)
         jump(house, "2031-02-10T12:00")
-        yield Treasurer(house, event)
+        yield Treasurer(house, await house.open_event(**OFFER))
 
 
-async def test_the_refund_of_a_transferred_ticket_counts_in_its_own_month():
-    """The sale stays, and both lines name the payer."""
-    async with in_february() as treasurer:
+@WITH_OLD_RULES_TOO
+async def test_the_refund_of_a_transferred_ticket_counts_in_its_own_month(rules):
+    """The sale stays. The refund names the payer, whom rules 10 did not record."""
+    async with in_february(rules) as treasurer:
         ada = await treasurer.order()
         await treasurer.pay(ada, 4000)
         february = await treasurer.close_february()
@@ -105,12 +112,13 @@ async def test_the_refund_of_a_transferred_ticket_counts_in_its_own_month():
         assert await treasurer.books(FEBRUARY) == february
         assert (february.sales, march.sales) == ({19: 40}, {19: -40})
         lines = [(row[2], row[-1]) for row in february.payments + march.payments]
-        assert lines == [("Ada", 40), ("Ada", -40)]
+        assert lines == [("Ada", 40), ("Bob" if rules == 10 else "Ada", -40)]
 
 
-async def test_a_later_addon_has_its_own_rate():
+@WITH_OLD_RULES_TOO
+async def test_a_later_addon_has_its_own_rate(rules):
     """It takes nothing from the ticket's sale, even before that month is closed."""
-    async with in_february() as treasurer:
+    async with in_february(rules) as treasurer:
         ada = await treasurer.order()
         await treasurer.pay(ada, 4000)
         jump(treasurer.house, "2031-03-09T12:00")
@@ -158,10 +166,39 @@ async def test_a_refund_that_fails_comes_back_in_the_month_of_the_failure():
         assert (february.sales, (await treasurer.books(MARCH)).sales) == ({}, {19: 40})
 
 
-async def test_a_payment_is_one_line_wherever_its_money_goes(monkeypatch):
+@WITH_OLD_RULES_TOO
+async def test_a_sale_stays_when_its_ticket_is_transferred_and_rebooked(monkeypatch, rules):
+    """Two occurrences are on one invoice. Their money is kept, so the sales of both months add up to it."""
+    monkeypatch.setattr(limits, "INVOICE_QUIET_S", 0.0)
+    async with in_february(rules) as treasurer:
+        house = treasurer.house
+        _, events = await a_course(house, **OFFER, slug="pottery")
+        await book(house, booking(events[:2], payment="at_door", invoice=ADDRESS))
+        treasurer.event = events[1]
+        ada = await treasurer.newest_registration()
+        await treasurer.post(ada, "dates/payments", amount_minor=8000)
+
+        async def has_documents():
+            return (await treasurer.books(FEBRUARY)).documents
+
+        await eventually(has_documents)
+        await treasurer.post(ada, "transfer", seat=1, contact=BOB)
+        february = await treasurer.close_february()
+        await treasurer.post(await treasurer.newest_registration(), "other-dates", event=events[2])
+
+        async def has_no_sales():
+            return not (await treasurer.books(MARCH)).sales
+
+        await eventually(has_no_sales)
+        assert await treasurer.books(FEBRUARY) == february
+        assert (february.sales, (await treasurer.books(MARCH)).amounts) == ({19: 80}, [])
+
+
+@WITH_OLD_RULES_TOO
+async def test_a_payment_is_one_line_wherever_its_money_goes(monkeypatch, rules):
     """It pays for two occurrences, and one of its tickets is transferred. Facts span pages of rows."""
     monkeypatch.setattr(limits, "PAGE_MAX_ROWS", 3)
-    async with in_february() as treasurer:
+    async with in_february(rules) as treasurer:
         events = [treasurer.event, await treasurer.house.open_event(**OFFER, slug="again")]
         body = booking(events, payment="at_door")
         body["dates"][0]["seats"] *= 2
@@ -174,9 +211,10 @@ async def test_a_payment_is_one_line_wherever_its_money_goes(monkeypatch):
         assert (february.amounts, february.sales) == ([120], {19: 120})
 
 
-async def test_a_late_payment_counts_in_the_first_open_month():
+@WITH_OLD_RULES_TOO
+async def test_a_late_payment_counts_in_the_first_open_month(rules):
     """It shows its own day. A month that is not over is not closed by making its books."""
-    async with in_february() as treasurer:
+    async with in_february(rules) as treasurer:
         ada, bob = await treasurer.order(), await treasurer.order("Bob")
         await invoiced(treasurer.house, bob)
         assert (await treasurer.books(FEBRUARY)).amounts == []
@@ -191,9 +229,10 @@ async def test_a_late_payment_counts_in_the_first_open_month():
         assert (march.sales, march.open_invoices) == ({19: 30}, [])
 
 
-async def test_every_cell_of_a_closed_month_stays():
+@WITH_OLD_RULES_TOO
+async def test_every_cell_of_a_closed_month_stays(rules):
     """The event is renamed, one payment is reversed, and another one's order gets an invoice and a holder."""
-    async with in_february() as treasurer:
+    async with in_february(rules) as treasurer:
         ada, cleo, dan = [await treasurer.order(name) for name in ("Ada", "Cleo", "Dan")]
         await treasurer.pay(ada, 4000)
         await treasurer.pay(cleo, 4000, reference="receipt 7")
@@ -231,9 +270,10 @@ async def test_an_erased_payer_has_no_name_in_a_closed_month():
         assert books == february
 
 
-async def test_a_mistake_that_is_reversed_in_its_month_is_not_listed():
+@WITH_OLD_RULES_TOO
+async def test_a_mistake_that_is_reversed_in_its_month_is_not_listed(rules):
     """It is on no bank statement."""
-    async with in_february() as treasurer:
+    async with in_february(rules) as treasurer:
         ada = await treasurer.order()
         await treasurer.pay(ada, 4000)
         jump(treasurer.house, "2031-02-12T12:00")
