@@ -7,7 +7,7 @@ import pytest
 
 from tests.support.house import a_house, person, strong_key
 from tests.support.payments.refund_files import Office
-from tests.support.payments.refunds import STEPS, failed, give_back, gone_back, paid
+from tests.support.payments.refunds import STEPS, failed, give_back, gone_back, paid, refund_recorded
 from tests.support.payments.shop import (
     a_shop,
     begun,
@@ -54,7 +54,7 @@ async def test_what_was_promised_goes_back_before_the_organizer_decides_the_rest
     async with a_shop(**STEPS) as (house, provider, event):
         registration, link, payment = await paid(house, provider, event)
         await house.organizer.post(f"/v1/registrations/{registration}/cancel")
-        await gone_back(provider, payment, 1250)
+        await refund_recorded(house, provider, payment, 1250)
         text = html.unescape((await house.public.get(f"/r/{link}?lang=en")).text)
         assert "The organizer still has to decide what comes back." in text
         assert "that was promised" not in text
@@ -80,7 +80,7 @@ async def test_the_total_says_what_is_kept_of_a_ticket():
         _, link, payment = await paid(house, provider, event, "Ada", 2)
         assert "kept of tickets" not in (await house.public.get(f"/r/{link}?lang=en")).text
         await give_back(house, link, seat=2)
-        await gone_back(provider, payment, 1250)
+        await refund_recorded(house, provider, payment, 1250)
         page = (await house.public.get(f"/r/{link}?lang=en")).text
         shown = re.findall(r"<dt>([^<]+)</dt><dd>(€[\d.]+)</dd>", page)
         assert shown[:2] == [

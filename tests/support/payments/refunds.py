@@ -34,6 +34,17 @@ async def gone_back(provider, payment, minor):
     await eventually(has)
 
 
+async def refund_recorded(house, provider, payment, minor):
+    """Like `gone_back`, but also wait until the account has the refund as sent."""
+    await gone_back(provider, payment, minor)
+
+    async def is_recorded():
+        record = await house.service.features.online_payments.records.get("acme", payment)
+        return all(refund.state != "requested" for refund in record.value.refunds)
+
+    await eventually(is_recorded)
+
+
 async def give_back(house, link, seat=None):
     """An attendee's request."""
     return await house.public.post(

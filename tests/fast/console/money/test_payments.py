@@ -16,7 +16,7 @@ from tests.support.house import POLL_S, local_today, person, strong_key
 from tests.support.invoices.business import BANK, books
 from tests.support.payments.questions import Desk
 from tests.support.payments.refund_files import IBAN, Office
-from tests.support.payments.refunds import BO, STEPS, failed, give_back, gone_back, paid
+from tests.support.payments.refunds import BO, STEPS, failed, give_back, gone_back, paid, refund_recorded
 from tests.support.payments.shop import begun, bought, eventually, noticed
 from tests.support.payments.transfers import TERMS, paid_by_transfer
 from tests.support.series.bookings import book, booking
@@ -739,7 +739,7 @@ async def test_the_console_says_what_was_promised_back():
         owner = await browser()
         text = await owner.open(f"/console/events/{event}/people/{ada}")
         assert "Keep it" not in text
-        await gone_back(provider, payments[0], 2500)
+        await refund_recorded(house, provider, payments[0], 2500)
         await owner.open(f"/console/events/{event}")
         asks = await owner.client.post(f"/console/events/{event}", data=owner.hidden() | {"action": "cancel"})
         assert "Everybody gets their money back: €25.00" in asks.text

@@ -6,7 +6,7 @@ import pytest
 from msgspec import UNSET
 
 from tests.support.house import notices_of, strong_key
-from tests.support.payments.refunds import BO, failed, give_back, gone_back, paid
+from tests.support.payments.refunds import BO, failed, give_back, gone_back, paid, refund_recorded
 from tests.support.payments.shop import a_shop, begun, bought, eventually, noticed, refund_is
 from tests.support.series.date_changes import a_course
 from veltrix.domain.account import RefundStatus
@@ -307,6 +307,21 @@ async def test_a_refund_of_old_rules_fails_after_the_update():
         await ada.checked()
         assert (await ada.listed(), ada.page.refunded_minor) == ([4000], 0)
         assert await ada.account_refunds() == [(RefundStatus.FAILED, 4000)]
+
+
+async def test_an_old_refund_that_fails_is_not_mistaken_for_a_new_one():
+    """Both are of one payment and for the same amount."""
+    async with a_purchase(10) as ada:
+        await ada.refund_seat()
+        await ada.house.adopt_newest_rules()
+        await give_back(ada.house, ada.link)
+        await refund_recorded(ada.house, ada.provider, ada.payment, 8000)
+        await ada.fail()
+        refunds = (await ada.house.ledger.registration(ada.registration)).account.refunds
+        assert {refund.id: refund.status for refund in refunds} == {
+            f"{ada.payment}-1": RefundStatus.FAILED,
+            f"{ada.payment}-2": RefundStatus.SENT,
+        }
 
 
 async def test_a_half_done_refund_is_finished_after_the_update(monkeypatch):

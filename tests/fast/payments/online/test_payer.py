@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from tests.support.house import a_house
-from tests.support.payments.refunds import BO, STEPS, failed, give_back, gone_back, paid
+from tests.support.payments.refunds import BO, STEPS, failed, give_back, gone_back, paid, refund_recorded
 from tests.support.payments.shop import (
     a_shop,
     begun,
@@ -99,7 +99,7 @@ async def test_the_page_of_who_paid_says_what_became_of_the_money():
         listed = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         (holder,) = [each["id"] for each in listed if each["contact"]["name"] == "Bo"]
         await house.organizer.post(f"/v1/registrations/{holder}/cancel")
-        await gone_back(provider, payment, 1250)  # as was promised
+        await refund_recorded(house, provider, payment, 1250)  # as was promised
         text = html.unescape((await house.public.get(page)).text)
         assert "A ticket that you had paid and passed on was cancelled." in text
         assert (
@@ -107,8 +107,7 @@ async def test_the_page_of_who_paid_says_what_became_of_the_money():
         )
         returned = await house.organizer.post(f"/v1/registrations/{holder}/money-returns", json={})
         assert returned.status_code == 200, returned.text
-        await gone_back(provider, payment, 2500)
-        await refund_is(house, event, f"{payment}-2", "on_its_way", "done")
+        await refund_recorded(house, provider, payment, 2500)
         text = html.unescape((await house.public.get(page)).text)
         assert text.count("€12.50 that you had paid was sent back on") == 2
         assert "Bo" not in re.sub(r"<[^>]*>", "", text)
@@ -175,7 +174,7 @@ async def test_who_paid_reads_of_no_refund_when_the_ticket_takes_another_date():
         moved = await take(house, base.signer.link(bo.id, bo.holder), events[1])
         assert "that you had paid" not in (await house.public.get(f"/r/{link}?lang=en")).text
         await give_back(house, re.findall(r"/r/(\w+)", moved.headers["location"])[0])
-        await gone_back(provider, payment, 1250)
+        await refund_recorded(house, provider, payment, 1250)
         assert "€12.50 that you had paid was sent back" in (await house.public.get(f"/r/{link}?lang=en")).text
 
 
