@@ -37,11 +37,12 @@ class CashEntry(NamedTuple):
 
 class CashDetails(NamedTuple):
     """`reference` is the bank's or the provider's, if any, and `own_reference` the registration's. `payer` is
-    a name; empty if the person was erased."""
+    a name; empty if the person was erased. `is_converted`: rules 10 or earlier recorded it."""
 
     reference: str
     own_reference: str
     payer: str
+    is_converted: bool
 
 
 @dataclass(slots=True)
@@ -90,8 +91,9 @@ def _join_shares(lines: Iterable[CashLine]) -> list[CashLine]:
     for line in lines:
         entry = line.entry
         key = entry.kind, entry.payer, entry.day, entry.source, line.details.reference, line.row.currency
-        is_separate = entry.kind in REFUND_KINDS and entry.source is MoneySource.PROVIDER
-        earlier = None if is_separate else latest.get(key)
+        is_refund = entry.kind in REFUND_KINDS
+        may_be_share = entry.source is not MoneySource.PROVIDER if is_refund else line.details.is_converted
+        earlier = latest.get(key) if may_be_share else None
         if earlier is not None and earlier.registrations.isdisjoint(line.registrations):
             earlier.absorb(line)
         else:

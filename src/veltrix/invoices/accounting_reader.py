@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
+from msgspec import UNSET
+
 from veltrix.commands.buyers import find_buyer
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
@@ -131,8 +133,12 @@ class BooksReader:
         buyer = await find_buyer(queries, present, cash.entry.payer)
         event_id, box = (event.id, original.box) if buyer is None else (buyer.registration.event, buyer.box)
         (payer,) = await decrypt_payloads(self._ports.vault, event_id, [box])
-        reference = _reference(event, original, cash.entry)
-        return CashDetails(reference, payment_reference(original), "" if payer is None else payer.name)
+        return CashDetails(
+            _reference(event, original, cash.entry),
+            payment_reference(original),
+            "" if payer is None else payer.name,
+            is_converted=original.account is UNSET,
+        )
 
 
 def _reference(event: Event, registration: Registration, entry: Entry) -> str:

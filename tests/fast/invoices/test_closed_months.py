@@ -211,6 +211,20 @@ async def test_a_payment_is_one_line_wherever_its_money_goes(monkeypatch, rules)
         assert (february.amounts, february.sales) == ([120], {19: 120})
 
 
+async def test_separate_payments_for_one_booking_are_separate_lines():
+    """Day, source and reference are the same. One refund for both occurrences is one line."""
+    async with in_february() as treasurer:
+        events = [treasurer.event, await treasurer.house.open_event(**OFFER, slug="again")]
+        await book(treasurer.house, booking(events, payment="at_door"))
+        for event in events:
+            treasurer.event = event
+            ada = await treasurer.newest_registration()
+            await treasurer.pay(ada, 4000)
+        await treasurer.post(ada, "dates/cancel")
+        await treasurer.post(ada, "dates/payments", amount_minor=-8000)
+        assert (await treasurer.books(FEBRUARY)).amounts == [40, 40, -80]
+
+
 @WITH_OLD_RULES_TOO
 async def test_a_late_payment_counts_in_the_first_open_month(rules):
     """It shows its own day. A month that is not over is not closed by making its books."""
