@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import NamedTuple
 
 from msgspec import UNSET
 
-from veltrix.domain.money.orders import order_of
-from veltrix.domain.registration import EncryptedPayload, Registration
+from veltrix.domain.money.orders import BuyerContact as BuyerContact  # noqa: PLC0414 - re-exported
+from veltrix.domain.money.orders import buyer_in, order_of
+from veltrix.domain.registration import Registration
 from veltrix.encoding.encryption import Person
 from veltrix.ports.access import ApiKey
 from veltrix.ports.queries import Queries
@@ -16,30 +16,16 @@ from veltrix.ports.vault import Vault
 from veltrix.schemas.personal_data import decrypt_payloads
 
 
-class BuyerContact(NamedTuple):
-    """`box` has the buyer's present name and address, and belongs to the event of `registration`.
-
-    `is_holder`: they still hold that registration. Otherwise they transferred it as a whole.
-    """
-
-    order: str
-    registration: Registration
-    holder: int
-    person: str
-    box: EncryptedPayload
-    is_holder: bool
-
-
 async def find_buyer(queries: Queries, registration: Registration, order: str) -> BuyerContact | None:
     """The buyer of an order that has charges or money in this registration.
 
     None for somebody who transferred a ticket under rules 10 or earlier, which did not record who that was.
     """
-    if (contact := _contact_in(registration, order)) is not None or registration.account is UNSET:
+    if (contact := buyer_in(registration, order)) is not None or registration.account is UNSET:
         return contact
     for buyer in registration.account.buyers:
         if buyer.order == order and (origin := await queries.registration(buyer.registration)) is not None:
-            return _contact_in(origin, order)
+            return buyer_in(origin, order)
     return None
 
 
@@ -55,14 +41,3 @@ async def previous_holders(
             if person is not None:
                 people[order] = person
     return people
-
-
-def _contact_in(registration: Registration, order: str) -> BuyerContact | None:
-    if order == order_of(registration):
-        return BuyerContact(
-            order, registration, registration.holder, registration.person, registration.box, True
-        )
-    for former in registration.former_holders or ():
-        if former.order == order:
-            return BuyerContact(order, registration, former.holder, former.person, former.box, False)
-    return None

@@ -33,6 +33,7 @@ from veltrix.schemas.registration_responses import (
     check_ins_out,
     decision_ref,
     format_timestamp,
+    hide_former_seats,
     opening_balance_out,
     registration_out,
 )
@@ -157,6 +158,8 @@ class DecisionResponses:
         registration_body = add_details(registration_out(registration, ticket_signer), registration)
         add_balance = add_organizer_balance if for_organizer else add_holder_balance
         add_balance(registration_body, (await self._event_cache.find(registration.event)).event, registration)
+        if not for_organizer:
+            hide_former_seats(registration_body, registration)
         body = Changed(registration_body, decision_ref(decision))
         if generated_key is not None:
             body.idempotency_key = generated_key

@@ -235,14 +235,15 @@ class RemoveAttendee:
     """Replace a registration's personal data by less: one attendee is gone whom the contact had named, or the
     answers are.
 
-    `person` is the contact. With `seat`, it is the data of that seat's own holder. The old key is destroyed
-    once it is attributed to somebody who is erased.
+    `person` is the contact. With `seat`, it is the data of that seat's own holder, and with `order` that of
+    a former holder. The old key is destroyed once it is attributed to somebody who is erased.
     """
 
     registration: str
     person: str
     box: EncryptedPayload
     seat: int | UnsetType = UNSET
+    order: str | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)

@@ -199,6 +199,7 @@ PAYMENTS_MAX: Final = 50  # of one registration
 REFUNDS_MAX: Final = 200  # likewise, with failed ones
 ORGANIZERS_CHECKED_MAX: Final = 100_000  # for failed online refunds, after a start
 FORMER_HOLDERS_MAX: Final = 50  # transfers of one ticket with a price
+TRANSFERS_FOLLOWED_MAX: Final = 200  # registrations that are read for the page of a previous holder
 PAYMENT_QUESTIONS_PER_REGISTRATION_MAX: Final = 20
 PAYMENT_QUESTIONS_MAX: Final = 1_000
 PAYMENT_QUESTION_DAYS: Final = 400  # longer than a file of a whole year

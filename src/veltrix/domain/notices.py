@@ -4,6 +4,9 @@ A fact concerns the contact of its registration, and the attendees with their ow
 were registered with their own address, and those to whom a single ticket was transferred. Attendees whom the
 contact only named get no notices. A person who is contact and attendee gets the contact's notice.
 
+Money does not follow a transferred ticket: a refund concerns its payer, and an invoice its buyer. If
+that is a previous holder, they get the notice instead of the contact (`buyer_notices`).
+
 Refusals cause no notice, because the response already reported them. Neither do check-ins, because the person
 is present, nor the creation, opening, closing or end of an event.
 """
@@ -13,11 +16,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec import UNSET
 
 from veltrix.domain import limits
+from veltrix.domain.account import Account, Buyer, MoneySource, Pot
 from veltrix.domain.event import EventSpec, EventStatus, Told
 from veltrix.domain.facts import (
     ACCOUNT_SETTLED,
@@ -48,16 +52,20 @@ from veltrix.domain.facts import (
     NumberedFact,
 )
 from veltrix.domain.identifiers import split_arrival
+from veltrix.domain.journal import Entry, EntryKind
+from veltrix.domain.money.orders import order_of, refund_recipient
 from veltrix.domain.registration import (
     ACTIVE,
     SEATED,
     AddOnStatus,
+    Invoice,
     PaymentMethod,
     PaymentState,
     Registration,
     RegistrationStatus,
     Seat,
 )
+from veltrix.domain.rules.bridge.accounts import order_of_invoice
 
 
 class NoticeKind(StrEnum):
@@ -116,6 +124,13 @@ class Addressee:
     registration: Registration
     key_id: str
     recipient: str | None
+
+
+class BuyerNotice(NamedTuple):
+    """A notice to a previous holder, whose name and address may be in another registration."""
+
+    kind: NoticeKind
+    buyer: Buyer
 
 
 # For the contact. The kind for a promotion depends on its result; a transfer concerns two people, see below.
@@ -182,9 +197,13 @@ _BY_REASON: Final = {
     MONEY_KEPT: NoticeKind.MONEY_KEPT,
     WITHDRAWN: NoticeKind.WITHDRAWN,
     INVOICE_ISSUED: NoticeKind.INVOICE,
-    CALLED_OFF: NoticeKind.PAYMENT_RECORDED,
+    CALLED_OFF: NoticeKind.PAYMENT_RECORDED,  # only in facts of rules 10 and earlier
     MISTAKEN: NoticeKind.PAYMENT_TAKEN_BACK,
 }
+FOR_PAYER: Final = frozenset(
+    {NoticeKind.REFUND_OWED, NoticeKind.REFUNDED, NoticeKind.REFUND_FAILED, NoticeKind.MONEY_KEPT}
+)
+_BOOKKEEPING: Final = frozenset({REFUND_PROGRESS, ACCOUNT_SETTLED, ERASURE})
 _HOLD_ENDED: Final = frozenset({FactKind.REGISTRATION_EXPIRED, FactKind.REGISTRATION_RELEASED})
 
 # For the same attendees: what happens to an add-on of their ticket.
@@ -209,7 +228,7 @@ TOLD_CHANGES: Final = frozenset({"starts_local", "ends_local", "time_zone", "ven
 
 
 def addressees(fact: Fact) -> list[Addressee]:
-    """Everyone whom this fact alone concerns, each once. If a person occurs twice, the first entry counts."""
+    """The holders whom this fact alone concerns, each once. If a person occurs twice, the first counts."""
     registration = fact.registration
     if registration is None:
         return []
@@ -219,11 +238,76 @@ def addressees(fact: Fact) -> list[Addressee]:
     return told
 
 
+def buyer_notices(fact: Fact) -> list[BuyerNotice]:
+    """One notice for each previous holder whose money or invoice this fact changes."""
+    registration = fact.registration
+    if registration is None or registration.account is UNSET or not registration.account.buyers:
+        return []
+    kinds = _kinds_by_payer(fact, registration, registration.account)
+    return [
+        BuyerNotice(kinds.get(buyer.order, NoticeKind.INVOICE), buyer)
+        for buyer in registration.account.buyers
+        if buyer.order in kinds or _has_new_invoice(registration, buyer.order)
+    ]
+
+
+def invoices_of(registration: Registration, order: str) -> list[Invoice]:
+    """The invoices and credit notes that were issued in this registration to the buyer of an order."""
+    return [
+        invoice
+        for invoice in registration.invoices or ()
+        if not invoice.received and order_of_invoice(registration, invoice) == order
+    ]
+
+
+def _kinds_by_payer(fact: Fact, registration: Registration, account: Account) -> dict[str, NoticeKind]:
+    """What each payer is notified of. Refunds are read from the account, as practice has no entries."""
+    if fact.reason in _BOOKKEEPING:
+        return {}
+    payers = {payment.id: refund_recipient(registration, account, payment) for payment in account.payments}
+    kinds = {
+        payers.get(entry.payment, entry.payer): kind
+        for entry in fact.entries
+        if (kind := _kind_of_entry(fact, entry))
+    }
+    if fact.reason in (REFUND, REFUND_FAILED) and account.refunds:
+        kinds |= {payers[part.payment]: _BY_REASON[fact.reason] for part in account.refunds[-1].parts}
+    return kinds
+
+
+def _kind_of_entry(fact: Fact, entry: Entry) -> NoticeKind | None:
+    """What a provider owes is not announced, because the refund follows at once."""
+    if entry.kind is EntryKind.REFUND:
+        return NoticeKind.REFUNDED
+    if entry.to_pot is Pot.OWED and entry.from_pot is not Pot.OWED:
+        return None if entry.source is MoneySource.PROVIDER else NoticeKind.REFUND_OWED
+    is_retained = entry.to_pot is Pot.FEE and fact.reason in (MONEY_KEPT, KEPT_TOGETHER)
+    return NoticeKind.MONEY_KEPT if is_retained else None
+
+
+def _is_about_others_money(fact: Fact, registration: Registration) -> bool:
+    """Whether the fact changes only money of previous holders. Whoever pays for the seats concerns their
+    holder too."""
+    account = registration.account
+    if account is UNSET or all(payment.payer == account.order for payment in account.payments):
+        return False
+    if _BY_REASON.get(fact.reason or "") in FOR_PAYER:
+        return account.order not in _kinds_by_payer(fact, registration, account)
+    return (
+        fact.kind is FactKind.REGISTRATION_PAYMENT_RECORDED
+        and bool(fact.entries)
+        and not any(
+            entry.payer == account.order or Pot.PRICE in (entry.from_pot, entry.to_pot)
+            for entry in fact.entries
+        )
+    )
+
+
 def _concerned(fact: Fact, registration: Registration) -> list[Addressee]:
     if fact.kind is FactKind.REGISTRATION_TRANSFERRED:
         return _once(_transferred(fact, registration))
     kind = _CONTACT.get(fact.kind)
-    if kind is None or fact.reason in _SILENT:
+    if kind is None or fact.reason in _SILENT or _is_about_others_money(fact, registration):
         return []
     if registration.booking is not UNSET and fact.kind in _WHILE_BOOKING:
         return []
@@ -394,11 +478,12 @@ def _transferred(fact: Fact, after: Registration) -> Iterator[Addressee]:
 
 
 def _wrote_invoice(registration: Registration) -> bool:
-    """Whether an invoice of the present contact was written or cancelled by the last change."""
-    return any(
-        each.version == registration.version and registration.is_theirs(each.holder) and not each.received
-        for each in registration.invoices or ()
-    )
+    """Whether the last change issued an invoice or a credit note to the present contact."""
+    return bool(registration.invoices) and _has_new_invoice(registration, order_of(registration))
+
+
+def _has_new_invoice(registration: Registration, order: str) -> bool:
+    return any(invoice.version == registration.version for invoice in invoices_of(registration, order))
 
 
 def _attendees(fact: Fact, registration: Registration) -> Iterator[Addressee]:

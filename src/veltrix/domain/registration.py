@@ -246,6 +246,13 @@ class Seat:
     """What is retained of the difference after a change to a cheaper category."""
     downgrade_minor: int | UnsetType = UNSET
     """The part of that difference which the organizer has yet to decide about."""
+    ended_before_transfer: bool | UnsetType = UNSET
+    """It was not active when its registration was transferred as a whole."""
+
+    @property
+    def is_of_former_holder(self) -> bool:
+        """Whether the registration's present holder never had it, and must not see it."""
+        return not self.active and self.ended_before_transfer is True
 
     @property
     def fee_minor(self) -> int:
@@ -462,6 +469,14 @@ class Registration:
         while holder in (self.corrected or ()):
             holder -= 1
         return holder
+
+    def boxes(self) -> list[EncryptedPayload]:
+        """The personal data in use: of the contact, of attendees with their own, and of former holders."""
+        return [
+            self.box,
+            *(seat.box for seat in self.seats if seat.box is not None),
+            *(former.box for former in self.former_holders or ()),
+        ]
 
     def invoices_under(self, key_id: str) -> list[Invoice]:
         """The invoices whose names and addresses are encrypted with this key."""

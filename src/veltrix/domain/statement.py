@@ -25,9 +25,11 @@ from veltrix.domain.account import (
     RefundStatus,
 )
 from veltrix.domain.commands import ReturnMoney
+from veltrix.domain.currencies import SEPA_CURRENCY
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.money.allocation import is_undecided, settle
 from veltrix.domain.money.fees import charge_cancellation_fees
+from veltrix.domain.money.orders import refund_recipient
 from veltrix.domain.passes import set_withdrawn
 from veltrix.domain.registration import SEATED, PaymentState, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.bridge.accounts import account_of, open_account, unrecorded_promises
@@ -114,6 +116,22 @@ class Statement:
         return sum(line.refundable_minor for line in self.payments)
 
     @property
+    def received_minor(self) -> int:
+        """All that was paid, including what has been refunded."""
+        return self.paid_minor + self.refunded_minor
+
+    @property
+    def sent_refunds(self) -> list[Refund]:
+        return [refund for refund in self.refunds if refund.status is RefundStatus.SENT]
+
+    @property
+    def needs_refund_account(self) -> bool:
+        """Whether money may be refunded by bank transfer, to an account that its payer can enter."""
+        return self.currency == SEPA_CURRENCY and any(
+            line.refundable_minor and line.refund_source is MoneySource.TRANSFER for line in self.payments
+        )
+
+    @property
     def balance_minor(self) -> int:
         """The amount due; if there is none, what is refundable as a negative amount."""
         return self.due_minor or -self.refundable_minor
@@ -157,8 +175,8 @@ class Statement:
         return line.held_minor if line is not None and line.payment.source is MoneySource.AT_DOOR else 0
 
 
-_Selection = Callable[[Account, Pot, str, str], bool]
-"""Whether a charge or money belongs on a statement, by its account, pot, order and payer."""
+_Selection = Callable[[Account, Pot, str, str, str], bool]
+"""Whether a charge or money belongs on a statement, by its account, pot, order, payer and recipient."""
 
 
 def statement_of(event: Event, registration: Registration) -> Statement:
@@ -174,15 +192,21 @@ def statement_of_all(registrations: Iterable[tuple[Event, Registration]]) -> Sta
 def holder_statement(registrations: Iterable[tuple[Event, Registration]]) -> Statement:
     """What concerns the present holder: the prices of their seats, and their own fees and refunds."""
     return _statement(
-        registrations, lambda account, pot, order, payer: pot is Pot.PRICE or payer == account.order
+        registrations,
+        lambda account, pot, order, payer, recipient: pot is Pot.PRICE or recipient == account.order,
     )
 
 
 def order_statement(order_id: str, registrations: Iterable[tuple[Event, Registration]]) -> Statement:
     """What concerns the buyer of an order: its charges with what pays them, and their refunds."""
+    return orders_statement({order_id}, registrations)
 
-    def belongs(account: Account, pot: Pot, order: str, payer: str) -> bool:
-        return order_id == (order if pot in (Pot.PRICE, Pot.FEE) else payer)
+
+def orders_statement(order_ids: Set[str], registrations: Iterable[tuple[Event, Registration]]) -> Statement:
+    """The same for several orders of one buyer."""
+
+    def belongs(account: Account, pot: Pot, order: str, payer: str, recipient: str) -> bool:
+        return (order if pot in (Pot.PRICE, Pot.FEE) else payer) in order_ids
 
     return _statement(registrations, belongs)
 
@@ -192,6 +216,16 @@ def recorded_amounts(registration: Registration) -> tuple[int, int]:
     account, payment = registration.account, registration.payment
     total_minor = registration.total_minor() if account is UNSET else account.total_minor()
     return total_minor, 0 if payment is UNSET else payment.paid_minor
+
+
+def unpaid_minor(event: Event, registration: Registration, numbers: Set[int]) -> int:
+    """The unpaid part of these seats' prices, which goes along if they are transferred."""
+    account = account_of(event.spec, registration)
+    charged_minor, paid_minor = (
+        sum(row.amount_minor for row in rows if row.seat in numbers and row.pot is Pot.PRICE)
+        for rows in (account.charges, account.funds)
+    )
+    return charged_minor - paid_minor
 
 
 def payable_minor(registration: Registration) -> int:
@@ -232,12 +266,16 @@ def _add(statement: Statement, event: Event, registration: Registration, belongs
     def counts(funds: Funds, pot: Pot) -> bool:
         if belongs is None:
             return True
-        payer = funds.order if pot is Pot.FEE else lines[funds.payment].payment.payer
-        return belongs(account, pot, funds.order, payer)
+        if pot is Pot.FEE:
+            return belongs(account, pot, funds.order, funds.order, funds.order)
+        payment = lines[funds.payment].payment
+        return belongs(
+            account, pot, funds.order, payment.payer, refund_recipient(registration, account, payment)
+        )
 
     charged, paid = _NOTHING.copy(), _NOTHING.copy()
     for charge in account.charges:
-        if belongs is None or belongs(account, charge.pot, charge.order, charge.order):
+        if belongs is None or belongs(account, charge.pot, charge.order, charge.order, charge.order):
             charged[charge.pot] += charge.amount_minor
     for funds in account.funds:
         if counts(funds, funds.pot):
@@ -260,7 +298,8 @@ def _add(statement: Statement, event: Event, registration: Registration, belongs
         payment = line.payment
         if line.held_minor or line.refunded_minor:
             statement.payments.append(line)
-        if payment.arrived_minor and (belongs is None or belongs(account, Pot.OWED, "", payment.payer)):
+        payer = payment.payer
+        if payment.arrived_minor and (belongs is None or belongs(account, Pot.OWED, "", payer, payer)):
             statement.arrivals.append(payment)
 
 

@@ -7,7 +7,8 @@ from collections.abc import Sequence
 from veltrix.domain.event import EventSpec
 from veltrix.domain.money.refunds import may_return_moved, promised_to
 from veltrix.domain.registration import PromisedRefund, Registration
-from veltrix.formatting.formats import amount, format_instant, format_percent
+from veltrix.domain.rules.bridge.accounts import account_of
+from veltrix.formatting.formats import format_instant, format_percent
 from veltrix.texts import texts
 
 _FULL_PERCENT = 100
@@ -36,11 +37,9 @@ def refund_terms_for(spec: EventSpec, registration: Registration, now_ms: int, l
     offer = spec.full_refund
     if offer is None or not may_return_moved(spec, registration, now_ms):
         return refund_terms(promised, now_ms, zone, language)
-    text_key = (
-        "full_refund_giver"
-        if registration.payment and registration.payment.goes_to_giver()
-        else "full_refund"
-    )
+    account = account_of(spec, registration)
+    is_paid_by_others = any(payment.payer != account.order for payment in account.payments)
+    text_key = "full_refund_payer" if is_paid_by_others else "full_refund"
     page_texts = texts(language, "pages")
     full_refund_text: str = page_texts[text_key].format(time=format_instant(offer.until_ms, zone, language))
     later_steps = [step for step in promised if offer.until_ms < step.until_ms]
@@ -48,16 +47,3 @@ def refund_terms_for(spec: EventSpec, registration: Registration, now_ms: int, l
         return full_refund_text
     later_terms = refund_terms(later_steps, now_ms, zone, language)
     return f"{full_refund_text} {page_texts['full_refund_later']} {later_terms}"
-
-
-def refund_to_previous_holder_text(
-    previous_holder_minor: int, refund_minor: int, currency: str, language: str
-) -> str:
-    """The sentence that says how much of a refund goes to the previous holder, who paid for the ticket and
-    transferred it. Empty if nothing does."""
-    if previous_holder_minor <= 0:
-        return ""
-    text_key = "back_part_to_giver" if previous_holder_minor < refund_minor else "back_to_giver"
-    return str(
-        texts(language, "pages")[text_key].format(amount=amount(previous_holder_minor, currency, language))
-    )

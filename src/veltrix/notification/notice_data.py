@@ -6,17 +6,21 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec import UNSET
 
 from veltrix.domain import limits
+from veltrix.domain.account import Buyer
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.facts import ADDRESS_CORRECTED, Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import partition_of
-from veltrix.domain.notices import NoticeKind, awaits_transfer
+from veltrix.domain.money.orders import BuyerContact, buyer_in, order_of
+from veltrix.domain.notices import FOR_PAYER, NoticeKind, awaits_transfer, buyer_notices
 from veltrix.domain.registration import ACTIVE, EncryptedPayload, Registration, RegistrationStatus, Seat
+from veltrix.domain.statement import holder_statement, statement_of
 from veltrix.encoding.encryption import DecryptionError, Person, decrypt_payload
+from veltrix.notification.previous_holders import find_previous_holder
 from veltrix.notification.sender import NoMessage
 from veltrix.ports.notification.notices import BOOKED_TOGETHER, Claimed, Notice, NoticeStatus
 from veltrix.ports.queries import Queries
@@ -41,6 +45,14 @@ _WITHOUT_FACT = frozenset({NoticeKind.TICKETS, NoticeKind.MESSAGE})
 _OF_BOOKING = frozenset({NoticeKind.CONFIRMED, NoticeKind.EXPIRED, NoticeKind.PAYMENT_RECORDED})
 
 
+class PreviousHolder(NamedTuple):
+    """A recipient who transferred the tickets and keeps their order. `event` is the one that the tickets are
+    for now; the message shows the one that the recipient knows."""
+
+    contact: BuyerContact
+    event: Event
+
+
 @dataclass(slots=True)
 class NoticeData:
     """Everything that a message to a person is made of. `registration` is as it concerns this recipient,
@@ -61,6 +73,12 @@ class NoticeData:
     names: dict[str, str] = field(default_factory=dict)
     giver: str = ""
     earlier: Registration | None = None
+    previous_holder: PreviousHolder | None = None
+
+    @property
+    def is_for_attendee(self) -> bool:
+        """Whether the recipient has a single ticket in somebody else's registration."""
+        return self.previous_holder is None and self.payload is not self.registration.box
 
 
 class RecentFacts:
@@ -132,6 +150,7 @@ class _Encrypted:
     others: Sequence[EncryptedPayload] = ()
     giver: str = ""
     contact: str = ""
+    previous_holder: PreviousHolder | None = None
 
 
 @dataclass(slots=True)
@@ -238,6 +257,8 @@ class NoticeDataLoader:
         if notice.kind not in _KINDS:
             return NoMessage(NoticeStatus.DEAD, "there is no text for this kind of notice")
         kind = NoticeKind(notice.kind)
+        if buyers := _possible_buyers(notice, numbered.fact):
+            return await self._for_previous_holder(notice, numbered, buyers)
         if registration is None:
             if kind in PRESENT:
                 registration = await self.queries.registration(notice.registration)
@@ -257,9 +278,30 @@ class NoticeDataLoader:
         if outdated:
             return NoMessage(NoticeStatus.SUPPRESSED, outdated)
         data = _Encrypted(numbered, registration, payload, event)
-        if kind is NoticeKind.RECEIVED or any(seat.box is not None for seat in registration.seats):
+        if kind is NoticeKind.HANDED_OVER and payload is registration.box:
+            after = numbered.fact.registration
+            if after is not None and after.account and (contact := buyer_in(after, order_of(registration))):
+                data.previous_holder = PreviousHolder(contact, event)
+        elif kind is NoticeKind.RECEIVED or any(seat.box is not None for seat in registration.seats):
             await self._add_others(data, kind)
         return data
+
+    async def _for_previous_holder(
+        self, notice: Notice, numbered: NumberedFact, buyers: Sequence[Buyer]
+    ) -> _Encrypted | NoMessage:
+        fact = numbered.fact
+        assert fact.registration is not None, "it has previous holders"
+        known_event, event = await self.events.get(notice.event), await self.events.get(fact.event)
+        if known_event is None or event is None:
+            return _later(f"event {notice.event} or {fact.event} cannot be read")
+        for buyer in buyers:
+            contact = await find_previous_holder(self.queries, fact, buyer)
+            if contact is not None and contact.person == notice.recipient:
+                recipient = PreviousHolder(contact, event)
+                return _Encrypted(
+                    numbered, fact.registration, contact.box, known_event, previous_holder=recipient
+                )
+        return NoMessage(NoticeStatus.SUPPRESSED, "their address has changed since")
 
     async def _latest(self, notice: Notice) -> NumberedFact | None:
         """Stands for the fact of a notice that has none: the registration as it is now. Its number is that of
@@ -307,6 +349,16 @@ class NoticeDataLoader:
             return None, None
         theirs = next((seat.box for seat in before.seats if seat.number == fact.seat), None)
         return theirs or before.box, before.box
+
+
+def _possible_buyers(notice: Notice, fact: Fact) -> list[Buyer]:
+    """The previous holders of whom the notice is for one; empty if it is for a present holder."""
+    buyers = [
+        buyer
+        for kind, buyer in buyer_notices(fact)
+        if kind == notice.kind and buyer.registration == notice.registration
+    ]
+    return [] if buyers and fact.registration and payload_for(fact.registration, notice.key_id) else buyers
 
 
 def named(seat: Seat) -> bool:
@@ -357,6 +409,7 @@ def _decrypted(notice: Notice, data: _Encrypted, keys: dict[str, bytes]) -> Noti
     made = NoticeData(
         notice, numbered.seq, numbered.fact, data.registration, data.payload, data.event, person
     )
+    made.previous_holder = data.previous_holder
     if data.others:
         made.names = dict(_names(data.others, notice.event, keys))
         made.giver = data.contact if data.contact and person.of_contact else data.giver
@@ -407,6 +460,11 @@ def _why_outdated(kind: NoticeKind, numbered: NumberedFact, registration: Regist
         return _why_not_due(numbered, registration)
     if kind is NoticeKind.TICKETS and registration.status not in ACTIVE:
         return f"the registration is {registration.status}"
+    if kind in FOR_PAYER and registration.account is UNSET:  # facts of rules 10 and earlier name no payer
+        own, everything = holder_statement([(event, registration)]), statement_of(event, registration)
+        has_own_part = own.refunds or own.refundable_minor or own.fee_minor
+        if not has_own_part and any(line.by_previous_holder for line in everything.payments):
+            return "the money is that of a previous holder"
     return ""
 
 

@@ -32,6 +32,7 @@ from veltrix.domain.registration import Registration
 from veltrix.notification.mail.one_off_mails import ids_of_erased_mails
 from veltrix.notification.metrics import NotificationMetrics
 from veltrix.notification.notice_data import NoticeEvents, RecentFacts
+from veltrix.notification.previous_holders import previous_holder_addressees
 from veltrix.notification.wait import wait_for_wakeup
 from veltrix.notification.webhook_sender import WebhookEndpoints
 from veltrix.observability.logging import get_logger
@@ -76,7 +77,7 @@ class NoticeMaker:
         notice = Notice(
             id=notice_id(numbered.partition, numbered.seq, recipient, channel, numbered.log_time_ms),
             organizer=fact.organizer,
-            event=fact.event,
+            event=registration.event,
             partition=numbered.partition,
             seq=numbered.seq,
             kind=addressee.kind.value,
@@ -369,6 +370,8 @@ class Planner:
         if self.endpoints is not None:
             planned.notices += self.maker.for_endpoints(numbered, self.endpoints.subscribed_to(numbered))
         people = addressees(fact)
+        if previous_holders := await previous_holder_addressees(self.queries, fact, people):
+            planned.notices += await self.maker.for_people(numbered, previous_holders, planned.notices)
         if people:
             planned.notices += await self.maker.for_people(numbered, people, planned.notices)
             if fact.registration is not None and awaits_transfer(fact.registration):
@@ -477,6 +480,8 @@ async def _notices_naming(queries: Queries, notices: Notices, event: str, person
         if registration is None:
             continue
         guests = {seat.person for seat in registration.seats}
+        formers = {former.person for former in registration.former_holders or ()}
+        strangers = () if as_attendee or person in formers else formers  # no mail names a later holder
         given = [received_id(identity, seat.number) for seat in registration.seats if seat.passed_on is True]
         for about in (identity, *given):
             for notice, status, *_ in await notices.of_registration(about):
@@ -484,6 +489,7 @@ async def _notices_naming(queries: Queries, notices: Notices, event: str, person
                     about == identity
                     and (registration.person == person or (as_attendee and notice.recipient not in guests))
                 )
-                if named and status is not NoticeStatus.PENDING and not notice.to_endpoint:
+                is_sent = status is not NoticeStatus.PENDING and not notice.to_endpoint
+                if named and is_sent and notice.recipient not in strangers:
                     found.append(notice.id)
     return found

@@ -15,7 +15,7 @@ from typing import Protocol
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.facts import Fact, FactKind, NumberedFact
+from veltrix.domain.facts import ERASURE, Fact, FactKind, NumberedFact
 from veltrix.observability.logging import get_logger
 from veltrix.observability.tracing import OFF, Tracer
 from veltrix.ports.coordinator import Grant
@@ -231,10 +231,10 @@ class Relay:
     async def _erase_late(self, numbered: NumberedFact) -> None:
         """Destroy the key of a change that was made while its person was erased: it encrypted the old data
         again."""
-        person, key_id = _changed_data(numbered.fact)
-        keys = await self.ledger.keys_of(numbered.fact.event, person, numbered.offset)
-        if keys and not await self.vault.existing(keys) and await self._was_erased(numbered, person):
-            await self.vault.destroy([key_id])
+        for person, key_id in (_changed_data(numbered.fact), *_former_holders_data(numbered.fact)):
+            keys = await self.ledger.keys_of(numbered.fact.event, person, numbered.offset)
+            if keys and not await self.vault.existing(keys) and await self._was_erased(numbered, person):
+                await self.vault.destroy([key_id])
 
     async def _was_erased(self, numbered: NumberedFact, changed: str) -> bool:
         """Whether the person whose data changed was erased before this fact.
@@ -261,6 +261,12 @@ class Relay:
         self._times.clear()
         self._marked_seq = self._published_seq
         self._marked_s = now_s
+
+
+def _former_holders_data(fact: Fact) -> list[tuple[str, str]]:
+    """The former holders whose data the fact may have encrypted again, with their keys."""
+    formers = fact.registration.former_holders if fact.registration and fact.reason == ERASURE else ()
+    return [(former.person, former.box.key_id) for former in formers or ()]
 
 
 def _changed_data(fact: Fact) -> tuple[str, str]:

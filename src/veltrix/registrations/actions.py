@@ -67,6 +67,7 @@ from veltrix.schemas.registration_responses import (
     add_holder_balance,
     add_organizer_balance,
     add_payments,
+    hide_former_seats,
     hide_other_attendees,
     is_missing_details,
     registration_out,
@@ -560,6 +561,7 @@ class RegistrationOperations:
                     out.seats[index].claim_link = self._links.signer.seat_link(
                         registration.id, seat.number, seat.holder
                     )
+            hide_former_seats(out, registration)
             view.link, view.url = subject.link, self._links.page(subject.link)
         return view
 

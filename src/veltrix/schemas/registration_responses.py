@@ -545,6 +545,12 @@ def hide_other_attendees(
                 seat_body.attendee.email = None
 
 
+def hide_former_seats(body: RegistrationOut, registration: Registration) -> None:
+    """For the present holder: leave out the seats that had ended before they received the registration."""
+    former = {seat.number for seat in registration.seats if seat.is_of_former_holder}
+    body.seats = [seat for seat in body.seats if seat.number not in former]
+
+
 def contact_out(person: Person | None) -> ContactOut | None:
     """The contact; None if it was erased."""
     return None if person is None else ContactOut(person.name, person.email, person.locale)

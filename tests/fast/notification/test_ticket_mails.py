@@ -257,7 +257,7 @@ async def test_a_payment_confirms_what_it_pays_for(desk):
     assert "If there is none yet, please enter it there" in " ".join(whole.text.split())
     await desk.ask(Cancel(made.id))
     cancelled = (await desk.mails())["Ada"]
-    assert "Paid: €59.00\r\nNot decided yet: €59.00" in cancelled.text
+    assert "Paid: €59.00\r\nYou get back: €10.00\r\nNot decided yet: €49.00" in cancelled.text
     said = " ".join(cancelled.text.split())
     assert "The organizer still has to decide what comes back." in said
     assert "You get it by bank transfer" not in said, "nobody promises what is not decided"
@@ -321,22 +321,16 @@ async def test_a_mail_about_a_refund_says_how_much_it_is(desk):
     assert "This refund" not in first
     await desk.ask(CancelEvent())
     await desk.mails()
+    desk.stage.clock.ms += DAY_MS
     await desk.ask(RecordPayment(made.id, person_of("Ada"), -3900))
     second = (await desk.mails())["Ada"]
     assert "Sent back: €49.00\r\nThis refund: €39.00" in second.text
     assert "Ticket code:" not in second.text
 
 
-@pytest.mark.parametrize(
-    ("source", "said"),
-    [
-        (MoneySource.PROVIDER, "Somebody else paid for this ticket: the money goes to them, not to you."),
-        (MoneySource.TRANSFER, "it goes to the account that you can enter on the page"),
-        (MoneySource.BY_HAND, "it goes to the account that you can enter on the page"),
-    ],
-)
-async def test_who_gives_back_a_ticket_of_somebody_else_reads_who_gets_the_money(desk, source, said):
-    """What was paid online goes to whoever paid. For a transfer, the holder names the account."""
+@pytest.mark.parametrize("source", [MoneySource.PROVIDER, MoneySource.TRANSFER, MoneySource.BY_HAND])
+async def test_under_old_rules_the_new_holder_names_the_account_for_a_bank_transfer(desk, source):
+    """Nobody else can be asked. What was paid online goes to its payer, and is not in the holder's mail."""
     await desk.stage.ask(AdoptRules(VERSION_7))
     made = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
@@ -347,8 +341,9 @@ async def test_who_gives_back_a_ticket_of_somebody_else_reads_who_gets_the_money
     await desk.mails()
     await desk.ask(Cancel(received_id(made.id, made.seats[0].number)))
     text = " ".join((await desk.mails())["Bob"].text.split())
-    assert said in text
-    assert ("Somebody else paid" in text) == (source is MoneySource.PROVIDER)
+    is_asked = source is not MoneySource.PROVIDER
+    assert ("it goes to the account that you can enter on the page" in text) == is_asked
+    assert ("Not decided yet: €49.00" in text) == is_asked
 
 
 async def test_a_mail_about_all_the_money_has_no_total(desk):

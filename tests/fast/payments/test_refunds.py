@@ -71,7 +71,7 @@ async def test_what_was_promised_is_named_until_it_is_sent():
         ada = await office.paid("Ada")
         await office.cancel(ada)
         page = await house.public.get(f"/r/{house.service.base.signer.link(ada['id'], 1)}?lang=en")
-        assert "At least €12.50 comes back: that was promised." in page.text
+        assert "<dt>You get back</dt><dd>€12.50</dd>" in page.text
 
 
 async def test_the_total_says_what_is_kept_of_a_ticket():

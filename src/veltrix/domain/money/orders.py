@@ -7,14 +7,29 @@ id when tickets are transferred or rebooked. A new holder has an order of their 
 from __future__ import annotations
 
 import hashlib
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec import UNSET
 
+from veltrix.domain.account import Account, ReceivedPayment
 from veltrix.domain.identifiers import ORDER, PAYMENT, REFUND
-from veltrix.domain.registration import Registration
+from veltrix.domain.registration import EncryptedPayload, Registration
 
 _DIGEST_BYTES: Final = 16
+
+
+class BuyerContact(NamedTuple):
+    """`box` has the buyer's present name and address, and belongs to the event of `registration`.
+
+    `is_holder`: they still hold that registration. Otherwise they transferred it as a whole.
+    """
+
+    order: str
+    registration: Registration
+    holder: int
+    person: str
+    box: EncryptedPayload
+    is_holder: bool
 
 
 def order_of(registration: Registration) -> str:
@@ -33,6 +48,29 @@ def order_of_holder(registration: Registration, holder: int) -> str:
 
 def order_of_purchase(booking_or_registration: str) -> str:
     return ORDER + booking_or_registration.partition("_")[2]
+
+
+def buyer_in(registration: Registration, order: str) -> BuyerContact | None:
+    """The buyer of an order, if they hold this registration or transferred it as a whole."""
+    if order == order_of(registration):
+        return BuyerContact(
+            order, registration, registration.holder, registration.person, registration.box, True
+        )
+    for former in registration.former_holders or ():
+        if former.order == order:
+            return BuyerContact(order, registration, former.holder, former.person, former.box, False)
+    return None
+
+
+def refund_recipient(registration: Registration, account: Account, payment: ReceivedPayment) -> str:
+    """The order whose buyer is notified of a payment's refund, and names the account for it: its payer's.
+
+    Rules 10 and earlier did not record who had transferred a ticket, and left bank transfers to its holder.
+    """
+    is_known = payment.payer == account.order or any(buyer.order == payment.payer for buyer in account.buyers)
+    if is_known or not (registration.payment and registration.payment.returns_by_transfer(payment.source)):
+        return payment.payer
+    return account.order
 
 
 def payment_id(*parts: str) -> str:

@@ -19,12 +19,20 @@ def erase_person(context: Context, body: ErasePerson) -> Decided:
 
 
 def remove_attendee(context: Context, body: RemoveAttendee) -> Decided:
-    """Replace the personal data of a registration in any status, or that of one seat's own holder."""
+    """Replace the personal data of a registration in any status, of a seat's holder, or of a former one."""
     registration = find_registration(context, body.registration)
     if isinstance(registration, Decided):
         return registration
     after, number = next_version(context, registration), None if body.seat is UNSET else body.seat
-    if number is None:
+    if body.order is not UNSET:
+        formers = registration.former_holders or ()
+        after.former_holders = (
+            tuple(
+                replace(former, box=body.box) if former.order == body.order else former for former in formers
+            )
+            or UNSET
+        )
+    elif number is None:
         after.box = body.box
     else:
         after.seats = tuple(
@@ -36,9 +44,8 @@ def remove_attendee(context: Context, body: RemoveAttendee) -> Decided:
 def attribute_key(context: Context, body: AttributeKey) -> Decided:
     """Record a key's owner. Refused while a registration uses the key for other people's data too."""
     registration = context.event.registrations.get(body.registration)
-    if registration is not None and not body.whole:
-        boxes = [registration.box, *(seat.box for seat in registration.seats)]
-        if any(box is not None and box.key_id == body.key_id for box in boxes):
-            detail = f"registration {registration.id} is sealed under this key"
-            return refused(Refusal.VERSION_CONFLICT, detail)
+    boxes = () if registration is None or body.whole else registration.boxes()
+    if registration is not None and any(box.key_id == body.key_id for box in boxes):
+        detail = f"registration {registration.id} is sealed under this key"
+        return refused(Refusal.VERSION_CONFLICT, detail)
     return accepted()

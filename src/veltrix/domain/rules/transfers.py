@@ -95,7 +95,12 @@ def _change_contact(context: Context, body: Transfer, registration: Registration
         replace(seat, holder=seat.holder + 1) if seat.number in contact_tickets else seat
         for seat in registration.seats
     )
-    if body.person != registration.person and after.account is not UNSET:
+    if body.person == registration.person:
+        return accepted(_transferred(context, body, registration, after))
+    after.seats = tuple(
+        seat if seat.active else replace(seat, ended_before_transfer=True) for seat in after.seats
+    )
+    if after.account is not UNSET:
         books, order = bookkeeper_of(after), order_of_holder(after, after.holder)
         former = FormerHolder(books.order, registration.holder, registration.person, registration.box)
         after.former_holders = (*(registration.former_holders or ()), former)

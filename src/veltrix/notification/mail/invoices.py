@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from veltrix.domain.notices import NoticeKind
+from veltrix.domain.money.orders import order_of
+from veltrix.domain.notices import NoticeKind, invoices_of
 from veltrix.domain.registration import Invoice, PaymentState
 from veltrix.notification.notice_data import PRESENT, NoticeData
 
@@ -21,12 +22,11 @@ def mailed_invoices(data: NoticeData, *, shows_balance: bool = False) -> list[In
     and tickets that are sent again, also the one that holds, and the cancellation of the one before: a
     bookkeeper needs both. So has an organizer's message that `shows_balance` to somebody who owes money. Only
     their buyer gets them."""
-    registration = data.registration
-    if not registration.invoices or data.payload is not registration.box:
+    registration, previous_holder = data.registration, data.previous_holder
+    if not registration.invoices or data.is_for_attendee or data.notice.kind == NoticeKind.HANDED_OVER:
         return []
-    theirs = [
-        each for each in registration.invoices if registration.is_theirs(each.holder) and not each.received
-    ]
+    order = order_of(registration) if previous_holder is None else previous_holder.contact.order
+    theirs = invoices_of(registration, order)
     kind = NoticeKind(data.notice.kind)
     found = [each for each in theirs if each.version == registration.version and kind not in PRESENT]
     reminds = shows_balance and registration.payment_state() is PaymentState.DUE

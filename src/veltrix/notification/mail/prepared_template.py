@@ -168,7 +168,7 @@ class Variant(NamedTuple):
     booked with a card. `for_dates`: it only brings an invoice for several dates, and shows none alone.
     `with_others`: the date was booked with others; if their hold ends too, they have no mail of their own.
     `visit_back`: the reader's card gets the visit back. `instead_of` is the local time of the date that they
-    gave up for this one.
+    gave up for this one. `transferred`: the reader has transferred the tickets, and sees only their order.
     """
 
     kind: NoticeKind
@@ -182,6 +182,7 @@ class Variant(NamedTuple):
     with_others: bool = False
     visit_back: bool = False
     instead_of: str = ""
+    transferred: bool = False
 
 
 @dataclass(slots=True)
@@ -256,9 +257,9 @@ class PreparedTemplate:
         organizer = (sender.name, sender.address)
         self.invite = Invite(event, locale, method, organizer, page_url) if method else None
         details = variant.details or _NO_DETAILS
-        self.has_link = layout.link and (details.linked or not variant.single)
+        self.has_link = variant.transferred or (layout.link and (details.linked or not variant.single))
         values = self._values(variant, details) | branding_values(branding, sender.base_url)
-        ticketed = variant.status is _CONFIRMED and not values["gone"]
+        ticketed = variant.status is _CONFIRMED and not values["gone"] and not variant.transferred
         values["has_wallet"] = sender.wallet and self.has_link and ticketed
         self._text = custom.rendered(values) if custom else texts.mail(variant.kind, self.language, values)
         self._before = f"From: {mime.mailbox(sender.name, sender.address)}\r\n"
@@ -313,6 +314,7 @@ class PreparedTemplate:
             "visit_back": variant.visit_back,
             "with_others": variant.with_others,
             "for_dates": variant.for_dates,
+            "transferred": variant.transferred,
             "may_take_other": spec.series is not None and not variant.single and variant.status in ACTIVE,
         }
 

@@ -25,6 +25,7 @@ from veltrix.domain.registration import (
     RegistrationStatus,
     Seat,
 )
+from veltrix.domain.statement import statement_of
 from veltrix.encoding.encryption import AddressHashes
 from veltrix.formatting.email_addresses import canonical_email, mailable_email
 from veltrix.formatting.formats import format_instant
@@ -89,16 +90,17 @@ class Renderer:
         recipient = mailable_email(person.email)
         if recipient is None:
             raise MailImpossible("invalid e-mail address")
-        single = data.payload is not registration.box
+        single = data.is_for_attendee
         kind = NoticeKind(notice.kind)
         event = data.event
         locale = self._locale(event, person.locale)
         custom = self._custom(notice, kind, person.locale[:_LOCALE_MAX_CHARS], event)
         variant = _variant(data, kind, locale, files, single=single)
+        shows_seats = not variant.for_dates and not variant.transferred
         seats = [
             (index, seat)
             for index, seat in enumerate(registration.seats)
-            if seat.addon is UNSET and not variant.for_dates and _shown(seat, data, single=single)
+            if seat.addon is UNSET and shows_seats and _shown(seat, data, single=single)
         ]
         template = self._template(event, variant, custom)
         deadline_ms = registration.hold_deadline_ms if template.layout.deadline else None
@@ -109,13 +111,14 @@ class Renderer:
             lines = [line._replace(ticket="") for line in lines]
         if any(seat.addon is not UNSET for seat in registration.seats):
             lines = [line._replace(addons=_addons(line.number, data, kind)) for line in lines]
+        link = self._reader_link(data, seats[0][1] if single else None) if template.has_link else ""
         personal = PersonalValues(
             notice=notice.id,
             created_ms=notice.created_ms,
             name=person.name,
             email=recipient,
-            registration=registration.id,
-            link=self._link(registration, seats[0][1] if single else None) if template.has_link else "",
+            registration=notice.registration,
+            link=link and f"{self.sender.base_url}/r/{link}",
             deadline=format_instant(deadline_ms, event.spec.time_zone, template.language)
             if deadline_ms
             else "",
@@ -125,12 +128,10 @@ class Renderer:
             else None,
             unsubscribe=self._unsubscribe(notice, person.email),
             giver=data.names.get(data.giver, "") if data.giver else "",
-            earlier=self._link(data.earlier, None) if data.earlier is not None else "",
-            balance=_balance(data, kind, template.language)
-            if registration.payment is not UNSET and not single and not variant.for_dates
-            else None,
+            earlier="" if data.earlier is None else self._page(data.earlier),
+            balance=None if single or variant.for_dates else _balance(data, kind, template.language),
             files=files,
-            file_urls=[self._file(registration, each) for each in files],
+            file_urls=[self._file(data, file) for file in files],
         )
         return Mail(notice.id, self._envelope_sender(notice.id), recipient, template.write(personal))
 
@@ -144,18 +145,23 @@ class Renderer:
             raise MailImpossible("the message cannot be read")
         return custom
 
-    def _link(self, registration: Registration, ticket: Seat | None) -> str:
-        """The URL of the registration, or of a single ticket."""
-        if ticket is None:
-            link = self.signer.link(registration.id, registration.holder)
-        else:
-            link = self.signer.seat_link(registration.id, ticket.number, ticket.holder)
-        return f"{self.sender.base_url}/r/{link}"
+    def _reader_link(self, data: NoticeData, ticket: Seat | None = None) -> str:
+        """The recipient's own link: to their ticket, their registration, or the order that they keep."""
+        registration = data.registration
+        if ticket is not None:
+            return self.signer.seat_link(registration.id, ticket.number, ticket.holder)
+        if data.previous_holder is None:
+            return self.signer.link(registration.id, registration.holder)
+        contact = data.previous_holder.contact
+        sign = self.signer.link if contact.is_holder else self.signer.order_link
+        return sign(contact.registration.id, contact.holder)
 
-    def _file(self, registration: Registration, file: Attachment) -> str:
+    def _page(self, registration: Registration) -> str:
+        return f"{self.sender.base_url}/r/{self.signer.link(registration.id, registration.holder)}"
+
+    def _file(self, data: NoticeData, file: Attachment) -> str:
         """The URL of an invoice."""
-        link = self.signer.link(registration.id, registration.holder)
-        return f"{self.sender.base_url}/v1/registrations/{link}/invoices/{file.number}/pdf"
+        return f"{self.sender.base_url}/v1/registrations/{self._reader_link(data)}/invoices/{file.number}/pdf"
 
     def _unsubscribe(self, notice: Notice, email: str) -> str:
         """The URL to choose whether to get optional mails; empty if this mail has none."""
@@ -244,6 +250,9 @@ def _variant(
     """What the text of a mail depends on."""
     registration, person = data.registration, data.person
     variant = Variant(kind, registration.status, single, locale)
+    if data.previous_holder is not None:
+        status = registration.status if kind is NoticeKind.HANDED_OVER else RegistrationStatus.CANCELLED
+        return variant._replace(status=status, transferred=True, details=_payment_details(kind, data))
     if registration.visit:
         variant = variant._replace(by_card=True, visit_back=not single and _visit_back(registration, kind))
     if person.instead_of is not None and kind in (NoticeKind.CONFIRMED, NoticeKind.HELD):
@@ -294,24 +303,27 @@ def _details(kind: NoticeKind, data: NoticeData) -> Details:
     else:
         about = []
     about = [seat for seat in about if seat.addon is not UNSET]
-    payment = registration.payment
-    by_online = payment is not UNSET and payment.method is PaymentMethod.ONLINE
-    by_transfer = payment is not UNSET and payment.method is PaymentMethod.TRANSFER
-    if kind is NoticeKind.REFUNDED and payment and payment.returned:
-        source = payment.returned[-1].source
-        by_online, by_transfer = source is MoneySource.PROVIDER, source is MoneySource.TRANSFER
-    return Details(
+    return _payment_details(kind, data)._replace(
         linked=any(seat.person is not UNSET and seat.box is data.payload for seat in registration.seats),
         addon=about[0].category if len(about) == 1 else "",
         addon_status=about[0].addon.status.value if about and about[0].addon else "",
         has_giver=data.giver in data.names,
         has_earlier=data.earlier is not None,
-        by_transfer=by_transfer,
-        by_online=by_online,
         ticket_count=max(1, len(registration.tickets())) if kind is NoticeKind.RECEIVED else 1,
-        practises=registration.is_practice,
         renewed=any(seat.box is data.payload for seat in with_new_codes(data.fact)),
     )
+
+
+def _payment_details(kind: NoticeKind, data: NoticeData) -> Details:
+    """How the tickets are paid; in a mail about a refund, how that was made."""
+    payment = data.registration.payment
+    if payment is UNSET:
+        return Details()
+    by_online, by_transfer = payment.method is PaymentMethod.ONLINE, payment.method is PaymentMethod.TRANSFER
+    if kind is NoticeKind.REFUNDED and (refunds := statement_of(data.event, data.registration).sent_refunds):
+        source = refunds[-1].source
+        by_online, by_transfer = source is MoneySource.PROVIDER, source is MoneySource.TRANSFER
+    return Details(by_transfer=by_transfer, by_online=by_online, practises=data.registration.is_practice)
 
 
 def _addons(ticket: int, data: NoticeData, kind: NoticeKind) -> tuple[AddOnLine, ...]:
@@ -320,7 +332,7 @@ def _addons(ticket: int, data: NoticeData, kind: NoticeKind) -> tuple[AddOnLine,
     lines: list[AddOnLine] = []
     for seat in registration.seats:
         addon = seat.addon
-        if addon is UNSET or addon.ticket != ticket:
+        if addon is UNSET or addon.ticket != ticket or seat.is_of_former_holder:
             continue
         mark = ""
         concerned = seat.number == data.fact.seat
@@ -380,14 +392,15 @@ def _valid(data: NoticeData, kind: NoticeKind) -> bool:
 
 def _balance(data: NoticeData, kind: NoticeKind, language: str) -> Balance | None:
     """The balance, with the refund that the mail is about unless it was the only one."""
-    found = balance_of(data.registration, data.event, language, data.notice.created_ms)
-    payment = data.registration.payment
-    refunds = (payment.returned or ()) if payment else ()
-    if found is not None and data.person.booked_with_others(data.registration):
-        found = found._replace(booked=True)
-    if found is None or kind is not NoticeKind.REFUNDED or len(refunds) < 2:
-        return found
-    return found._replace(refunded_minor=refunds[-1].amount_minor)
+    buyer, event = data.previous_holder or (None, data.event)
+    balance = balance_of(data.registration, event, language, data.notice.created_ms, buyer)
+    if balance is None:
+        return None
+    refunds = balance.statement.sent_refunds
+    return balance._replace(
+        this_refund_minor=refunds[-1].amount_minor if kind is NoticeKind.REFUNDED and len(refunds) > 1 else 0,
+        booked=buyer is None and data.person.booked_with_others(data.registration),
+    )
 
 
 def _attendee(data: NoticeData, index: int, seat: Seat) -> str:

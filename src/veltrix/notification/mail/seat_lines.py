@@ -5,15 +5,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from veltrix.domain.currencies import SEPA_CURRENCY
 from veltrix.domain.event import BankTransfer, Category, Event, EventStatus
-from veltrix.domain.money.bank_refunds import owed_by_transfer
-from veltrix.domain.money.payers import to_giver_minor
+from veltrix.domain.money.orders import BuyerContact
 from veltrix.domain.money.payment_reference import payment_reference, transfer_code
-from veltrix.domain.money.refunds import may_return_moved, sure_minor, undecided_minor
+from veltrix.domain.money.refunds import may_return_moved
 from veltrix.domain.registration import SEATED, PaymentMethod, Registration
+from veltrix.domain.statement import Statement, holder_statement, order_statement
 from veltrix.formatting.formats import NO_BREAK, amount, format_instant, format_percents, format_price
 from veltrix.formatting.qr_codes import qr_code, ticket_qr_code
-from veltrix.formatting.refund_terms import refund_terms_for, refund_to_previous_holder_text
+from veltrix.formatting.refund_terms import refund_terms_for
 from veltrix.notification.mail import mime
 from veltrix.notification.mail.built_in_texts import BuiltInTexts, MailText
 from veltrix.notification.mail.mime import clean, encoded, in_both, measured
@@ -52,40 +53,39 @@ class AddOnLine(NamedTuple):
 
 
 class Balance(NamedTuple):
-    """What a registration costs and what was paid, in minor units. `deadline` and `reference` are those of a
-    bank transfer. `returned_minor` was given back, and `terms` say what comes back for tickets that are. A
-    mail about one of several refunds says in `refunded_minor` how much that is. `kept_minor` is the part of
-    the total that the organizer keeps of tickets that were given back. `asks_account`: money goes back to an
-    account that people enter on their page. `giver_minor` is for who passed the ticket on. `undecided`:
-    the organizer may still keep it, apart from `sure_minor`. `booked`: other dates may be unpaid too.
-    `at_door`: it is paid there, and the event is not over."""
+    """The recipient's statement, and how to pay. `deadline` and `reference` are those of a bank transfer, and
+    `terms` the refund terms. `this_refund_minor` is set in a mail about one of several refunds. `booked`:
+    other occurrences may be unpaid too. `at_door`: it is paid there, and the event is not over."""
 
-    total_minor: int
-    paid_minor: int
-    currency: str
+    statement: Statement
     method: PaymentMethod
     deadline: str = ""
     reference: str = ""
     terms: str = ""
-    returned_minor: int = 0
-    refunded_minor: int = 0
-    kept_minor: int = 0
-    asks_account: bool = False
-    giver_minor: int = 0
-    undecided: bool = False
-    sure_minor: int = 0
-    booked: bool = False
     at_door: bool = False
+    this_refund_minor: int = 0
+    booked: bool = False
 
     @property
-    def due_minor(self) -> int:
-        """What is still to be paid; negative if a refund is owed."""
-        return self.total_minor - self.paid_minor
-
-    @property
-    def moves(self) -> bool:
+    def has_money(self) -> bool:
         """Whether something is to be paid, or was."""
-        return bool(self.total_minor or self.paid_minor or self.returned_minor)
+        return bool(self.statement.total_minor or self.statement.payments)
+
+    def sums(self) -> dict[str, int]:
+        """The amounts by their label in `words.j2`. The amount due is left out where it is the total."""
+        statement = self.statement
+        is_only_fee = statement.fee_minor == statement.total_minor
+        shows_due = self.method is PaymentMethod.AT_DOOR or statement.payments
+        return {
+            "kept" if is_only_fee else "total": statement.total_minor,
+            "kept_part": 0 if is_only_fee else statement.fee_minor,
+            "paid": statement.received_minor,
+            "returned": statement.refunded_minor,
+            "refunded": self.this_refund_minor,
+            "refund": statement.owed_minor + statement.sending_minor,
+            "undecided": statement.undecided_minor,
+            "at_door" if self.at_door else "due": statement.due_minor if shows_due else 0,
+        }
 
 
 class _Row(NamedTuple):
@@ -102,33 +102,28 @@ class _Row(NamedTuple):
     addon: bool = False
 
 
-def balance_of(registration: Registration, event: Event, language: str, now_ms: int) -> Balance | None:
-    """The balance of a registration; None if it has no payment."""
-    payment = registration.payment
+def balance_of(
+    registration: Registration, event: Event, language: str, now_ms: int, buyer: BuyerContact | None = None
+) -> Balance | None:
+    """The balance of the present holder, or of a `buyer` who transferred the tickets; None without payment.
+
+    Such a buyer pays with their own reference, which is on their invoice, and not at the door.
+    """
+    payment, registrations = registration.payment, [(event, registration)]
     if not payment:
         return None
-    total_minor = registration.total_minor()
-    if event.status is EventStatus.CANCELLED:  # nothing is due, but a part of the price may go back
-        total_minor = min(total_minor, payment.paid_minor)
-    deadline_ms = registration.hold_deadline_ms
-    by_transfer = payment.method is PaymentMethod.TRANSFER
+    statement = (
+        holder_statement(registrations) if buyer is None else order_statement(buyer.order, registrations)
+    )
+    deadline_ms, is_seated = registration.hold_deadline_ms, registration.status in SEATED
+    by_transfer, has_tickets = payment.method is PaymentMethod.TRANSFER, is_seated and buyer is None
     return Balance(
-        total_minor,
-        payment.paid_minor,
-        registration.seats[0].currency,
+        statement,
         payment.method,
         format_instant(deadline_ms, event.spec.time_zone, language) if by_transfer and deadline_ms else "",
-        payment_reference(registration) if by_transfer and registration.status in SEATED else "",
-        _terms(registration, event, language, now_ms)
-        if total_minor and registration.status in SEATED
-        else "",
-        sum(each.amount_minor for each in payment.returned or ()),
-        kept_minor=registration.kept_minor(),
-        asks_account=total_minor < payment.paid_minor and owed_by_transfer(registration) is not None,
-        giver_minor=to_giver_minor(registration),
-        undecided=undecided_minor(registration) > 0,
-        sure_minor=sure_minor(event.spec, registration),
-        at_door=payment.method is PaymentMethod.AT_DOOR and now_ms < event.spec.ends_ms(),
+        payment_reference(registration if buyer is None else buyer.registration) if by_transfer else "",
+        _terms(registration, event, language, now_ms) if statement.total_minor and has_tickets else "",
+        payment.method is PaymentMethod.AT_DOOR and now_ms < event.spec.ends_ms() and buyer is None,
     )
 
 
@@ -207,7 +202,7 @@ class SeatLines:
             return "".join(text), "".join(html)
         if balance is not None:
             self._pay(balance, text, html, notice, pictures)
-        if len(seats) > 1 and not ended and not (balance and balance.moves):
+        if len(seats) > 1 and not ended and not (balance and balance.has_money):
             costs = self._costs(seats)
             if costs:
                 self._sum("total", costs, text, html)
@@ -242,53 +237,24 @@ class SeatLines:
         self, balance: Balance, text: list[str], html: list[str], notice: str, pictures: list[str]
     ) -> None:
         """What it costs, what was paid, and how to pay the rest."""
-        if balance.booked and balance.due_minor > 0:
-            self._pay_together(balance, text, html)
-            return
-        due_minor = balance.due_minor
-        by_transfer = balance.method is PaymentMethod.TRANSFER
-        only_kept = balance.kept_minor == balance.total_minor
-        sums = {"kept": balance.kept_minor} if only_kept else {"total": balance.total_minor}
-        sums |= {"kept_part": 0 if only_kept else balance.kept_minor}
-        sums |= {"paid": balance.paid_minor + balance.returned_minor, "returned": balance.returned_minor}
-        sums["refunded"] = balance.refunded_minor
-        if due_minor < 0:
-            goes = "goes_back" if balance.giver_minor else "refund"
-            sums["undecided" if balance.undecided else goes] = -due_minor
-        elif balance.method is PaymentMethod.AT_DOOR or balance.paid_minor:
-            sums["at_door" if balance.at_door else "due"] = due_minor
+        statement, sums, words = balance.statement, balance.sums(), texts(self._language, "pages")
+        # The amount and reference of one occurrence are not those for a whole booking, which its page shows.
+        pays_together = balance.booked and statement.due_minor > 0
         for label, minor in sums.items():
-            if minor:
-                self._sum(label, amount(minor, balance.currency, self._language), text, html)
-        terms = self._event.spec.payment
-        if due_minor > 0 and by_transfer and terms is not None and terms.transfer is not None:
-            self._transfer(terms.transfer, balance, text, html, notice, pictures)
-        account = ""
-        if due_minor < 0 and balance.undecided:
-            words = texts(self._language, "pages")
-            account = words["refund_mail_if" if balance.asks_account else "owed_undecided"]
-            if balance.sure_minor:
-                sure = amount(balance.sure_minor, balance.currency, self._language)
-                account += " " + words["at_least"].format(amount=sure)
-        elif balance.asks_account:
-            account = texts(self._language, "pages")["refund_mail"]
-        giver = refund_to_previous_holder_text(
-            balance.giver_minor, -due_minor, balance.currency, self._language
-        )
-        self._say((account, giver, balance.terms), text, html)
-
-    def _pay_together(self, balance: Balance, text: list[str], html: list[str]) -> None:
-        """That something is still to be paid, without an amount or a reference: those of one date are not
-        what people pay for all, which only their page knows."""
-        words = texts(self._language, "pages")
-        if paid_minor := balance.paid_minor + balance.returned_minor:
-            self._sum("paid", amount(paid_minor, balance.currency, self._language), text, html)
-        if balance.returned_minor:
-            self._sum(
-                "returned", amount(balance.returned_minor, balance.currency, self._language), text, html
+            if minor and (label in ("paid", "returned") or not pays_together):
+                self._sum(label, amount(minor, statement.currency, self._language), text, html)
+        terms, note = self._event.spec.payment, ""
+        if pays_together:
+            note = (
+                f"{words['pay_at_door_only'] if balance.at_door else ''} {words['several_mail_due']}".strip()
             )
-        way = words["pay_at_door_only"] if balance.at_door else ""
-        self._say((f"{way} {words['several_mail_due']}".strip(), balance.terms), text, html)
+        elif statement.due_minor and balance.reference and terms is not None and terms.transfer is not None:
+            self._transfer(terms.transfer, balance, text, html, notice, pictures)
+        if statement.undecided_minor and not note:
+            note = words["refund_mail_if" if statement.needs_refund_account else "owed_undecided"]
+        elif statement.needs_refund_account and not note:
+            note = words["refund_mail"]
+        self._say((note, balance.terms), text, html)
 
     def _say(self, sentences: Sequence[str], text: list[str], html: list[str]) -> None:
         """A paragraph for each that is not empty."""
@@ -303,9 +269,8 @@ class SeatLines:
         self, account: BankTransfer, balance: Balance, text: list[str], html: list[str],
         notice: str, pictures: list[str],
     ) -> None:  # fmt: skip
-        code = ""
-        if balance.currency == "EUR":
-            code = transfer_code(account, balance.due_minor, balance.reference)
+        due_minor, currency = balance.statement.due_minor, balance.statement.currency
+        code = transfer_code(account, due_minor, balance.reference) if currency == SEPA_CURRENCY else ""
         variant = bool(balance.deadline), bool(code)
         if variant not in self._transfers:
             note = account.instructions
@@ -318,7 +283,7 @@ class SeatLines:
                 "coded": bool(code),
             }
             self._transfers[variant] = self._texts.transfer(self._language, words)
-        due = amount(balance.due_minor, balance.currency, self._language)
+        due = amount(due_minor, currency, self._language)
         values = {"due": due, "deadline": balance.deadline, "reference": balance.reference}
         both = {name: in_both(value, value.replace(NO_BREAK, " ")) for name, value in values.items()}
         template = self._transfers[variant]

@@ -41,7 +41,7 @@ from veltrix.ports.errors import PortError
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
 from veltrix.records.store import RecordStore
-from veltrix.schemas.personal_data import decrypt_registrations
+from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
 from veltrix.web.problems import Problem
 
 KIND: Final = "answers"
@@ -182,6 +182,16 @@ class AnswerRetention:
             if not await self._commands.submit_one(entry, command, version):
                 return False
             version += 1
+        formers = registration.former_holders or ()
+        people = await decrypt_payloads(self._ports.vault, entry.event.id, [former.box for former in formers])
+        for former, person in zip(formers, people, strict=True):
+            if person is None or (stripped := without_answers(person, form)) == person:
+                continue
+            box = await self._encrypt(entry, registration, stripped, former.box)
+            command = RemoveAttendee(registration.id, former.person, box, order=former.order)
+            if not await self._commands.submit_one(entry, command, version):
+                return False
+            version += 1
         return True
 
     async def _reencrypt_command(
@@ -193,13 +203,18 @@ class AnswerRetention:
             (guest_seat,) = (candidate for candidate in registration.seats if candidate.number == seat)
             assert guest_seat.box is not None, "its data was read"
             box, person = guest_seat.box, person if guest_seat.person is UNSET else guest_seat.person
+        encrypted = await self._encrypt(entry, registration, data, box)
+        return RemoveAttendee(registration.id, person, encrypted, UNSET if seat is None else seat)
+
+    async def _encrypt(
+        self, entry: CachedEvent, registration: Registration, data: Person, replaced: EncryptedPayload
+    ) -> EncryptedPayload:
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         identity, nonce = (
             system_command_id(entry, registration.id, key_id),
             self._submitter.random_bytes.token(NONCE_BYTES),
         )
-        encrypted = encrypt_person(data, key, nonce, entry.event.id, identity, key_id, box.form_version)
-        return RemoveAttendee(registration.id, person, encrypted, UNSET if seat is None else seat)
+        return encrypt_person(data, key, nonce, entry.event.id, identity, key_id, replaced.form_version)
 
     async def _destroy_unused_keys(self, entry: CachedEvent, context: _Context) -> None:
         """Destroy all keys of the event that no registration uses any more."""
@@ -231,9 +246,7 @@ class AnswerRetention:
         while page := await self._ports.queries.registrations(
             Filter(entry.event.id), after, limits.PAGE_MAX_ROWS
         ):
-            for registration in page:
-                used.add(registration.box.key_id)
-                used.update(seat.box.key_id for seat in registration.seats if seat.box is not None)
+            used.update(box.key_id for registration in page for box in registration.boxes())
             after = page[-1].arrival
         return used
 

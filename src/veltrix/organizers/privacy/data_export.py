@@ -49,6 +49,7 @@ from veltrix.schemas.registration_responses import (
     add_details,
     add_holder_balance,
     format_timestamp,
+    hide_former_seats,
     hide_other_attendees,
     registration_out,
     row_out,
@@ -417,6 +418,8 @@ class PersonalDataExportOperations:
             add_holder_balance(row, entry.event, registration)
         if only is not None:  # by its link
             hide_other_attendees(rows[0], decrypted[0], only)
+        for row, registration in zip(rows, registrations, strict=True):
+            hide_former_seats(row, registration)
         registration_ids = {registration.id for registration in registrations} | {
             registration_id
             for decided in decisions
@@ -524,8 +527,7 @@ class PersonalDataExportOperations:
             registration = fact.fact.registration
             assert registration is not None, "somebody received a ticket"
         key_id = split_keys(decision.key_id)[0]
-        boxes = [registration.box, *(seat.box for seat in registration.seats)]
-        return next((box for box in boxes if box is not None and box.key_id == key_id), None)
+        return next((box for box in registration.boxes() if box.key_id == key_id), None)
 
     async def _notices(
         self, registration: str, person: str, decisions: Iterable[tuple[Decision, NumberedFact | None]]

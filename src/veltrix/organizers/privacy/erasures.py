@@ -8,13 +8,13 @@ re-encrypted without them under a new key.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence, Set
 from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Final
 
 import msgspec
-from msgspec import UNSET
+from msgspec import UNSET, UnsetType
 
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.settings import LiveSettings
@@ -35,9 +35,10 @@ from veltrix.domain.event import Event
 from veltrix.domain.facts import ADDRESS_CORRECTED, NumberedFact
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.money.orders import order_of
+from veltrix.domain.notices import invoices_of
 from veltrix.domain.outcomes import Decision, split_keys
-from veltrix.domain.registration import Registration
-from veltrix.domain.statement import statement_of
+from veltrix.domain.registration import EncryptedPayload, Registration
+from veltrix.domain.statement import orders_statement
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.encoding.wire import WireError, decode_command
 from veltrix.events.operations import load_own_event
@@ -50,7 +51,7 @@ from veltrix.ports.queries import Filter
 from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.registrations.attendee_lookup import EmailMatcher, email_matcher, small_batches
 from veltrix.registrations.transfers import follow_transfers
-from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
+from veltrix.schemas.personal_data import decrypt_payloads
 from veltrix.schemas.registration_requests import Email, email_spellings
 from veltrix.schemas.registration_responses import Erased, KeptInvoice, NotReturned
 from veltrix.web.operations import ORGANIZER, BodySchema, Operation
@@ -224,14 +225,18 @@ class ErasureOperations:
         registrations = await self._ports.queries.registrations(
             Filter(entry.event.id, person=person), -1, limits.PAGE_MAX_ROWS
         )
-        erased.kept_invoices = await self._kept_invoices(registrations) or UNSET
-        erased.not_returned = await self._refunds_due(entry.event, person, registrations) or UNSET
+        for registration in registrations:
+            await self._delete_invoice_request(registration)
+        related = await self._with_transferred(entry.event, person, registrations)
+        orders = {order for registration in related for order in _orders_of(person, registration)}
+        erased.kept_invoices = self._kept_invoices(related, orders) or UNSET
+        erased.not_returned = _refunds_due(entry.event, related, orders) or UNSET
         return json_response(erased, response.status, response.headers)
 
-    async def _refunds_due(
+    async def _with_transferred(
         self, event: Event, person: str, held: Sequence[Registration]
-    ) -> list[NotReturned]:
-        """The person's refunds that are not on their way yet, also for tickets that they transferred."""
+    ) -> list[Registration]:
+        """The person's registrations, and those with tickets that they transferred."""
         queries = self._ports.queries
         registrations = {registration.id: registration for registration in held}
         async for decision, _ in self._history(event.id, person):
@@ -240,31 +245,16 @@ class ErasureOperations:
                 registrations[registration.id] = registration
         for origin in list(registrations.values()):
             registrations |= {target.id: target for target in await follow_transfers(queries, origin)}
-        orders = {
-            order for registration in registrations.values() for order in _orders_of(person, registration)
-        }
-        refunds = []
-        for registration in registrations.values():
-            statement = statement_of(event, registration)
-            amount_minor = sum(
-                line.refundable_minor - line.sending_minor
-                for line in statement.payments
-                if line.payment.payer in orders
-            )
-            if amount_minor and not registration.is_practice:
-                refunds.append(NotReturned(registration.id, amount_minor, statement.currency))
-        return refunds
+        return list(registrations.values())
 
-    async def _kept_invoices(self, registrations: Sequence[Registration]) -> list[KeptInvoice]:
-        """Delete pending invoice requests, and list the issued invoices, which have their own keys and must
-        be retained."""
+    def _kept_invoices(self, registrations: Sequence[Registration], orders: Set[str]) -> list[KeptInvoice]:
+        """The invoices of these orders, which have their own keys and must be retained."""
         years = self._settings.current.invoice_years
-        for registration in registrations:
-            await self._delete_invoice_request(registration)
         return [
             KeptInvoice(invoice.name, registration.kept_until(invoice, years))
             for registration in registrations
-            for invoice in registration.invoices or ()
+            for order in sorted(orders)
+            for invoice in invoices_of(registration, order)
         ]
 
     async def _attribute_keys(self, entry: CachedEvent, email: str, trace: str) -> str:
@@ -371,37 +361,55 @@ class ErasureOperations:
             usage.registration for usage in usages.values() if usage.registration
         ):
             registration = await self._ports.queries.registration(registration_id)
-            if registration is None or registration.box.key_id not in usages:
-                continue
-            (decrypted,) = await decrypt_registrations(self._ports.vault, [registration])
-            if decrypted.person is None:
-                continue
-            if usages[registration.box.key_id].whole:
-                empty_person = Person("", "", decrypted.person.locale)
-                commands.append(
-                    await self._reencrypt_command(entry, registration, search.person, empty_person)
-                )
-            else:
-                remaining = _without_attendee(decrypted.person, search.matches)
-                commands.append(
-                    await self._reencrypt_command(entry, registration, registration.person, remaining)
-                )
-            versions.append(registration.version)
+            if registration is not None and (
+                command := await self._reencryption(entry, registration, search)
+            ):
+                commands.append(command)
+                versions.append(registration.version)
         if commands:
             await self._commands.submit_all(entry, commands, trace, versions)
         return bool(commands)
 
-    async def _reencrypt_command(
-        self, entry: CachedEvent, registration: Registration, person: str, data: Person
-    ) -> RemoveAttendee:
-        """Build the command that replaces a registration's data, under a new key that is attributed to
-        `person`."""
-        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-        identity = system_command_id(entry, registration.id, key_id)
-        nonce, form = self._submitter.random_bytes.token(NONCE_BYTES), registration.box.form_version
-        return RemoveAttendee(
-            registration.id, person, encrypt_person(data, key, nonce, entry.event.id, identity, key_id, form)
-        )
+    async def _reencryption(
+        self, entry: CachedEvent, registration: Registration, search: _KeySearch
+    ) -> RemoveAttendee | None:
+        """The command for the first of the contact and the former holders whose data has to be replaced."""
+        usages = search.keys_to_attribute
+        owners: list[tuple[str | UnsetType, str, EncryptedPayload]] = [
+            (UNSET, registration.person, registration.box),
+            *((former.order, former.person, former.box) for former in registration.former_holders or ()),
+        ]
+        for order, owner, box in owners:
+            usage = usages.get(box.key_id)
+            if usage is None or (usage.whole and order is not UNSET):
+                continue
+            (data,) = await decrypt_payloads(self._ports.vault, entry.event.id, [box])
+            if data is None:
+                continue
+            remaining = (
+                Person("", "", data.locale) if usage.whole else _without_attendee(data, search.matches)
+            )
+            key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
+            identity = system_command_id(entry, registration.id, key_id)
+            nonce = self._submitter.random_bytes.token(NONCE_BYTES)
+            encrypted = encrypt_person(
+                remaining, key, nonce, entry.event.id, identity, key_id, box.form_version
+            )
+            return RemoveAttendee(
+                registration.id, search.person if usage.whole else owner, encrypted, order=order
+            )
+        return None
+
+
+def _refunds_due(event: Event, registrations: Sequence[Registration], orders: Set[str]) -> list[NotReturned]:
+    """The refunds for these orders that are not on their way yet."""
+    refunds = []
+    for registration in registrations:
+        statement = orders_statement(orders, [(event, registration)])
+        amount_minor = statement.refundable_minor - statement.sending_minor
+        if amount_minor and not registration.is_practice:
+            refunds.append(NotReturned(registration.id, amount_minor, statement.currency))
+    return refunds
 
 
 def _orders_of(person: str, registration: Registration) -> Iterator[str]:

@@ -19,6 +19,7 @@ from veltrix.site.registration.email_change import AddressProofs, EmailChangeOpe
 from veltrix.site.registration.invoice_pages import InvoicePages, InvoicePart
 from veltrix.site.registration.mail_preferences import MailPreferencePages
 from veltrix.site.registration.pay_page import PayPages, PracticeCheckoutPages
+from veltrix.site.registration.refund_form import RefundFormLoader
 from veltrix.site.registration.refund_page import RefundAccountPages
 from veltrix.site.registration.refund_status import RefundStatus
 from veltrix.site.registration.registration_page import (
@@ -28,7 +29,7 @@ from veltrix.site.registration.registration_page import (
     SectionLoader,
 )
 from veltrix.site.registration.transfer_page import TicketTransferPages
-from veltrix.site.registration.transferred_payments import TransferredTicketRefundSection
+from veltrix.site.registration.transferred_tickets import TransferredTickets
 from veltrix.site.series.booking_page import BookingPages, BookingPart
 from veltrix.site.series.pass_page import PassPages, PassPart
 from veltrix.site.series.rebooking_page import RebookingPages, RebookingPart
@@ -63,9 +64,6 @@ def site_handlers(base: Foundation, features: Features, pages: Pages) -> list[ob
         ).together,
         "unreached": friends.unreached,
         "refund_failed": refunds.refund_failed,
-        "given": TransferredTicketRefundSection(
-            base.ports.queries, base.booked_occurrences, pages, base.stores.payments
-        ).messages,
         "invoices": InvoicePart(pages, features.invoices).part,
     }
     own_page = RegistrationRenderer(
@@ -81,9 +79,10 @@ def site_handlers(base: Foundation, features: Features, pages: Pages) -> list[ob
             base.waitlists,
             base.stores.payment_accounts,
             base.booked_occurrences,
-            base.refund_accounts,
             refunds,
         ),
+        _transferred_tickets(base),
+        RefundFormLoader(base.refund_accounts, base.booked_occurrences),
         parts,
     )
     return [
@@ -189,7 +188,13 @@ def _registration_pages(
             own_page,
             features.registrations.offers,
         ),
-        RefundAccountPages(base.refund_accounts, pages, own_page),
+        RefundAccountPages(
+            base.refund_accounts,
+            _transferred_tickets(base),
+            RefundFormLoader(base.refund_accounts, base.booked_occurrences),
+            pages,
+            own_page,
+        ),
         EditRegistrationPages(base.ports.vault, base.ports.clock, pages, actions, features.corrections),
         AttendeeBouncePages(base.ports.vault, pages, own_page, features.corrections, friends),
         pay_pages,
@@ -342,6 +347,10 @@ def address_pages(base: Foundation, features: Features, pages: Pages) -> list[ob
             mailer,
         ),
     ]
+
+
+def _transferred_tickets(base: Foundation) -> TransferredTickets:
+    return TransferredTickets(base.ports.queries, base.event_cache, base.booked_occurrences)
 
 
 def _pass_part(base: Foundation, features: Features, pages: Pages) -> PassPart:

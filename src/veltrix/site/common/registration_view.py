@@ -12,52 +12,37 @@ from typing import Any, NamedTuple
 import msgspec
 from msgspec import UNSET
 
-from veltrix.commands.booked_occurrences import BookedOccurrence, total_retainable
+from veltrix.commands.booked_occurrences import BookedOccurrence
 from veltrix.domain import limits
 from veltrix.domain.codes import find_code
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import BankTransfer, Event, EventStatus, QuestionKind, QuestionScope, Window
-from veltrix.domain.money.payers import to_giver_minor
-from veltrix.domain.money.payment_reference import payment_reference
-from veltrix.domain.money.refunds import (
-    back_minor,
-    if_given_back,
-    if_returned,
-    may_return,
-    returnable_minor,
-    sure_minor,
-    undecided_minor,
-)
+from veltrix.domain.currencies import SEPA_CURRENCY
+from veltrix.domain.event import Event, EventStatus, QuestionKind, QuestionScope, Window
+from veltrix.domain.money.refunds import may_return
 from veltrix.domain.passes import is_late, visit_returns_until_ms
 from veltrix.domain.registration import (
     ACTIVE,
     SEATED,
     AddOnStatus,
-    Money,
-    MoneySource,
     PaymentMethod,
     Registration,
     RegistrationStatus,
     Seat,
 )
-from veltrix.formatting.formats import (
-    amount,
-    format_iban,
-    format_instant,
-    format_local_datetime,
-    format_price,
-)
-from veltrix.formatting.refund_terms import refund_terms_for, refund_to_previous_holder_text
+from veltrix.domain.statement import holder_statement
+from veltrix.formatting.formats import format_instant, format_local_datetime, format_price
+from veltrix.formatting.refund_terms import refund_terms_for
 from veltrix.ports.queries import PoolView
 from veltrix.schemas.personal_data import PersonalData
 from veltrix.schemas.registration_responses import arrival_text, is_missing_details
-from veltrix.series.bookings.refund_methods import (
-    describe_refunds_due,
-    refund_method,
-    refunds_due_by_method,
-    sum_refunds_by_day,
-)
 from veltrix.site.common.event_view import bank_transfer_is_late, occurrence_cancelled_text, paragraphs
+from veltrix.site.common.payment_view import (
+    PaymentView,
+    bank_transfer_view,
+    describe_cancellation,
+    payment_view,
+    preview_cancellation,
+)
 from veltrix.site.common.ticket_types import ON_SALE, AppliedCode, CategoryView, CategoryViewBuilder
 from veltrix.texts import texts
 from veltrix.web.links import Links
@@ -99,40 +84,6 @@ class SeatView(NamedTuple):
     addons: list[AddOnView]
     more: list[CategoryView]
     claim: str
-
-
-class PaymentView(NamedTuple):
-    """What the registration costs and how it is paid; amounts are empty if they are zero.
-
-    `kept`: the total is a cancellation fee; `kept_part` is the fee included in the total while some tickets
-    remain. `undecided`: the organizer may still retain the `refund`. `way_back` says how the refund arrives,
-    and `sent` lists the refunds made. `account` is set while a bank transfer is due. `to_giver`: the part of
-    the refund that goes to the previous holder. `door_instead`: a bank transfer may not arrive in time.
-    `dates` lists the occurrences if the sums cover several cancelled ones; `several_ways`: their refunds use
-    different methods.
-    """
-
-    total: str
-    kept: bool
-    kept_part: str
-    paid: str
-    returned: str
-    due: str
-    refund: str
-    undecided: bool
-    way_back: str
-    sent: list[str]
-    at_door: bool
-    online: bool
-    account: BankTransfer | None
-    iban: str
-    reference: str
-    deadline: str
-    instructions: str
-    to_giver: str
-    door_instead: bool
-    dates: list[str]
-    several_ways: bool
 
 
 class PermissionView(NamedTuple):
@@ -215,10 +166,11 @@ class RegistrationViewBuilder:
         self._only_seat = only_seat
         self._waitlist_ahead = ahead
         self._can_change = can_change(registration, event)
+        self._has_payments = holder_statement([(event, registration)]).paid_minor > 0
         self.pools: Sequence[PoolView] = ()
         """The event's free seats, if add-ons can still be added."""
-        self.needs_refund_account, self.refund_iban = False, ""
-        """Whether the refund goes to a bank account that the reader enters, and its IBAN if it is known."""
+        self.refund_iban = ""
+        """The masked account to which a refund by bank transfer goes, if it is known."""
         self.accepts_real_payments = True
         """Whether the organizer can take real online payments, as opposed to practice mode."""
         self.refundable_after_chargeback_minor: int | None = None
@@ -234,7 +186,8 @@ class RegistrationViewBuilder:
         seats = [
             self._seat_view(index, seat)
             for index, seat in enumerate(registration.seats)
-            if seat.addon is UNSET and only_seat in (None, seat.number)
+            if seat.addon is UNSET
+            and (seat.number == only_seat if only_seat else not seat.is_of_former_holder)
         ]
         if only_seat is not None and status in ACTIVE and not seats[0].active:
             status, lead = RegistrationStatus.CANCELLED, self._text["lead_returned"]
@@ -293,95 +246,23 @@ class RegistrationViewBuilder:
         if registration.visit is not UNSET:
             late = is_late(self._event.spec, registration, self._now_ms)
             return text["card_visit_lost" if late else "card_visit_back"]
-        payment = registration.payment
-        if payment is UNSET or not payment.paid_minor:
+        is_cancellable = self._can_change and all(seat.active for seat in seats)
+        if not is_cancellable or registration.payment is UNSET or not self._has_payments:
             return ""
-        numbers = {seat.number for seat in seats}
-        refund_and_fee = back_minor(self._event.spec, registration, numbers, self._now_ms)
-        after_cancellation = if_given_back(self._event.spec, registration, numbers, self._now_ms)
-        currency = registration.seats[0].currency
-        if refund_and_fee is None:
-            message = text["cancel_refund"]
-        elif not refund_and_fee[0]:
-            return text["back_nothing"]
-        elif (
-            self.refundable_after_chargeback_minor is not None
-            and refund_and_fee[0] > self.refundable_after_chargeback_minor
-        ):
-            return text["owed_disputed" if self._only_seat is None else "cancel_refund"]
-        else:
-            refund, fee = (amount(minor, currency, self._language) for minor in refund_and_fee)
-            method = refund_method(after_cancellation)
-            message = text[f"back_{method}"].format(amount=refund)
-            if method == "transfer" and self.needs_refund_account:
-                account_text = text["refund_goes"].format(iban=mask_iban(self.refund_iban))
-                message += " " + (account_text if self.refund_iban else text["refund_asks"])
-            if refund_and_fee[1]:
-                message += " " + text["back_kept"].format(amount=fee)
+        preview = preview_cancellation(
+            self._event, registration, {seat.number for seat in seats}, self._now_ms
+        )
         if self._only_seat is not None:
-            return f"{message} {text['back_to_giver']}"
-        previous_holder_minor = to_giver_minor(after_cancellation) - to_giver_minor(registration)
-        refund_total_minor = (
-            min(payment.paid_minor, registration.total_minor()) - after_cancellation.total_minor()
-        )
-        previous_holder_text = refund_to_previous_holder_text(
-            previous_holder_minor, refund_total_minor, currency, self._language
-        )
-        return f"{message} {previous_holder_text}".rstrip()
-
-    def _previous_holder_refund_text(self) -> str:
-        """Describe the part of the refund that goes to the previous holder, who paid for the ticket. For a
-        cancelled event, a full refund is assumed."""
-        registration = self._registration
-        if self._event.status is EventStatus.CANCELLED:
-            registration = if_returned(registration, cancelled=True)
-        refund_total_minor = (
-            0
-            if registration.payment is UNSET
-            else registration.payment.paid_minor - registration.total_minor()
-        )
-        return refund_to_previous_holder_text(
-            to_giver_minor(registration), refund_total_minor, registration.seats[0].currency, self._language
-        )
-
-    def _refund_method_text(self, due_minor: int) -> str:
-        """Describe how and to whom a refund that is due is paid. For cancelled tickets and cancelled events,
-        the organizer may still have to decide on it."""
-        text, registration = self._text, self._registration
-        if due_minor < 0:
-            due_by_method = refunds_due_by_method(
-                occurrence.registration for occurrence in self.summed_occurrences
-            )
-            method = next(iter(due_by_method), refund_method(registration))
-            undecided = self._is_undecided()
-            message: str = text["owed_undecided" if undecided else f"owed_{method}"]
-            if len(due_by_method) > 1 and not undecided:
-                message = describe_refunds_due(due_by_method, registration.seats[0].currency, self._language)
-            guaranteed_minor = sure_minor(self._event.spec, registration)
-            if undecided and len(self.summed_occurrences) > 1:
-                guaranteed_minor = -due_minor - total_retainable(self.summed_occurrences)
-            if guaranteed_minor:
-                guaranteed = amount(guaranteed_minor, registration.seats[0].currency, self._language)
-                message += " " + text["at_least"].format(amount=guaranteed)
-            return f"{message} {self._previous_holder_refund_text()}".rstrip()
-        cancelled = self._event.status is EventStatus.CANCELLED
-        return text["owed_undecided"] if cancelled and returnable_minor(registration, cancelled=True) else ""
-
-    def _is_undecided(self) -> bool:
-        """Whether the organizer has yet to decide on a refund for any of the occurrences shown."""
-        return any(undecided_minor(occurrence.registration) for occurrence in self.summed_occurrences)
-
-    def _refund_history(self, refunds: Sequence[Money]) -> Iterator[str]:
-        """One sentence for each refund made. Refunds from before rules version 7 have no time and are left
-        out."""
-        text, zone, currency = self._text, self._event.spec.time_zone, self._registration.seats[0].currency
-        text_keys = {MoneySource.PROVIDER: "sent_online", MoneySource.TRANSFER: "sent_transfer"}
-        for refund in sum_refunds_by_day(refunds, zone) if len(self.summed_occurrences) > 1 else refunds:
-            if refund.at_ms is not UNSET:
-                yield text[text_keys.get(refund.source, "sent_by_hand")].format(
-                    amount=amount(refund.amount_minor, currency, self._language),
-                    time=format_instant(refund.at_ms, zone, self._language),
-                )
+            return text["back_to_payer" if preview.refunds_anything else "back_nothing"]
+        limit_minor = self.refundable_after_chargeback_minor
+        if limit_minor is not None and preview.refunds.total() > limit_minor:
+            return text["owed_disputed"]
+        account_hint = ""
+        if self.refund_iban:
+            account_hint = text["refund_goes"].format(iban=self.refund_iban)
+        elif seats[0].currency == SEPA_CURRENCY:
+            account_hint = text["refund_asks"]
+        return describe_cancellation(preview, seats[0].currency, account_hint, self._language)
 
     def _permissions(self) -> Iterator[PermissionView]:
         """The consent questions that the reader may answer."""
@@ -462,7 +343,9 @@ class RegistrationViewBuilder:
         addons = [
             other
             for other in registration.seats
-            if other.addon is not UNSET and other.addon.ticket == seat.number
+            if other.addon is not UNSET
+            and other.addon.ticket == seat.number
+            and not other.is_of_former_holder
         ]
         category_order = [category.key for category in event.spec.categories]
         addons.sort(
@@ -584,70 +467,37 @@ class RegistrationViewBuilder:
         ]
 
     def _payment_view(self) -> PaymentView | None:
-        """What it costs and how it is paid; None if it is free."""
+        """What the holder's seats cost and how they are paid; None if they are free."""
         registration, language, spec = self._registration, self._language, self._event.spec
+        statement = holder_statement((event, booked) for booked, event in self.summed_occurrences)
+        is_cancelled = self._event.status is EventStatus.CANCELLED
+        is_open = is_cancelled and statement.total_minor > statement.fee_minor
+        open_lines = [
+            line for line in statement.payments if is_open and line.held_minor > line.refundable_minor
+        ]
+        paid_by_holder = any(not line.by_previous_holder for line in open_lines)
+        view = payment_view(statement, spec.time_zone, language, awaits_decision=paid_by_holder)
         payment = registration.payment
-        registrations = [occurrence.registration for occurrence in self.summed_occurrences]
-        payments = [booked.payment for booked in registrations if booked.payment is not UNSET]
-        total_minor = sum(booked.total_minor() for booked in registrations)
-        paid_minor = sum(booked_payment.paid_minor for booked_payment in payments)
-        if self._event.status is EventStatus.CANCELLED:  # nothing is due for a cancelled event
-            total_minor = min(total_minor, paid_minor)
-        refunds = [refund for booked_payment in payments for refund in booked_payment.returned or ()]
-        refunded_minor = sum(refund.amount_minor for refund in refunds)
-        if not total_minor and not paid_minor and not refunded_minor:
-            return None
-        currency = registration.seats[0].currency
-
-        def format_positive(minor: int) -> str:
-            return amount(minor, currency, language) if minor > 0 else ""
-
-        due_minor = 0 if payment is UNSET else total_minor - paid_minor
-        terms = spec.payment.transfer if spec.payment else None
-        at_door = payment is not UNSET and payment.method is PaymentMethod.AT_DOOR
-        owes = due_minor > 0 and registration.status in SEATED
-        online = owes and spec.payment is not None and spec.payment.online is not None
+        if view is None or payment is UNSET:  # without payment terms, nothing is collected here
+            return view and view._replace(due="")
+        owes = statement.due_minor > 0 and registration.status in SEATED
         is_real = registration.status is RegistrationStatus.CONFIRMED or bool(registration.invoices)
-        if is_real and not registration.is_practice:
-            online = online and self.accepts_real_payments
-        by_bank_transfer = payment is not UNSET and payment.method is PaymentMethod.TRANSFER
-        account = terms if owes and by_bank_transfer else None
-        deadline_ms, note = registration.hold_deadline_ms, terms.instructions if terms else None
-        return PaymentView(
-            format_positive(total_minor),
-            registration.status not in SEATED,
-            format_positive(registration.kept_minor()) if registration.status in SEATED else "",
-            format_positive(paid_minor + refunded_minor),
-            format_positive(refunded_minor),
-            format_positive(due_minor),
-            format_positive(-due_minor),
-            self._is_undecided(),
-            "" if payment is UNSET else self._refund_method_text(due_minor),
-            list(self._refund_history(refunds)),
-            at_door and self._now_ms < spec.ends_ms() and self._event.status is not EventStatus.ENDED,
-            online,
-            account,
-            "" if account is None else format_iban(account.iban),
-            "" if account is None else payment_reference(registration),
-            "" if deadline_ms is None else format_instant(deadline_ms, spec.time_zone, language),
-            "" if note is None else note.best(language),
-            self._previous_holder_refund_text(),
-            account is not None
-            and bool(spec.payment and spec.payment.at_door)
+        is_payable_online = self.accepts_real_payments or registration.is_practice or not is_real
+        transfer = None
+        if owes and payment.method is PaymentMethod.TRANSFER:
+            transfer = bank_transfer_view(spec, registration, registration.hold_deadline_ms, language)
+        is_over = self._now_ms >= spec.ends_ms() or self._event.status is EventStatus.ENDED
+        starts = [occurrence.event.spec.starts_local for occurrence in self.summed_occurrences]
+        to_payer = "back_rest_to_payer" if paid_by_holder else "back_to_payer"
+        return view._replace(
+            transfer=transfer,
+            to_payer=self._text[to_payer] if any(line.by_previous_holder for line in open_lines) else "",
+            at_door=payment.method is PaymentMethod.AT_DOOR and not is_over,
+            online=owes and bool(spec.payment and spec.payment.online) and is_payable_online,
+            door_instead=bool(transfer and spec.payment and spec.payment.at_door)
             and bank_transfer_is_late(spec, self._now_ms),
-            [
-                format_local_datetime(occurrence.event.spec.starts_local, language)
-                for occurrence in self.summed_occurrences
-            ]
-            if len(registrations) > 1
-            else [],
-            len(refunds_due_by_method(registrations)) > 1,
+            dates=tuple(format_local_datetime(start, language) for start in starts if len(starts) > 1),
         )
-
-
-def mask_iban(iban: str) -> str:
-    """The first and last four characters of an IBAN: enough for its owner to recognize it."""
-    return f"{iban[:4]} … {iban[-4:]}"
 
 
 def group_operations(description: dict[str, Any]) -> list[tuple[str, list[dict[str, Any]]]]:

@@ -1,4 +1,4 @@
-"""Handles the form on a registration's page in which the contact enters the bank account for a refund."""
+"""Handles the form on a registration's page in which a payer enters the bank account for a refund."""
 
 from __future__ import annotations
 
@@ -7,7 +7,9 @@ from urllib.parse import quote
 from veltrix.payments.bank.refund_accounts import RefundAccounts
 from veltrix.payments.bank.refund_file_operations import account_of
 from veltrix.site.common.pages import Pages
+from veltrix.site.registration.refund_form import RefundFormLoader
 from veltrix.site.registration.registration_page import RegistrationRenderer
+from veltrix.site.registration.transferred_tickets import TransferredTickets
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import html_page
 from veltrix.web.problems import Problem
@@ -16,9 +18,16 @@ from veltrix.web.requests import HttpRequest, HttpResponse
 
 class RefundAccountPages:
     def __init__(
-        self, accounts: RefundAccounts, pages: Pages, registration_pages: RegistrationRenderer
+        self,
+        accounts: RefundAccounts,
+        transferred: TransferredTickets,
+        forms: RefundFormLoader,
+        pages: Pages,
+        registration_pages: RegistrationRenderer,
     ) -> None:
         self._accounts = accounts
+        self._transferred = transferred
+        self._forms = forms
         self._pages = pages
         self._registration_pages = registration_pages
 
@@ -27,12 +36,15 @@ class RefundAccountPages:
         """The form's URL was opened with GET: redirect to the registration."""
         return self._pages.redirect(request, f"/r/{quote(request.params['link'])}")
 
-    @html_page("POST", "/r/{link}/refund-account", "refundAccountForm", Audience.CONTACT)
+    @html_page(
+        "POST", "/r/{link}/refund-account", "refundAccountForm", Audience.CONTACT | Audience.FORMER_HOLDER
+    )
     async def save(self, request: HttpRequest) -> HttpResponse:
         values, subject = await self._pages.read_registration_form(request)
         try:
             account = account_of(values.get("account_holder", ""), values.get("iban", ""))
-            await self._accounts.enter(subject.registration, account, subject.order)
+            form = await self._forms.load(subject, await self._transferred.of(subject))
+            await self._accounts.enter((form or subject).registration, account, subject.order)
         except Problem as problem:
             return await self._registration_pages.page(request, subject, problem=problem, typed=values)
         return self._pages.redirect(request, f"/r/{subject.link}", "&done=refund_account")

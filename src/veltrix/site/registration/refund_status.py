@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from msgspec import UNSET
+from collections.abc import Iterable
 
 from veltrix.commands.booked_occurrences import BookingLookup
-from veltrix.domain.registration import MoneySource, PaymentState, Registration
+from veltrix.domain.registration import MoneySource
+from veltrix.domain.statement import PaymentLine, holder_statement, statement_of
 from veltrix.payments.online.records import PaymentRecord
 from veltrix.records.store import RecordStore
 from veltrix.registrations.actions import RegistrationAccess
@@ -22,23 +23,25 @@ class RefundStatus:
     async def refund_failed(self, _: HttpRequest, subject: RegistrationAccess) -> str:
         """The key of the text that explains why an online refund failed; empty if none did."""
         for registration, event in await self._booked_occurrences.cancelled_with(subject.registration):
-            if registration.payment_state() is PaymentState.REFUND_OWED:
-                for payment in await self._online_payments(event.organizer, registration):
-                    if payment.has_failed(registration.id):
-                        return "owed_disputed" if payment.disputed else "owed_otherwise"
+            owed = [line for line in holder_statement([(event, registration)]).payments if line.owed_minor]
+            for payment in await self._online_payments(event.organizer, owed):
+                if payment.has_failed(registration.id):
+                    return "owed_disputed" if payment.disputed else "owed_otherwise"
         return ""
 
     async def refundable_after_chargeback_minor(self, subject: RegistrationAccess) -> int | None:
         """The amount still refundable online after a chargeback; None if there was no chargeback."""
-        payments = await self._online_payments(subject.entry.event.organizer, subject.registration)
+        event = subject.entry.event
+        held = [line for line in statement_of(event, subject.registration).payments if line.held_minor]
+        payments = await self._online_payments(event.organizer, held)
         if not any(payment.withdrawn_minor for payment in payments):
             return None
         return sum(payment.returnable_minor for payment in payments)
 
-    async def _online_payments(self, organizer: str, registration: Registration) -> list[PaymentRecord]:
-        """The online payments that paid for a registration."""
-        payment = registration.payment
-        money = () if payment is UNSET else payment.money or ()
-        ids = dict.fromkeys(entry.reference for entry in money if entry.source is MoneySource.PROVIDER)
-        records = [await self._records.get(organizer, payment_id) for payment_id in ids]
+    async def _online_payments(self, organizer: str, lines: Iterable[PaymentLine]) -> list[PaymentRecord]:
+        records = [
+            await self._records.get(organizer, line.payment.reference)
+            for line in lines
+            if line.payment.source is MoneySource.PROVIDER
+        ]
         return [record.value for record in records if record is not None]

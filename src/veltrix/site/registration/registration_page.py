@@ -1,5 +1,6 @@
 """The page behind the secret link of a registration or a single ticket, and its forms to confirm, cancel and
-add add-ons. Other features, such as invoices and passes, add their sections with `add_part`.
+add add-ons. Other features, such as invoices and passes, add their sections as `parts`. The order link of
+somebody who transferred the registration leads to a page with only their order.
 
 After an action, the redirect carries `done=…`, which selects the confirmation message.
 """
@@ -7,7 +8,7 @@ After an action, the redirect carries `done=…`, which selects the confirmation
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
-from typing import Final
+from typing import Any, Final
 from urllib.parse import quote
 
 from msgspec import UNSET
@@ -20,24 +21,29 @@ from veltrix.commands.waitlist_positions import WaitlistPositions
 from veltrix.domain.commands import Cancel, ChooseAddOn, Command, ConfirmHold
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventStatus
-from veltrix.domain.registration import PaymentState, Registration, RegistrationStatus, Seat
+from veltrix.domain.registration import FormerHolder, Registration, RegistrationStatus, Seat
+from veltrix.domain.statement import holder_statement
 from veltrix.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
-from veltrix.payments.bank.refund_accounts import RefundAccounts, transfer_lines
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.ports.queries import Queries
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
-from veltrix.records.refund_accounts import NO_ACCOUNT, BankAccount
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.schemas.email_typos import suggest_email_correction
-from veltrix.schemas.personal_data import decrypt_registrations
+from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
 from veltrix.site.common.event_view import event_view
 from veltrix.site.common.forms import faults_by_field, is_decided
 from veltrix.site.common.pages import Pages
-from veltrix.site.common.registration_view import RegistrationViewBuilder, can_change, offers_addons
+from veltrix.site.common.registration_view import (
+    RegistrationViewBuilder,
+    can_change,
+    offers_addons,
+)
 from veltrix.site.event.recent_registrations import RecentRegistrationCookie
+from veltrix.site.registration.refund_form import RefundForm, RefundFormLoader
 from veltrix.site.registration.refund_status import RefundStatus
+from veltrix.site.registration.transferred_tickets import TransferredTickets, transferred_view
 from veltrix.site.tickets.ticket_page import should_show_tickets_first
 from veltrix.texts import texts
 from veltrix.wallets.device_detection import wallets_for_device
@@ -57,6 +63,7 @@ _STATUS_AFTER_ACTION: Final = {
     "paid": RegistrationStatus.CONFIRMED,
 }
 """The status that a registration has after these actions."""
+_ORDER_ACTIONS: Final = ("refund_account", "invoice")
 _UNPAID_ACTIONS: Final = ("unpaid", "paying", "unopened")
 _HIDDEN_IF_EVENT_CANCELLED: Final = (*_UNPAID_ACTIONS, "paid", "confirm", "visit", "date", "addons")
 """Actions whose confirmation message would be wrong for a cancelled event, whose registrations keep their
@@ -78,7 +85,6 @@ class RegistrationViewLoader:
         waitlists: WaitlistPositions,
         online_sales: OnlineSales,
         booked_occurrences: BookingLookup,
-        refund_accounts: RefundAccounts,
         refunds: RefundStatus,
     ) -> None:
         self._queries = queries
@@ -86,7 +92,6 @@ class RegistrationViewLoader:
         self._links = links
         self._waitlists = waitlists
         self._online_sales = online_sales
-        self._refund_accounts = refund_accounts
         self._booked_occurrences = booked_occurrences
         self._refunds = refunds
 
@@ -121,17 +126,9 @@ class RegistrationViewLoader:
             viewer.pools = () if view is None else view.pools
         return viewer
 
-    async def refund_account(
-        self, subject: RegistrationAccess, viewer: RegistrationViewBuilder
-    ) -> tuple[BankAccount | None, bool]:
-        """The bank account for a refund that is owed, and whether it can no longer be changed. Also lets
-        `viewer` ask for an account."""
-        if subject.seat is not None or not any(map(transfer_lines, viewer.summed_occurrences)):
-            return None, False
-        view = await self._refund_accounts.view(subject.registration)
-        account = view.account or NO_ACCOUNT
-        viewer.needs_refund_account, viewer.refund_iban = view.applies, account.iban
-        return account if view.is_needed else None, view.is_fixed
+    async def name_of_former_holder(self, subject: RegistrationAccess, former: FormerHolder) -> str:
+        (person,) = await decrypt_payloads(self._vault, subject.registration.event, [former.box])
+        return "" if person is None else person.name
 
 
 class RegistrationRenderer:
@@ -146,6 +143,8 @@ class RegistrationRenderer:
         notification: NotificationPorts | None,
         pages: Pages,
         viewers: RegistrationViewLoader,
+        transferred: TransferredTickets,
+        refund_forms: RefundFormLoader,
         parts: Mapping[str, SectionLoader],
     ) -> None:
         self._clock = clock
@@ -154,6 +153,8 @@ class RegistrationRenderer:
         self._notification = notification
         self._pages = pages
         self._viewers = viewers
+        self._transferred = transferred
+        self._refund_forms = refund_forms
         self._parts = parts
 
     async def page(
@@ -167,42 +168,67 @@ class RegistrationRenderer:
         """Render the page with a message or a problem. `typed` holds the form values to show again."""
         pages = self._pages
         await pages.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
-        registration, event = subject.registration, pages.translated(request, subject.entry.event)
-        language, now_ms = pages.language(request), self._clock.now_ms()
-        viewer = await self._viewers.viewer(subject, event, language, now_ms)
-        refund_account, fixed = await self._viewers.refund_account(subject, viewer)
+        event, language = pages.translated(request, subject.entry.event), pages.language(request)
+        transferred = await self._transferred.of(subject)
+        refund_form = await self._refund_forms.load(subject, transferred)
+        if (former := subject.former_holder) is None:
+            template, values = (
+                "registration.html",
+                await self._holder_values(request, subject, event, refund_form),
+            )
+        else:
+            template, values = "order.html", await self._order_values(request, subject, former)
         errors = (
             {} if problem is None else faults_by_field(translate_faults(problem.errors, language), language)
         )
-        view = viewer.view()
-        trouble = DeliveryProblem.NONE
-        if view.email:
-            trouble = await self._mail_reach.mail_trouble(event.organizer, view.email)
-        parts = {name: await part(request, subject) for name, part in self._parts.items()}
         response = pages.page(
             request,
-            "registration.html",
-            back=refund_account,
-            fixed=fixed,
+            template,
+            **values,
+            transferred=transferred_view(subject, transferred, language),
+            refund_form=refund_form if refund_form and refund_form.is_needed else None,
             typed=typed or {},
             errors=errors,
-            it=view,
-            trouble=trouble.value,
-            better=suggest_email_correction(view.email) if view.may_change else None,
-            changes_address=self._notification is not None and view.may_change,
-            **parts,
-            event=event_view(event, language, now_ms),
+            event=event_view(event, language, self._clock.now_ms()),
             link=subject.link,
-            single=subject.seat,
-            version=registration.version,
             key=pages.new_idempotency_key(),
-            wallets=wallets_for_device(request.headers, self._settings.current.wallets),
             said=message,
             problem=None if problem is None else problem.body(language, request.trace_id),
         )
         if problem is not None:
             response.status = problem.status
         return response
+
+    async def _holder_values(
+        self, request: HttpRequest, subject: RegistrationAccess, event: Event, refund_form: RefundForm | None
+    ) -> dict[str, Any]:
+        viewer = await self._viewers.viewer(
+            subject, event, self._pages.language(request), self._clock.now_ms()
+        )
+        viewer.refund_iban = "" if refund_form is None else refund_form.iban
+        view, trouble = viewer.view(), DeliveryProblem.NONE
+        if view.email:
+            trouble = await self._mail_reach.mail_trouble(event.organizer, view.email)
+        return {
+            **{name: await part(request, subject) for name, part in self._parts.items()},
+            "it": view,
+            "reader_name": view.name,
+            "trouble": trouble.value,
+            "better": suggest_email_correction(view.email) if view.may_change else None,
+            "changes_address": self._notification is not None and view.may_change,
+            "single": subject.seat,
+            "version": subject.registration.version,
+            "wallets": wallets_for_device(request.headers, self._settings.current.wallets),
+        }
+
+    async def _order_values(
+        self, request: HttpRequest, subject: RegistrationAccess, former: FormerHolder
+    ) -> dict[str, Any]:
+        return {
+            "reader_name": await self._viewers.name_of_former_holder(subject, former),
+            "invoices": await self._parts["invoices"](request, subject),
+            "trouble": DeliveryProblem.NONE.value,
+        }
 
 
 class RegistrationPages:
@@ -226,13 +252,16 @@ class RegistrationPages:
         self._payments = payments
         self._renderer = renderer
 
-    @html_page("GET", "/r/{link}", "registrationPage", Audience.HOLDER)
+    @html_page("GET", "/r/{link}", "registrationPage", Audience.HOLDER | Audience.FORMER_HOLDER)
     async def show(self, request: HttpRequest) -> HttpResponse:
         """Show the page. An unclaimed ticket redirects to its form, and on the day of the event the link
         redirects to the tickets."""
         subject = await self._registrations.resolve_for_page(request)
         registration = subject.registration
         query = lenient_query(request.scope)
+        if subject.former_holder is not None:
+            message = self._confirmation(request, subject) if query.get("done") in _ORDER_ACTIONS else ""
+            return await self._renderer.page(request, subject, message)
         await self._payments.poll_soon(subject.entry.event.organizer, registration)
         if subject.is_unclaimed and can_change(registration, subject.entry.event):
             return self._pages.redirect(request, f"/r/{subject.link}/change")
@@ -314,7 +343,9 @@ class RegistrationPages:
             return self._cancellation_message(request, subject, seat) if seat and not seat.active else ""
         if done == "addons" and (seat is None or not seat.active):
             return ""
-        is_due = registration.payment_state() is PaymentState.DUE
+        is_due = bool(
+            registration.payment and holder_statement([(subject.entry.event, registration)]).due_minor
+        )
         if (done in _UNPAID_ACTIONS and not is_due) or (done == "paid" and is_due):
             return ""
         if done in _HIDDEN_IF_EVENT_CANCELLED and subject.entry.event.status is EventStatus.CANCELLED:

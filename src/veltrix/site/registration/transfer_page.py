@@ -19,6 +19,8 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import QuestionScope
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import PaymentMethod, Registration, RegistrationStatus, Seat
+from veltrix.domain.rules.lookup import addon_seats
+from veltrix.domain.statement import unpaid_minor
 from veltrix.formatting.formats import amount
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
@@ -212,7 +214,8 @@ class TicketTransferPages:
         registration = subject.registration
         categories = registration.categories_of(seat.number)
         question_keys = {question.key for question in seat_questions(event.spec.form, categories)}
-        due_minor = _due_minor(registration, seat)
+        numbers = {offered.number for offered in (seat, *addon_seats(registration, seat.number))}
+        due_minor = 0 if registration.payment is UNSET else unpaid_minor(event, registration, numbers)
         at_door = registration.payment is not UNSET and registration.payment.method is PaymentMethod.AT_DOOR
         errors = (
             {} if problem is None else faults_by_field(translate_faults(problem.errors, language), language)
@@ -262,17 +265,3 @@ def _build_transfer_body(
     if faults:
         raise invalid_body(*faults)
     return body
-
-
-def _due_minor(registration: Registration, ticket: Seat) -> int:
-    """What the new holder has to pay: the price less what was paid for this ticket."""
-    if registration.payment is UNSET:
-        return 0
-    transferred_seats = [
-        seat
-        for seat in registration.seats
-        if seat.has_place and (seat is ticket or (seat.addon and seat.addon.ticket == ticket.number))
-    ]
-    price_minor = sum(seat.price_minor for seat in transferred_seats)
-    others_minor = registration.total_minor() - price_minor
-    return price_minor - max(0, min(price_minor, registration.payment.paid_minor - others_minor))

@@ -24,6 +24,7 @@ from veltrix.notification.mail.seat_lines import balance_of
 from veltrix.registrations.transfers import follow_transfers
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+TO_OTHER_PAYER = "The refund of what somebody else paid goes to them, not to you."
 WITH_DINNER = STEPS | {
     "categories": [
         {"key": "std", "price": {"amount_minor": 2500}},
@@ -95,21 +96,19 @@ async def test_the_page_of_who_paid_says_what_became_of_the_money():
             f"/v1/registrations/{registration}/transfer", json=BO | {"seat": seat["number"]}
         )
         assert given.status_code == 200, given.text
-        assert "that you had paid" not in (await house.public.get(page)).text
+        assert "You get back" not in (await house.public.get(page)).text
         listed = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         (holder,) = [each["id"] for each in listed if each["contact"]["name"] == "Bo"]
         await house.organizer.post(f"/v1/registrations/{holder}/cancel")
         await refund_recorded(house, provider, payment, 1250)  # as was promised
         text = html.unescape((await house.public.get(page)).text)
-        assert "A ticket that you had paid and passed on was cancelled." in text
-        assert (
-            "The organizer still has to decide how much of the €12.50 that you had paid comes back." in text
-        )
+        assert "Tickets that you passed on" in text
+        assert "<dt>Not decided yet</dt><dd>€12.50</dd>" in text
         returned = await house.organizer.post(f"/v1/registrations/{holder}/money-returns", json={})
         assert returned.status_code == 200, returned.text
         await refund_recorded(house, provider, payment, 2500)
         text = html.unescape((await house.public.get(page)).text)
-        assert text.count("€12.50 that you had paid was sent back on") == 2
+        assert "<dt>Sent back</dt><dd>€25.00</dd>" in text
         assert "Bo" not in re.sub(r"<[^>]*>", "", text)
 
 
@@ -135,7 +134,9 @@ async def test_an_extra_goes_back_to_the_card_of_the_holder_who_paid_it():
         event = await house.open_event(payment={"online": {}}, **WITH_DINNER)
         link, adas, bos = await with_own_dinner(house, provider, event)
         page = (await house.public.get(f"/r/{link}?lang=en")).text
-        assert "Of what comes back, somebody else paid €12.50:" in page
+        assert "€5.00 comes back by itself" in page
+        assert TO_OTHER_PAYER in page
+        assert "€12.50" not in page
         assert "Somebody else paid for this ticket" not in page
         found = (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]
         await give_back(house, link, found["seats"][1]["number"])
@@ -145,7 +146,7 @@ async def test_an_extra_goes_back_to_the_card_of_the_holder_who_paid_it():
         (after,) = [each.registration for each in facts if each.kind == "registration.seat_cancelled"]
         held = (await house.service.base.event_cache.latest(event)).event
         balance = balance_of(after, held, "en", house.clock.now_ms())
-        assert (balance.due_minor, balance.giver_minor) == (-500, 0)
+        assert balance.sums()["refund"] == 500
 
 
 async def test_both_payers_get_their_part_after_another_date_was_taken():
@@ -155,7 +156,7 @@ async def test_both_payers_get_their_part_after_another_date_was_taken():
         link, adas, bos = await with_own_dinner(house, provider, events[0])
         moved = await take(house, link, events[1])
         (link,) = re.findall(r"/r/(\w+)", moved.headers["location"])
-        assert "somebody else paid €12.50:" in (await house.public.get(f"/r/{link}?lang=en")).text
+        assert TO_OTHER_PAYER in (await house.public.get(f"/r/{link}?lang=en")).text
         await give_back(house, link)
         await gone_back(provider, adas, 1250)
         await gone_back(provider, bos, 500)
@@ -172,10 +173,10 @@ async def test_who_paid_reads_of_no_refund_when_the_ticket_takes_another_date():
             base.ports.queries, await base.ports.queries.registration(registration)
         )
         moved = await take(house, base.signer.link(bo.id, bo.holder), events[1])
-        assert "that you had paid" not in (await house.public.get(f"/r/{link}?lang=en")).text
+        assert "get back" not in (await house.public.get(f"/r/{link}?lang=en")).text
         await give_back(house, re.findall(r"/r/(\w+)", moved.headers["location"])[0])
         await refund_recorded(house, provider, payment, 1250)
-        assert "€12.50 that you had paid was sent back" in (await house.public.get(f"/r/{link}?lang=en")).text
+        assert "€12.50 was sent back" in (await house.public.get(f"/r/{link}?lang=en")).text
 
 
 @pytest.mark.parametrize("rules", [10, NEWEST_RULES])

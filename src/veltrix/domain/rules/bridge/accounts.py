@@ -129,6 +129,12 @@ def previous_order(registration: Registration) -> str:
     return order_of_holder(registration, 1 if is_first else 0)
 
 
+def is_first_buyer(registration: Registration, order: str) -> bool:
+    """Whether the buyer of this order made the registration, and did not receive its tickets."""
+    is_received = registration.payment is not UNSET and registration.payment.bought_ms is not UNSET
+    return not is_received and order == order_of_holder(registration, 1)
+
+
 def order_of_invoice(registration: Registration, invoice: Invoice) -> str:
     if invoice.order is not UNSET:
         return invoice.order

@@ -1,0 +1,41 @@
+"""Finds the previous holders who are notified of a refund or an invoice (`domain/notices.py`).
+
+Such a notice belongs to the registration that has its recipient's name and address. That may be another one
+than the fact's, even of another occurrence. So their erasure ends the notice, and that of the new holder does
+not.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from veltrix.domain.account import Buyer
+from veltrix.domain.facts import Fact
+from veltrix.domain.money.orders import BuyerContact, buyer_in
+from veltrix.domain.notices import Addressee, buyer_notices
+from veltrix.ports.queries import Queries
+
+
+async def previous_holder_addressees(
+    queries: Queries, fact: Fact, holders: Sequence[Addressee]
+) -> list[Addressee]:
+    """Each previous holder once, unless they are among the `holders` who are notified of the fact."""
+    addressees: list[Addressee] = []
+    for kind, buyer in buyer_notices(fact):
+        contact = await find_previous_holder(queries, fact, buyer)
+        if contact is not None and all(
+            other.recipient != contact.person for other in (*holders, *addressees)
+        ):
+            addressees.append(Addressee(kind, contact.registration, contact.box.key_id, contact.person))
+    return addressees
+
+
+async def find_previous_holder(queries: Queries, fact: Fact, buyer: Buyer) -> BuyerContact | None:
+    """Their present data. A replica may be behind the fact, and still have them as the holder."""
+    versions = [
+        registration
+        for registration in (fact.registration, await queries.registration(buyer.registration))
+        if registration is not None and registration.id == buyer.registration
+    ]
+    latest = max(versions, key=lambda registration: registration.version, default=None)
+    return None if latest is None else buyer_in(latest, buyer.order)

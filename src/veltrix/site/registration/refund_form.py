@@ -1,0 +1,60 @@
+"""Loads the form in which a payer enters the account for refunds by bank transfer. An order has one account,
+for the reader's own tickets and for those that they transferred."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from msgspec import UNSET
+
+from veltrix.commands.booked_occurrences import BookingLookup
+from veltrix.domain.registration import Registration
+from veltrix.domain.statement import order_statement
+from veltrix.payments.bank.refund_accounts import RefundAccounts, transfer_lines
+from veltrix.registrations.actions import RegistrationAccess
+from veltrix.site.registration.transferred_tickets import OrderPart
+
+
+class RefundForm(NamedTuple):
+    """`registration` has the money. `iban` is masked, or empty if it is unknown. `is_needed`: some of the
+    money is refundable. `is_fixed`: the account cannot be changed any more. `is_own`: the reader holds that
+    registration."""
+
+    registration: Registration
+    iban: str
+    is_needed: bool
+    is_fixed: bool
+    is_own: bool
+
+
+class RefundFormLoader:
+    def __init__(self, accounts: RefundAccounts, booked_occurrences: BookingLookup) -> None:
+        self._accounts = accounts
+        self._booked_occurrences = booked_occurrences
+
+    async def load(self, subject: RegistrationAccess, transferred: Sequence[OrderPart]) -> RefundForm | None:
+        """The form for the most urgent refund; None if none would be a bank transfer to the reader."""
+        registrations = [(part.registration, False) for part in transferred if _needs_account(part)]
+        is_contact = subject.seat is None and subject.former_holder is None
+        own = await self._booked_occurrences.cancelled_with(subject.registration) if is_contact else []
+        if any(map(transfer_lines, own)):
+            registrations.insert(0, (subject.registration, True))
+        forms = []
+        for registration, is_own in registrations:
+            view = await self._accounts.view(registration, subject.order)
+            iban = "" if view.account is None else _masked(view.account.iban)
+            forms.append(RefundForm(registration, iban, view.is_needed, view.is_fixed, is_own))
+        return min(forms, key=lambda form: (not form.is_needed, form.is_fixed, bool(form.iban)), default=None)
+
+
+def _needs_account(part: OrderPart) -> bool:
+    """Where the previous holder was not recorded, the present one names the account (`refund_recipient`)."""
+    account = part.registration.account
+    is_recorded = account is not UNSET and any(buyer.order == part.order for buyer in account.buyers)
+    return is_recorded and order_statement(part.order, [(part.event, part.registration)]).needs_refund_account
+
+
+def _masked(iban: str) -> str:
+    """Enough of an IBAN for its owner to recognize it."""
+    return f"{iban[:4]} … {iban[-4:]}"

@@ -1,0 +1,93 @@
+"""What a previous holder sees of the tickets that they transferred: their order's charges, payments and
+refunds there, wherever the tickets have gone since, and nothing of the new holders."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from msgspec import UNSET
+
+from veltrix.commands.booked_occurrences import BookingLookup
+from veltrix.commands.event_cache import EventCache
+from veltrix.domain import limits
+from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.registration import Registration
+from veltrix.domain.rules.bridge.accounts import is_first_buyer, previous_order
+from veltrix.domain.statement import orders_statement
+from veltrix.ports.queries import Queries
+from veltrix.registrations.actions import RegistrationAccess
+from veltrix.registrations.transfers import transferred_registration_ids
+from veltrix.site.common.payment_view import PaymentView, bank_transfer_view, payment_view
+
+
+class OrderPart(NamedTuple):
+    """A registration, and the id that the reader's order has in it."""
+
+    event: Event
+    registration: Registration
+    order: str
+
+
+class TransferredTickets:
+    def __init__(self, queries: Queries, event_cache: EventCache, booked_occurrences: BookingLookup) -> None:
+        self._queries = queries
+        self._event_cache = event_cache
+        self._booked_occurrences = booked_occurrences
+
+    async def of(self, subject: RegistrationAccess) -> list[OrderPart]:
+        """The registrations of other holders in which the reader's order has or had tickets."""
+        if subject.seat is not None or subject.registration.payment is UNSET:
+            return []
+        origin = OrderPart(subject.entry.event, subject.registration, subject.order)
+        parts = [origin] if subject.former_holder else await self._split_from(origin, is_origin=True)
+        for part in parts:
+            if len(parts) < limits.TRANSFERS_FOLLOWED_MAX:
+                is_origin = part is origin
+                parts += await self._split_from(part, is_origin=is_origin) + await self._rebooked_from(part)
+        return parts
+
+    async def _split_from(self, source: OrderPart, *, is_origin: bool) -> list[OrderPart]:
+        """Rules 10 and earlier did not record who transferred a ticket. That is certain only for a first
+        buyer's own transfers."""
+        parts = []
+        for registration_id in transferred_registration_ids(source.registration):
+            received = await self._queries.registration(registration_id)
+            if received is None:
+                continue
+            buyers = () if received.account is UNSET else received.account.buyers
+            if any(buyer.order == source.order for buyer in buyers):
+                parts.append(OrderPart(source.event, received, source.order))
+            elif is_origin and is_first_buyer(source.registration, source.order):
+                parts.append(OrderPart(source.event, received, previous_order(received)))
+        return parts
+
+    async def _rebooked_from(self, source: OrderPart) -> list[OrderPart]:
+        account, order = source.registration.account, source.order
+        if account is UNSET:
+            organizer = source.event.organizer
+            rebooked = await self._booked_occurrences.current_registration(organizer, source.registration.id)
+            order = order if rebooked is None else previous_order(rebooked)
+        else:
+            rebooked = await self._queries.registration(account.rebooked.to) if account.rebooked else None
+        if rebooked is None or rebooked.id == source.registration.id:
+            return []
+        return [OrderPart((await self._event_cache.find(rebooked.event)).event, rebooked, order)]
+
+
+def transferred_view(
+    subject: RegistrationAccess, parts: Sequence[OrderPart], language: str
+) -> PaymentView | None:
+    """The reader pays with their own reference, which is on their invoice and leads to these tickets."""
+    spec, orders = subject.entry.event.spec, {part.order for part in parts}
+    statement = orders_statement(orders, [(part.event, part.registration) for part in parts])
+    cancelled = orders_statement(
+        orders,
+        [(part.event, part.registration) for part in parts if part.event.status is EventStatus.CANCELLED],
+    )
+    awaits_decision = cancelled.total_minor > cancelled.fee_minor
+    view = payment_view(statement, spec.time_zone, language, awaits_decision=awaits_decision)
+    if view is None or not view.due:
+        return view
+    deadline_ms = min(filter(None, (part.registration.hold_deadline_ms for part in parts)), default=None)
+    return view._replace(transfer=bank_transfer_view(spec, subject.registration, deadline_ms, language))

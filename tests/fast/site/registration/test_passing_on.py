@@ -1,0 +1,229 @@
+"""However a ticket is passed on, buyer, payer and holder each see and get only what is theirs."""
+
+import pytest
+
+from tests.support.house import strong_key
+from tests.support.payments.shop import eventually
+from tests.support.site.outline import Outline
+from tests.support.site.passing_on import ADA, BO, WAYS, a_scene, link_in
+from veltrix.domain import limits
+from veltrix.schemas.personal_data import decrypt_payloads
+
+pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+ADAS_ACCOUNT = {"account_holder": "Ada Lovelace", "iban": "DE89370400440532013000"}
+GUEST = {"name": "Cleo Guest", "email": "cleo@example.org"}
+
+
+async def after_paying_and_cancelling_the_box(scene):
+    """Ada has one ticket for 40 euros. Of the 74 for another, 37 are a fee and 37 are owed to her."""
+    registration, link = await scene.register("std", "box")
+    await scene.pay(registration, 11400)
+    await scene.post(link, "cancel", {"seat": 2})
+    await scene.mails()
+    return registration, link
+
+
+@pytest.mark.parametrize(("way", "by"), WAYS)
+async def test_neither_sees_anything_of_the_other(way, by):
+    """Bo adds a supper, pays it and cancels everything. Each is notified of their own refund."""
+    async with a_scene() as scene:
+        public = scene.house.public
+        registration, first_link = await after_paying_and_cancelling_the_box(scene)
+        received, adas, bos = await scene.pass_on(way, first_link if by == "holder" else registration)
+        scene.seen["bo"] = [scene.seen["bo"][0].replace("Ada Lovelace has passed a ticket on to you", "")]
+        assert (received == registration) == (adas != first_link) == (way == "all")
+        assert "You get back €37.00" in await scene.page("ada", adas)
+        page = await scene.page("bo", bos)
+        assert "Total €40.00 Paid €40.00" in page
+        assert "Somebody else paid for this ticket: the money goes to them, not to you." in page
+        assert "refund-account" not in scene.seen["bo"][-1]
+
+        ticket = (await public.get(f"/v1/registrations/{bos}")).json()["registration"]["seats"][0]["number"]
+        scene.seen["bo"].append(str(await scene.post(bos, "addons", {"seat": ticket, "category": "meal"})))
+        assert (await scene.mails()).keys() == {"bo"}
+        assert (await scene.pay(received, 1300)).keys() == {"bo"}
+        page = await scene.page("bo", bos)
+        assert "€6.50 comes back by bank transfer." in page
+        assert "The refund of what somebody else paid goes to them, not to you." in page
+
+        scene.seen["bo"].append(str(await scene.post(bos, "cancel")))
+        mails = await scene.mails()
+        assert "The organizer keeps: €6.50 Paid: €13.00 You get back: €6.50" in mails["bo"]
+        assert f"You get back: {'€57.00' if way == 'all' else '€20.00'}" in mails["ada"]
+        assert link_in(mails["ada"]) == adas
+        assert "Tickets that you passed on" in await scene.page("ada", adas)
+
+        saved = await public.post(f"/r/{adas}/refund-account", data=ADAS_ACCOUNT)
+        assert saved.status_code == 303
+        assert "DE89 … 3000" in await scene.page("ada", adas)
+        assert "To which account?" in await scene.page("bo", bos)
+        mails = await scene.pay(received, -6350 if way == "all" else -2650)
+        assert "Sent back: €6.50" in mails["bo"]
+        assert f"Sent back: {'€57.00' if way == 'all' else '€20.00'}" in mails["ada"]
+        await scene.page("ada", adas)
+        await scene.page("bo", bos)
+        for path in ("", "/export", "/invoices"):
+            scene.seen["bo"].append((await public.get(f"/v1/registrations/{bos}{path}")).text)
+        invoices = (await public.get(f"/v1/registrations/{adas}/invoices")).json()["items"]
+        scene.seen["ada"].append(str(invoices))
+
+        numbers = [invoice["number"] for invoice in invoices]
+        assert numbers
+        assert numbers[0] in await scene.page("ada", adas)
+        of_ada = [
+            *ADA.values(),
+            adas,
+            first_link,
+            "Example Engines",
+            "DE89",
+            "Royal box ·",
+            '"box"',
+            *numbers,
+        ]
+        of_ada += ["€37.00", "€74.00", "€20.00", "€57.00"]
+        assert [word for word in of_ada if word in " ".join(scene.seen["bo"])] == []
+        of_bo = [*BO.values(), bos, "Supper", "€13.00", "€6.50"]
+        assert [word for word in of_bo if word in " ".join(scene.seen["ada"])] == []
+
+
+@pytest.mark.parametrize("way", ["seat", "all"])
+@pytest.mark.parametrize("invoice", [True, False])
+async def test_an_unpaid_ticket_stays_the_buyers_to_pay_only_with_an_invoice(way, invoice):
+    """Then both are shown how to pay, and money with the buyer's reference confirms it."""
+    async with a_scene() as scene:
+        registration, link = await scene.register("std", invoice=invoice)
+        _, adas, bos = await scene.pass_on(way, link)
+        assert "Please transfer €40.00" in await scene.page("bo", bos)
+        assert ("Please transfer €40.00" in await scene.page("ada", adas)) == invoice
+        await scene.post(registration, "payments", {"amount_minor": 4000})
+        assert "Confirmed" in await scene.page("bo", bos)
+        assert "Please transfer" not in await scene.page("ada", adas)
+
+
+async def test_an_order_link_opens_nothing_but_the_order():
+    """The old link stays dead. The page has a label for each field, in every language."""
+    async with a_scene() as scene:
+        public = scene.house.public
+        registration, first_link = await after_paying_and_cancelling_the_box(scene)
+        _, adas, bos = await scene.pass_on("all", registration)
+        assert "link_replaced" in (await public.get(f"/v1/registrations/{first_link}")).json()["type"]
+        for language, heading in {
+            "en": "Your order",
+            "de": "Ihre Bestellung",
+            "fr": "Votre commande",
+        }.items():
+            assert heading in await scene.page("ada", adas, language)
+            outline = Outline(scene.seen["ada"][-1])
+            assert set(outline.fields) <= outline.labels
+            assert len(outline.ids) == len(set(outline.ids))
+        paths = [
+            f"/r/{adas}/{name}" for name in ("tickets", "tickets.pdf", "change", "address", "mail", "pay")
+        ]
+        paths += [f"/v1/registrations/{adas}{name}" for name in ("", "/export", "/stream")]
+        paths += [f"/r/c1{link[2:]}" for link in (first_link, bos)] + [f"/r/r1{adas[2:]}"]
+        assert {(await public.get(path)).status_code for path in paths} == {404}
+        headers = {"idempotency-key": strong_key()}
+        assert (await public.post(f"/v1/registrations/{adas}/cancel", headers=headers)).status_code == 404
+
+
+async def test_a_free_registration_leaves_no_order():
+    """Its previous holder gets no link, and the new one does not see the ticket that was cancelled before."""
+    async with a_scene(categories=[{"key": "std"}], refund_steps=[]) as scene:
+        registration, link = await scene.register("std", "std", invoice=False)
+        await scene.post(link, "cancel", {"seat": 2})
+        await scene.mails()
+        await scene.post(registration, "transfer", {"contact": BO})
+        mails = await scene.mails()
+        assert "/r/" not in mails["ada"]
+        assert "Ticket 2" not in await scene.page("bo", link_in(mails["bo"]))
+
+
+async def test_a_mail_has_the_amount_due_after_everything_was_refunded():
+    """The total alone does not say it, because a payment and its refund stand beside it."""
+    async with a_scene() as scene:
+        registration, link = await scene.register("std", invoice=False)
+        await scene.pay(registration, 4000)
+        await scene.pay(registration, -4000)
+        await scene.post(link, "addons", {"seat": 1, "category": "meal"})
+        assert (
+            "Total: €53.00 Paid: €40.00 Sent back: €40.00 Still to pay: €53.00"
+            in (await scene.mails())["ada"]
+        )
+
+
+async def erase(scene, person):
+    path = f"/v1/events/{scene.event}/erasures"
+    response = await scene.house.organizer.post(path, json={"email": person["email"]})
+    assert response.status_code == 200, response.text
+    await scene.mails()
+    return response.json()
+
+
+@pytest.mark.parametrize("way", ["seat", "all"])
+@pytest.mark.parametrize(("erased", "other"), [(ADA, BO), (BO, ADA)], ids=["previous", "new"])
+async def test_an_erasure_ends_only_ones_own_data_and_mails(way, erased, other):
+    """The invoice and the refund are reported for the previous holder, whose export has their notices."""
+    async with a_scene() as scene:
+        registration, _ = await after_paying_and_cancelling_the_box(scene)
+        received, _, _ = await scene.pass_on(way, registration)
+        await scene.post(received, "cancel")
+        await scene.mails()
+        export = await scene.house.organizer.get("/v1/people/export", params={"email": ADA["email"]})
+        (event,) = export.json()["events"]
+        assert {"handed_over", "refund_owed"} <= {notice["kind"] for notice in event["notices"]}
+        assert BO["name"] not in export.text
+        sent = dict(scene.mailbox.sent)
+        response = await erase(scene, erased)
+        assert ("kept_invoices" in response) == ("not_returned" in response) == (erased is ADA)
+        remaining = {notice for notice, mail in sent.items() if mail.recipient == other["email"]}
+        if erased is ADA:
+            remaining = {notice for notice in remaining if b"Lovelace" not in sent[notice].content}
+        assert scene.mailbox.sent.keys() == remaining != set()
+        assert (await scene.pay(received, -2000)).keys() == ({"ada"} if other is ADA else set())
+
+
+async def former_holders_data(scene, registration):
+    (former,) = (await scene.house.ledger.registration(registration)).former_holders
+    (person,) = await decrypt_payloads(scene.house.vault, scene.event, [former.box])
+    return person
+
+
+async def test_erasing_somebody_whom_a_previous_holder_named_keeps_that_holder():
+    """They shared one key."""
+    async with a_scene() as scene:
+        registration, link = await scene.register("std", invoice=False)
+        await scene.pay(registration, 4000)
+        changed = await scene.house.public.patch(
+            f"/v1/registrations/{link}", json={"seats": [{"number": 1, "attendee": GUEST}]}
+        )
+        assert changed.is_success, changed.text
+        await scene.mails()
+        await scene.post(registration, "transfer", {"contact": BO})
+        await scene.mails()
+        assert GUEST["name"] in str(await former_holders_data(scene, registration))
+        await erase(scene, GUEST)
+        person = await former_holders_data(scene, registration)
+        assert (person.name, GUEST["name"] in str(person)) == (ADA["name"], False)
+
+
+async def test_the_deletion_of_answers_takes_those_of_a_previous_holder_and_keeps_their_name():
+    """A later erasure still finds it."""
+    form = {"questions": [{"key": "diet", "kind": "text", "label": "Diet"}]}
+    async with a_scene(form=form, answers_kept_days=1) as scene:
+        house = scene.house
+        registration, _ = await scene.register("std", invoice=False, answers={"diet": "vegan"})
+        await scene.pay(registration, 4000)
+        await scene.pass_on("all", registration)
+        ends_ms = (await house.ledger.event(scene.event)).event.spec.ends_ms()
+        house.clock.now_ms = lambda: ends_ms + 2 * limits.DAY_MS
+        await house.service.features.answer_deletion.start_due_jobs()
+
+        async def has_ended():
+            (job,) = (await house.organizer.get("/v1/jobs", params={"event": scene.event})).json()["items"]
+            return job["ended_at"]
+
+        await eventually(has_ended)
+        person = await former_holders_data(scene, registration)
+        assert (person.name, person.answers) == (ADA["name"], {})
+        await erase(scene, ADA)
+        assert await former_holders_data(scene, registration) is None

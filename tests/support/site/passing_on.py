@@ -1,0 +1,128 @@
+"""A house that also sends its mails, in which Ada passes tickets on to Bo."""
+
+import html
+import re
+from contextlib import asynccontextmanager
+
+from tests.support.house import a_house, strong_key
+from tests.support.invoices.business import ADDRESS, BANK, SELLER
+from tests.support.notification.mails import opened
+from tests.support.notification.stage import settings
+from tests.support.payments.shop import eventually
+from veltrix.adapters.memory.mailbox import MemoryMailbox
+from veltrix.notification.service import NotificationService
+from veltrix.ports.notification.attachments import Attachment
+
+ADA = {"name": "Ada Lovelace", "email": "ada@example.org"}
+BO = {"name": "Bo Newman", "email": "bo@example.org"}
+WAYS = [(way, by) for way in ("offer", "seat", "all") for by in ("holder", "organizer")]
+EVENT = {
+    "payment": {"transfer": BANK | {"remind_days": 0}},
+    "pools": [{"key": "main", "capacity": 20}],
+    "refund_steps": [{"hours": 24, "percent": 50}],
+    "categories": [
+        {"key": "std", "title": "Standard", "price": {"amount_minor": 4000, "currency": "EUR"}},
+        {"key": "box", "title": "Royal box", "price": {"amount_minor": 7400, "currency": "EUR"}},
+        {"key": "meal", "title": "Supper", "addon_to": [], "price": {"amount_minor": 1300}},
+    ],
+}
+
+
+class InvoiceLinks:
+    """The port `Attachments`, without drawing: mails get only the links."""
+
+    def find(self, notice, event, registration, invoices):
+        return [Attachment(invoice.name, f"{invoice.name}.pdf", invoice.number) for invoice in invoices]
+
+
+class Scene:
+    """`seen` has all pages, responses and mails that each person got, by the local part of their address."""
+
+    def __init__(self, house, event, service, mailbox):
+        self.house, self.event, self.mailbox = house, event, mailbox
+        self.seen = {"ada": [], "bo": []}
+        self._service, self._read = service, set()
+
+    async def mails(self):
+        """The text of the mails since the last call, by recipient. Nobody may have got two."""
+        await eventually(self._service.settled)
+        new = [mail for notice, mail in self.mailbox.sent.items() if notice not in self._read]
+        self._read |= {mail.notice for mail in new}
+        texts = {
+            mail.recipient.partition("@")[0]: " ".join(opened(mail.content).text.split()) for mail in new
+        }
+        assert len(texts) == len(new), [opened(mail.content).message["subject"] for mail in new]
+        for name, text in texts.items():
+            self.seen.setdefault(name, []).append(text)
+        return texts
+
+    async def post(self, ref, action, body=None):
+        """An API request by a link, or by the organizer with an id."""
+        client = self.house.organizer if ref.startswith("reg_") else self.house.public
+        path, headers = f"/v1/registrations/{ref}/{action}", {"idempotency-key": strong_key()}
+        response = await client.post(path, json=body or {}, headers=headers)
+        assert response.is_success, response.text
+        return response.json()
+
+    async def page(self, name, link, language="en"):
+        """The words on the page of a link."""
+        response = await self.house.public.get(f"/r/{link}?lang={language}")
+        assert response.status_code == 200
+        self.seen[name].append(html.unescape(response.text))
+        return " ".join(html.unescape(re.sub(r"<[^>]*>", " ", response.text)).split())
+
+    async def register(self, *categories, invoice=True, **more):
+        """Ada's registration id and link."""
+        body = {"contact": ADA, "seats": [{"category": category} for category in categories]} | more
+        response = await self.house.register(self.event, body | ({"invoice": ADDRESS} if invoice else {}))
+        assert response.is_success, response.text
+        await self.mails()
+        return response.json()["registration"]["id"], response.json()["link"]
+
+    async def pay(self, registration, amount_minor):
+        """The organizer records a payment or a refund; the mails about it."""
+        await self.post(registration, "payments", {"amount_minor": amount_minor})
+        return await self.mails()
+
+    async def pass_on(self, way, ref):
+        """Bo gets seat 1. Returns Bo's registration id, and the links in Ada's and Bo's mails."""
+        if way == "offer":
+            path = f"/v1/offers/{(await self.post(ref, 'offers', {'seat': 1}))['offer']}/accept"
+            headers = {"idempotency-key": strong_key()}
+            assert (await self.house.public.post(path, json={"contact": BO}, headers=headers)).is_success
+        else:
+            await self.post(ref, "transfer", {"contact": BO} | ({"seat": 1} if way == "seat" else {}))
+        mails = await self.mails()
+        assert mails.keys() == {"ada", "bo"}
+        adas, bos = link_in(mails["ada"]), link_in(mails["bo"])
+        return self.house.signer.read_link(bos).registration, adas, bos
+
+
+def link_in(mail):
+    (link,) = set(re.findall(r"/r/(\w+)", mail))
+    return link
+
+
+@asynccontextmanager
+async def a_scene(**changes):
+    async with a_house(deciding=False) as house:
+        mailbox = MemoryMailbox()
+        service = NotificationService(
+            notices=house.notices,
+            queries=house.ledger,
+            feed=house.feed,
+            vault=house.vault,
+            mail=[mailbox],
+            clock=house.clock,
+            entropy=house.entropy,
+            settings=settings(),
+            attachments=InvoiceLinks(),
+        )
+        await service.start()
+        try:
+            await house.decide()
+            await house.adopted()
+            assert (await house.organizer.put("/v1/invoice-details", json=SELLER)).is_success
+            yield Scene(house, await house.open_event(**(EVENT | changes)), service, mailbox)
+        finally:
+            await service.stop()
