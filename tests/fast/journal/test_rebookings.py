@@ -9,7 +9,6 @@ from tests.support.series.date_changes import a_course, registration, take
 from veltrix.domain import limits
 from veltrix.domain.account import MoneySource
 from veltrix.domain.commands import RecordPayment
-from veltrix.series.rebooking.offers import Rebookings
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 PRICED = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
@@ -43,8 +42,7 @@ async def test_rebooked_money_is_paid_once(rules, job, amounts_minor, monkeypatc
     """Paid in full or in part. A job of the old kind may also run after the update."""
     async with a_house(partitions=3, rules_version=rules) as house:
         if job == "old":
-            rebookings: Rebookings = house.service.features.series.rebooking
-            monkeypatch.setattr(rebookings, "_gateway", WithoutJournal())
+            monkeypatch.setattr(house.service.features.series.rebooking, "_gateway", WithoutJournal())
         await rebooked(house, *amounts_minor)
         assert await sums_by_kind(house) == {"payment": sum(amounts_minor), "move": 2 * sum(amounts_minor)}
         assert await house_problems(house) == []

@@ -23,6 +23,7 @@ async def test_a_platform_that_works(platform: Platform) -> None:
     code, looks = await looked(platform, "--url", platform.url)
     assert code == 0, looks
     assert {look["state"] for look in looks.values()} == {"well"}, looks
+    assert looks["rules version"]["state"] == "well"
     assert {name for name in looks if name.startswith("canary: ")} == {
         "canary: an event",
         "canary: a registration",

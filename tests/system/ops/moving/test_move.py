@@ -13,6 +13,10 @@ import httpx
 from tests.support.e2e.courses import a_course, goes_on
 from tests.support.e2e.running import Platform, key_of, person, until
 from tests.support.moving.prepared import Cluster
+from veltrix.ops.findings import State
+from veltrix.ops.journal_audit import JournalReport
+from veltrix.ops.rules_pin import examine_rules
+from veltrix.ops.stores import audit
 
 
 async def _lived(platform: Platform) -> tuple[str, str, dict[int, dict[str, Any]], str]:
@@ -98,6 +102,25 @@ async def test_courses_and_cards_move(platform: Platform, cluster: Cluster) -> N
     url = await cluster.run("registration")
     async with _client(url, key) as client, _client(url) as http:
         await goes_on(course, client, http)
+
+
+async def test_the_cluster_rebuilds_the_journal(platform: Platform, cluster: Cluster) -> None:
+    """It has the same rows. The audit checks them with its own role, and the doctor finds no pin."""
+    key = await platform.key()
+    event = await platform.open_event(key)
+    async with platform.organizer(key) as client, platform.public() as http:
+        registration = (await _register(http, event, 1))["registration"]["id"]
+        await client.post(f"/v1/registrations/{registration}/payments", json={"amount_minor": 2500})
+        before = (await client.get("/v1/journal")).json()
+    assert len(before["items"]) == 2
+    assert await platform.stop() == 0
+    code, out, err = await cluster.veltrix("move", "--data", str(platform.directory), "--json")
+    assert code == 0, out + err
+    async with _client(await cluster.run("registration"), key) as client:
+        assert (await client.get("/v1/journal")).json() == before
+    report = await audit(cluster.config, lambda *_: None)
+    assert (report.passed, report.journal) == (True, JournalReport(registrations=1, rows=2))
+    assert [result.state for result in await examine_rules(cluster.config)] == [State.OK]
 
 
 async def test_the_log_is_the_same_record_by_record(platform: Platform, cluster: Cluster) -> None:
