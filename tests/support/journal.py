@@ -47,6 +47,9 @@ class Observer:
     def __init__(self):
         self.orders, self.error = [], None
 
+    async def event_cancelled(self, organizer, event):
+        pass
+
     async def charges_changed(self, organizer, orders):
         if self.error is not None:
             raise self.error

@@ -1,4 +1,4 @@
-"""What lower packages need to know about series and online payments, which they may not import."""
+"""What lower packages need to know about series, invoices and online payments, which they may not import."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Protocol
 
 from veltrix.domain.event import Event
+from veltrix.domain.registration import Registration
 
 
 class SeriesReader(Protocol):
@@ -35,3 +36,10 @@ class OnlineSales(Protocol):
 
     async def accepts_real_payments(self, event: Event) -> bool:
         """Whether buyers can pay for the event online with real money."""
+
+
+class OrderInvoices(Protocol):
+    """Implemented by `invoices.bills.Bills`."""
+
+    async def is_invoiced_elsewhere(self, registration: Registration) -> bool:
+        """Whether another registration has an open invoice for the order of this one's holder."""

@@ -125,7 +125,7 @@ class Buyer(Struct, frozen=True, array_like=True, gc=False):
 class Handover(Struct, frozen=True, array_like=True, gc=False):
     """The money that goes along with seats to the registration `to`.
 
-    Its seats are numbered from 1, in the order of `prices_minor`.
+    Its seats are numbered from 1, in the order of `prices_minor`. The last of the `buyers` hands them over.
     """
 
     to: str
@@ -140,6 +140,7 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
     """`order` is the order of the registration's present holder, who is charged for whatever is added.
 
     `buyers` are the previous holders. `rebooked` is set once the seats have moved to another occurrence.
+    `origin` is the registration that has handed its seats over to this one.
     """
 
     order: str
@@ -149,6 +150,7 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
     refunds: tuple[Refund, ...] = ()
     buyers: tuple[Buyer, ...] = ()
     rebooked: Handover | None = None
+    origin: str = ""
 
     def funds_minor(self, *pots: Pot) -> int:
         return sum(funds.amount_minor for funds in self.funds if funds.pot in pots)

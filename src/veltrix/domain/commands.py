@@ -455,12 +455,12 @@ class ReturnMoney:
 
 @dataclass(frozen=True, slots=True)
 class IssueInvoice:
-    """Write an invoice about what a registration costs. An earlier one is cancelled.
+    """Issue an invoice for the charges of an `order`, after a credit note for its open one.
 
     `box` has seller, buyer and names, encrypted under a key that erasing the person does not destroy.
-    `language` is that of the invoice's titles. `others` are the lines of other dates that were booked with
-    this one, and `others_paid_minor` what was paid for them, or for tickets that were passed on. `elsewhere`
-    are the seats of such tickets that their new holders' documents have corrected.
+    `language` is that of the invoice's titles. `others` are the lines of the order's other registrations,
+    `others_paid_minor` is what was paid for them, and `others_due_ms` until when they are held. `elsewhere`
+    are seats that took their part of the invoice along, when they were transferred under rules 10 or earlier.
     """
 
     registration: str
@@ -471,6 +471,7 @@ class IssueInvoice:
     others_paid_minor: int | UnsetType = UNSET
     elsewhere: tuple[int, ...] | UnsetType = UNSET
     order: str | UnsetType = UNSET
+    others_due_ms: int | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)

@@ -301,8 +301,9 @@ class InvoiceLine:
 
     `tax_bp` is the tax rate in hundredths of a percent. `worth_minor` is what somebody gets for it, where the
     rest is a donation. `kept`: the seat was given back, and this part of its price was not; if it is
-    `undecided`, it may still go back. On an invoice for several dates, `day` is that of the line, and seats
-    of other dates have numbers from `OTHER_DATES` on.
+    `undecided`, it may still go back. On an invoice for several occurrences, `day` is that of the line, and
+    seats of the other ones have numbers from `OTHER_DATES` on. A seat keeps its number when it is transferred
+    or rebooked. `event` is set on lines of other registrations, since rules 11.
     """
 
     title: str
@@ -314,21 +315,22 @@ class InvoiceLine:
     kept: bool | UnsetType = UNSET
     day: str | UnsetType = UNSET
     undecided: bool | UnsetType = UNSET
+    event: str | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)
 class Invoice:
-    """A document about what a registration costs. It never changes: a correction is a cancellation that names
-    it in `about`, and mostly a new invoice.
+    """An invoice for an order, or a credit note (`cancels`). It never changes: a correction is a credit note
+    that names it in `about`, and usually a new invoice.
 
-    `number` has no gaps in an event. Dates are local ones of the event: `date` is when it was written,
-    `starts` and `ends` are those of the service, `due` is until when to pay. `paid_minor` was paid by then.
-    `others_paid_minor` is the part of that which was paid for other dates on it, or for tickets passed on.
-    `holder` is the holder version of its registration, because the next holder does not see it. `box` has
-    seller, buyer and names; without it, those of the invoice before hold. `received`: this part of another
-    registration's invoice came with a ticket that was passed on. `version` is that of the registration with
-    which it was written. `partly`: it cancels or replaces only some lines of the document in `about`, because
-    that has tickets of several registrations since one was passed on.
+    `number` has no gaps in an event. Dates are local ones of the event: `date` is when it was issued,
+    `starts` and `ends` are those of the service, `due` is until when to pay. `paid_minor` was paid by then,
+    and `others_paid_minor` is the part of that in other registrations. `holder` is the buyer's holder version
+    in this registration, and `version` the registration's version that issued it. `box` has seller, buyer and
+    names; without it, those of the previous document apply.
+
+    Rules 10 and earlier stored no `order`, and split an invoice when a ticket was transferred. `received`
+    marks the part that went along, and `partly` a document that corrects only a part of the one in `about`.
     """
 
     number: int

@@ -17,8 +17,10 @@ from typing import Final
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
-from veltrix.domain.money.invoicing import is_settled, open_invoice
+from veltrix.domain.money.invoicing import is_settled
 from veltrix.domain.registration import Invoice, Registration
+from veltrix.domain.rules.billing import charged_to, open_invoice
+from veltrix.domain.rules.bridge.accounts import order_of_invoice
 from veltrix.formatting.formats import amount, format_day
 from veltrix.invoices.branding import looks_of
 from veltrix.invoices.content import InvoiceTexts, lacks_address, read_texts
@@ -81,7 +83,7 @@ class InvoiceAttachments:
         wait_s = _FIRST_S + places.get(notice, len(places)) * self._each_s
         if wait_s > limits.INVOICES_MAILED_S:
             self._waiting.pop(notice, None)
-            return _undrawn(registration, invoices)
+            return _undrawn(_Wanted(notice, event, registration, invoices))
         if notice not in self._waiting:
             self._waiting[notice] = _Wanted(notice, event, registration, invoices)
             if self._task is None or self._task.done():
@@ -105,7 +107,7 @@ class InvoiceAttachments:
                 files = await self._files(some)
             except Exception as error:  # mails must not wait for what cannot be drawn
                 _log.exception("invoices_not_drawn", event=first.event.id, error=type(error).__name__)
-                files = [_undrawn(each.registration, each.invoices) for each in some]
+                files = [_undrawn(each) for each in some]
             for wanted, theirs in zip(some, files, strict=True):
                 if self._waiting.pop(wanted.notice, None) is not None:
                     self._drawn[wanted.notice] = theirs
@@ -127,7 +129,7 @@ class InvoiceAttachments:
         drawn = await self._drawings(looks, drawings)
         files: dict[str, list[Attachment]] = {each.notice: [] for each in some}
         for (wanted, invoice, sheet), pdf in zip(sheets, drawn, strict=True):
-            name, notes = f"{invoice.name}.pdf", _notes(wanted.registration, invoice, said_of[invoice.name])
+            name, notes = f"{invoice.name}.pdf", _notes(wanted, invoice, said_of[invoice.name])
             files[wanted.notice].append(
                 Attachment(sheet.data["title"], name, invoice.number, pdf, invoice.cancels is True, notes)
             )
@@ -143,29 +145,31 @@ class InvoiceAttachments:
             return [b""]
 
 
-def _notes(registration: Registration, invoice: Invoice, said: InvoiceTexts | None = None) -> list[str]:
+def _notes(wanted: _Wanted, invoice: Invoice, said: InvoiceTexts | None = None) -> list[str]:
     """What the mail says about an invoice: its days if it is for several dates, that it is paid, because the
     document still asks for money, and that the buyer's address is missing."""
-    if invoice != open_invoice(registration):
+    order = order_of_invoice(wanted.registration, invoice)
+    if invoice != open_invoice(wanted.registration, order):
         return []
     words, values = texts(invoice.language, "invoices")["mail"], {"name": invoice.name}
     values["amount"] = amount(invoice.total_minor(), invoice.currency, invoice.language)
     days = sorted({date.fromisoformat(line.day) for line in invoice.lines if line.day})
     values["days"] = " · ".join(format_day(each, invoice.language) for each in days)
     keys = ["dates_receipt" if said is not None and said.receipt else "dates"] if days else []
-    keys += ["settled"] if is_settled(registration) else []
+    own = charged_to(order, wanted.event, wanted.registration, invoice.language)
+    keys += ["settled"] if is_settled(invoice, own.paid_minor) else []
     keys += ["no_address"] if said is not None and lacks_address(invoice, said) else []
     return [words[key].format(**values) for key in keys]
 
 
-def _undrawn(registration: Registration, invoices: Sequence[Invoice]) -> list[Attachment]:
+def _undrawn(wanted: _Wanted) -> list[Attachment]:
     return [
         Attachment(
             each.name,
             f"{each.name}.pdf",
             each.number,
             cancels=each.cancels is True,
-            notes=_notes(registration, each),
+            notes=_notes(wanted, each),
         )
-        for each in invoices
+        for each in wanted.invoices
     ]

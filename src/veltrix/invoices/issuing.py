@@ -1,161 +1,227 @@
-"""Issues and reads invoices. Issuing collects the names and addresses to store encrypted with the invoice,
-and submits the command that assigns its number."""
+"""Issues and reads the invoices of orders. Issuing collects the names and addresses to store encrypted with
+the invoice, and submits the command that assigns its number."""
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterator
+from typing import NamedTuple
 
 import msgspec
 from msgspec import UNSET
 
-from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.buyers import find_buyer
+from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.feature_interfaces import OnlineSales
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.codes import ordered_minor
 from veltrix.domain.commands import IssueInvoice, Register
-from veltrix.domain.event import EventSpec
-from veltrix.domain.money.invoicing import invoice_lines, needs_address, open_invoice, says_the_same, total_of
+from veltrix.domain.credentials import Signer
+from veltrix.domain.event import Event, EventSpec
+from veltrix.domain.money.invoicing import needs_address
+from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import (
-    Invoice,
-    InvoiceLine,
-    InvoiceWish,
-    PaymentMethod,
-    Registration,
-    RegistrationStatus,
-)
+from veltrix.domain.registration import Invoice, InvoiceWish, PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.rules_versions import VERSION_7
-from veltrix.encoding.encryption import NONCE_BYTES, encrypt_content
+from veltrix.domain.statement import order_statement
+from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_content
+from veltrix.formatting.email_addresses import same_email
 from veltrix.formatting.formats import amount, language_of, local_day
-from veltrix.invoices.booking_invoices import BookingInvoices, has_present_days
+from veltrix.invoices import bills_legacy
+from veltrix.invoices.bills import Bill, orders_of
 from veltrix.invoices.branding import present_look
 from veltrix.invoices.content import (
     WITH_IT,
     InvoiceBankAccount,
     InvoiceParty,
     InvoiceTexts,
-    asking_ends_ms,
     buyer_of,
     read_texts,
     read_wish,
 )
 from veltrix.invoices.issuer import InvoiceDetails, InvoiceDetailsOperations
 from veltrix.invoices.number_prefixes import InvoicePrefixOperations
+from veltrix.invoices.reconciler import InvoiceReconciler
 from veltrix.invoices.retention import InvoiceKeyRetention
-from veltrix.invoices.transferred_tickets import is_for_giver, parts_of
 from veltrix.organizers.privacy.data_export import PersonInvoice
+from veltrix.ports.access import ApiKey
 from veltrix.ports.registration import Ports
 from veltrix.records.brandings import BrandingStore
 from veltrix.registrations.actions import RegistrationAccess
-from veltrix.registrations.transfers import follow_transfers
-from veltrix.schemas.personal_data import decrypt_registrations
+from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
 from veltrix.schemas.registration_requests import Buyer, RegisterBody, check_postal_address
 from veltrix.schemas.registration_responses import attendee_out
 from veltrix.schemas.vat_ids import parse_vat_id
-from veltrix.texts import LANGUAGES
 from veltrix.web.problems import FieldFault, Problem, invalid_body
 
-Submit = Callable[[IssueInvoice], Awaitable[object]]
-"""Sends the command that writes an invoice. Raises `Problem` if it is refused."""
+Submit = Callable[[RegistrationAccess, IssueInvoice], Awaitable[object]]
+"""Sends the command to the billing registration. Raises `Problem` if it is refused."""
+
+
+class OrderDocument(NamedTuple):
+    """An invoice or a credit note, and where it is stored. `texts` is None after the legal period."""
+
+    invoice: Invoice
+    texts: InvoiceTexts | None
+    registration: Registration
+    event: Event
+
+    def path(self, link: str, form: str = "pdf") -> str:
+        """Where the order's buyer downloads it with their link, as `pdf` or `xml`."""
+        return f"/v1/registrations/{link}/invoices/{self.invoice.number}/{form}"
 
 
 class InvoiceService:
-    """Writes invoices and reads them."""
-
     def __init__(
         self,
         ports: Ports,
         settings: LiveSettings,
-        event_cache: EventCache,
+        signer: Signer,
         submitter: CommandSubmitter,
         online_sales: OnlineSales,
         brandings: BrandingStore,
         details: InvoiceDetailsOperations,
         series: InvoicePrefixOperations,
         keys: InvoiceKeyRetention,
-        together: BookingInvoices,
+        reconciler: InvoiceReconciler,
     ) -> None:
         self._ports = ports
         self._settings = settings
-        self._event_cache = event_cache
+        self._signer = signer
         self._submitter = submitter
         self._online_sales = online_sales
         self._brandings = brandings
         self.details = details
         self.series = series
         self.keys = keys
-        self.together = together
+        self.bills = reconciler.bills
+        self.reconciler = reconciler
 
-    async def write(self, subject: RegistrationAccess, buyer: Buyer, language: str, submit: Submit) -> None:
-        """Write an invoice for this buyer, unless the one that holds is theirs. Raises `Problem`.
+    async def bills_for(self, subject: RegistrationAccess, key: ApiKey | None) -> list[Bill]:
+        """The bills that the caller may see: by link that of their own order, else those of all orders."""
+        registration = subject.registration
+        if subject.link is None:
+            bills = [await self.bills.load(registration, order) for order in orders_of(registration)]
+            return [bill for bill in bills if key is not None and key.sees(bill.entry.event.id)]
+        bill = await self.bills.load(registration, subject.order)
+        return [] if await self._has_stale_address(registration, bill) else [bill]
+
+    async def _has_stale_address(self, registration: Registration, bill: Bill) -> bool:
+        """An address correction reaches an order's registrations one by one. Until then, the links of the
+        others may be with a stranger."""
+        if len(registration.corrected or ()) >= len(bill.registration.corrected or ()):
+            return False
+        own, buyer = await self._buyer_in(registration, bill), await self._buyer_in(bill.registration, bill)
+        return own is None or buyer is None or not same_email(own.email, buyer.email)
+
+    async def _buyer_in(self, registration: Registration, bill: Bill) -> Person | None:
+        """None if the buyer was erased. The holder stands in for one whom old rules did not record."""
+        contact = await find_buyer(self._ports.queries, registration, bill.order)
+        event, box = (
+            (contact.registration.event, contact.box) if contact else (registration.event, registration.box)
+        )
+        (person,) = await decrypt_payloads(self._ports.vault, event, [box])
+        return person
+
+    async def documents(self, bill: Bill) -> list[OrderDocument]:
+        """The order's invoices and credit notes, the oldest first."""
+        stored = [(bill.parts.billing, invoice) for invoice in bill.documents]
+        stored += bills_legacy.split_off_corrections(bill.order, bill.parts)
+        registrations = {part.registration.id: part.registration for part, _ in stored}
+        texts = await read_texts(self._ports.vault, list(registrations.values()))
+        by_number = {
+            invoice.number: content
+            for registration, contents in zip(registrations.values(), texts, strict=True)
+            for invoice, content in zip(registration.invoices or (), contents, strict=True)
+            if not invoice.received or registration is bill.registration
+        }
+        return [
+            OrderDocument(invoice, by_number[invoice.number], part.registration, part.entry.event)
+            for part, invoice in sorted(stored, key=lambda document: document[1].number)
+        ]
+
+    async def documents_for_link(self, subject: RegistrationAccess) -> list[OrderDocument]:
+        """The documents of a link's own order that can still be downloaded; see `OrderDocument.path`."""
+        bills = await self.bills_for(subject, None)
+        return [document for bill in bills for document in await self.documents(bill) if document.texts]
+
+    async def write(
+        self, subject: RegistrationAccess, bill: Bill | None, buyer: Buyer, language: str, submit: Submit
+    ) -> None:
+        """Issue an invoice to this buyer, unless the open one says the same. Raises `Problem`.
 
         People get it in the `language` of their request, and from the organizer in that of their mails.
         """
-        found, entry = subject.registration, subject.entry
         if await self.practises(subject):
             raise Problem("practice_invoice")
-        if subject.link is not None and not await self.may_ask(subject):
-            over = open_invoice(found) is None
-            raise Problem((Refusal.EVENT_ENDED if over else Refusal.ORGANIZER_MUST_CHANGE).value)
-        details = await self.details.of(entry.event.organizer)
-        await self._validate_buyer(subject, buyer, details, language)
-        if details.receipts and await self.together.is_unpaid(found):
+        if bill is None:
+            raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
+        billing = await self._billing_access(subject, bill)
+        details = await self.details.of(bill.entry.event.organizer)
+        _validate_buyer(bill, buyer, details, language)
+        if details.receipts and bill.is_unpaid:
             raise Problem("receipt_unpaid")
-        await self._submitter.rules.require(entry.partition, VERSION_7)
-        (data,) = await decrypt_registrations(self._ports.vault, [found])
-        if data.person is None:
+        await self._submitter.rules.require(bill.entry.partition, VERSION_7)
+        person = await self._buyer_in(bill.registration, bill)
+        if person is None:
             raise Problem("person_erased")
-        texts = _texts(details, buyer, data.person.name)
-        for index, seat in enumerate(found.seats):
-            attendee = attendee_out(found, index, data) if seat.addon is UNSET else None
-            if attendee is not None and attendee.name:
-                texts.names[seat.number] = attendee.name
-        dates = await self.together.others(found)
-        texts.names |= await self.together.names(dates)
-        texts.at_door = found.payment is not UNSET and found.payment.method is PaymentMethod.AT_DOOR
-        is_over = not dates and entry.event.spec.ends_ms() <= self._ports.clock.now_ms()
-        by_transfer = found.payment is not UNSET and found.payment.method is PaymentMethod.TRANSFER
-        if by_transfer or (texts.at_door and is_over):
-            texts.account, texts.at_door = _account(entry.event.spec, payment_reference(found)), False
-        texts.any_day = entry.event.spec.sells_cards
-        texts.paid_on = _paid_on(entry.event.spec, found) if details.receipts else ""
-        holds = open_invoice(found)
+        known = await self.present_texts(bill) if bill.documents else None
+        texts = await self._order_texts(bill, _texts(details, buyer, person.name), known)
         if subject.link is None:
-            own = data.person.locale or entry.event.spec.title.default
-            language = own if holds is None else holds.language
-        others = await self.together.lines(found, dates, language_of(language))
-        if holds is not None:
-            (known,) = await read_texts(self._ports.vault, [found])
-            charged = (*invoice_lines(entry.event, found, holds.language), *others.lines)
-            is_theirs = known[-1] is not None and known[-1].buyer == texts.buyer
-            is_present = has_present_days(holds, entry.event.spec, found, others)
-            is_right = subject.link is not None or _is_right(holds, known[-1], charged, texts)
-            if is_theirs and is_present and is_right and says_the_same(holds.lines, charged):
-                return  # it was neither moved nor cancelled since
-        prefix = await self.series.of(entry.event)
+            preferred = person.locale or bill.entry.event.spec.title.default
+            language = preferred if bill.invoice is None else bill.invoice.language
+        if known is not None and _says_the_same(bill, known, texts, by_organizer=subject.link is None):
+            return
+        event, registration = bill.entry.event, bill.registration
+        prefix = await self.series.of(event)
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-        texts.look = await present_look(self._brandings, entry.event)
-        await self.keys.keep(entry.event.organizer, found, key_id, texts.look.logo)
+        texts.look = await present_look(self._brandings, event)
+        await self.keys.keep(event.organizer, registration, key_id, texts.look.logo)
         nonce, plain = self._submitter.random_bytes.token(NONCE_BYTES), msgspec.json.encode(texts)
-        box = encrypt_content(plain, key, nonce, entry.event.id, found.id, key_id)
-        parts = await parts_of(self._ports.queries, found)
-        rest = others.lines or UNSET, others.paid_minor + parts.paid_minor or UNSET, parts.elsewhere or UNSET
-        await submit(IssueInvoice(found.id, prefix, language_of(language), box, *rest))
+        box = encrypt_content(plain, key, nonce, event.id, registration.id, key_id)
+        command = bill.command(prefix, language_of(language), box)
+        if not bill.has_journal:
+            command = bills_legacy.as_requested_under_old_rules(command, bill.parts)
+        await submit(billing, command)
+        if issued := await self._ports.queries.registration(registration.id):
+            await self.reconciler.review(issued, bill.order)  # another part may have changed meanwhile
 
-    async def _validate_buyer(
-        self, subject: RegistrationAccess, buyer: Buyer, details: InvoiceDetails, language: str
-    ) -> None:
-        """Raises `Problem` if the buyer's address is invalid or lacks something that this invoice needs."""
-        total = subject.registration.seats[0].currency, await self.total_minor(subject)
-        faults = [
-            *check_postal_address("/buyer", buyer),
-            *_missing("/buyer", buyer, details, total, language),
-        ]
-        if faults:
-            raise invalid_body(*faults)
+    async def _billing_access(self, subject: RegistrationAccess, bill: Bill) -> RegistrationAccess:
+        """The caller's access to the billing registration, if they may have an invoice issued now."""
+        if bill.parts.is_incomplete:
+            raise Problem("unavailable").retry_after(1)
+        if subject.link is None:
+            return RegistrationAccess(bill.registration, bill.entry)
+        holder = _buyer_version(bill)
+        if holder is None or not await self.may_ask(subject, bill):
+            is_over = bill.invoice is None and len(orders_of(subject.registration)) == 1
+            raise Problem((Refusal.EVENT_ENDED if is_over else Refusal.ORGANIZER_MUST_CHANGE).value)
+        link = self._signer.link(bill.registration.id, holder)
+        return RegistrationAccess(bill.registration, bill.entry, holder, link)
+
+    async def _order_texts(self, bill: Bill, texts: InvoiceTexts, known: InvoiceTexts | None) -> InvoiceTexts:
+        """Add the attendees and how to pay. New holders are never named on the buyer's invoice."""
+        texts.names = {} if known is None else dict(known.names)
+        parts = [part for part in bill.all_parts if order_of(part.registration) == bill.order]
+        decrypted = await decrypt_registrations(self._ports.vault, [part.registration for part in parts])
+        for part, data in zip(parts, decrypted, strict=True):
+            for index, seat in enumerate(part.registration.seats):
+                attendee = attendee_out(part.registration, index, data) if seat.addon is UNSET else None
+                if attendee is not None and attendee.name:
+                    texts.names[part.numbers[seat.number]] = attendee.name
+        spec, payment = bill.entry.event.spec, bill.registration.payment
+        method = None if payment is UNSET else payment.method
+        is_over = (
+            max(part.entry.event.spec.ends_ms() for part in bill.all_parts) <= self._ports.clock.now_ms()
+        )
+        texts.at_door = method is PaymentMethod.AT_DOOR
+        if method is PaymentMethod.TRANSFER or (texts.at_door and is_over):
+            texts.account, texts.at_door = _account(spec, payment_reference(bill.registration)), False
+        texts.any_day = spec.sells_cards
+        texts.paid_on = _paid_on(bill) if texts.receipt else ""
+        return texts
 
     async def wish(
         self,
@@ -167,10 +233,9 @@ class InvoiceService:
         dates: int,
         moved: bool,
     ) -> InvoiceWish:
-        """The invoice that somebody asks for while they register, for so many dates. The decider writes it
-        when there is something to pay for, and `BookingInvoices` if it is for several. Whoever has `moved`
-        from another date keeps their buyer as it is, and is asked later for what it lacks. Raises
-        `Problem`."""
+        """The invoice that a buyer asks for while registering, for so many occurrences. It is issued when
+        there is something to pay for. A buyer who has `moved` from another occurrence is asked later for a
+        missing address. Raises `Problem`."""
         event = entry.event
         details = await self.details.of(event.organizer)
         buyer, prices = body.invoice or Buyer(), ordered_minor(event.spec, made)
@@ -200,33 +265,19 @@ class InvoiceService:
         (said,) = await read_texts(self._ports.vault, [registration])
         return list(zip(registration.invoices or (), said, strict=True))
 
-    async def of_holder(self, found: Registration) -> list[tuple[Invoice, InvoiceTexts | None]]:
-        """The documents in the name of whoever has the registration, also those about tickets that they have
-        passed on."""
-        theirs = [each for each in await self.read(found) if found.is_theirs(each[0].holder)]
-        keys = {invoice.box.key_id for invoice, _ in theirs if invoice.box is not UNSET}
-        for taker in await follow_transfers(self._ports.queries, found) if theirs else ():
-            if taker.invoices and (box := taker.invoices[0].box) is not UNSET and box.key_id in keys:
-                written = (await self.read(taker))[1:]
-                theirs += [each for each in written if is_for_giver(each[0])]
-        return sorted(theirs, key=lambda each: each[0].number)
-
-    async def requested_buyer(self, registration: Registration) -> InvoiceParty | None:
-        """Whom the invoice will name that its holder asked for with their order, until it is written."""
-        wished = await self._wish(registration)
-        return None if wished is None else wished.buyer
-
-    async def _wish(self, registration: Registration) -> InvoiceTexts | None:
-        return None if registration.is_passed_on else await read_wish(self._ports.vault, registration)
+    async def present_texts(self, bill: Bill) -> InvoiceTexts | None:
+        """The texts of the order's last document, or of the invoice that was asked for with the order."""
+        if bill.documents:
+            return next(
+                texts
+                for invoice, texts in await self.read(bill.registration)
+                if invoice is bill.documents[-1]
+            )
+        return await read_wish(self._ports.vault, bill.registration) if bill.is_wished else None
 
     async def buyer(self, registration: Registration) -> Buyer | None:
-        """Whom the last invoice names, also if it is for several dates, or cancelled with its event. Before
-        there is one, whom it was asked for."""
-        registration = await self.together.first_of(registration)
-        if registration.invoices:
-            *_, (_, texts) = await self.read(registration)
-        else:
-            texts = await self._wish(registration)
+        """The recipient of the invoice for the holder's own order, if one was issued or asked for."""
+        texts = await self.present_texts(await self.bills.load(registration, order_of(registration)))
         return None if texts is None else buyer_of(texts)
 
     async def of_person(self, registration: Registration, holders: Collection[int]) -> list[PersonInvoice]:
@@ -255,21 +306,12 @@ class InvoiceService:
         wished = await read_wish(self._ports.vault, registration)
         return [*found, shown(None, wished)] if wished is not None and 1 in holders else found
 
-    async def total_minor(self, subject: RegistrationAccess) -> int:
-        """What an invoice that is written now would be over, with the dates that were booked together; 0 if
-        there is nothing to write one for."""
-        dates = await self.together.others(subject.registration)
-        others = await self.together.lines(subject.registration, dates, LANGUAGES[0])
-        return total_of(
-            (*invoice_lines(subject.entry.event, subject.registration, LANGUAGES[0]), *others.lines)
-        )
-
-    async def needs_address(self, subject: RegistrationAccess) -> bool:
-        """Whether an invoice that is written now needs the buyer's address."""
-        details = await self.details.offered(subject.entry.event.organizer)
-        if details is None or details.receipts:
+    async def needs_address(self, bill: Bill) -> bool:
+        """Whether an invoice that is issued now needs the buyer's address."""
+        details = await self.details.offered(bill.entry.event.organizer)
+        if details is None or details.receipts or not bill.total_minor:
             return False
-        return needs_address(subject.registration.seats[0].currency, await self.total_minor(subject))
+        return needs_address(bill.registration.seats[0].currency, bill.total_minor)
 
     async def practises(self, subject: RegistrationAccess) -> bool:
         """Whether only practice money pays for a registration. An invoice would be missing among the numbers
@@ -280,34 +322,45 @@ class InvoiceService:
         waits = found.payment.method is PaymentMethod.ONLINE and found.status is RegistrationStatus.HELD
         return waits and not await self._online_sales.accepts_real_payments(subject.entry.event)
 
-    async def may_ask(self, subject: RegistrationAccess) -> bool:
-        """Whether people can get an invoice themselves: not long after the event, not in practice, not if
-        nothing is to be paid, and not if the ticket is on that of whoever passed it on."""
-        if not await self.total_minor(subject) or await self.practises(subject):
+    async def may_ask(self, subject: RegistrationAccess, bill: Bill) -> bool:
+        """Whether the buyer can get an invoice themselves: not long after the event, not in practice, and not
+        if their order is charged nothing."""
+        if not bill.total_minor or _buyer_version(bill) is None or self.is_too_late(bill):
             return False
-        holds = open_invoice(subject.registration)
-        if holds is not None and is_for_giver(holds):
-            return False
-        if await self.together.is_on_buyers_invoice(subject.registration):
-            return False
-        return not await self.is_too_late(subject)
+        return not await self.practises(subject)
 
-    async def is_too_late(self, subject: RegistrationAccess) -> bool:
-        """Whether the event, or the last of several dates, was so long ago that only the organizer writes
-        invoices."""
-        others = await self.together.others(subject.registration)
-        entries = [subject.entry, *[await self._event_cache.find(each.event) for each, _ in others]]
-        return self._ports.clock.now_ms() >= max(asking_ends_ms(each.event.spec) for each in entries)
+    def is_too_late(self, bill: Bill) -> bool:
+        """Whether the last occurrence was so long ago that only the organizer issues invoices."""
+        return self._ports.clock.now_ms() >= bill.asking_ends_ms
 
 
-def _is_right(
-    holds: Invoice, known: InvoiceTexts | None, charged: Sequence[InvoiceLine], texts: InvoiceTexts
-) -> bool:
-    """Whether an invoice has the present seller and tax rates. If not, the organizer writes another one."""
-    rates = [
-        {(line.category, line.price_minor, line.tax_bp) for line in each} for each in (holds.lines, charged)
-    ]
-    return known is not None and known.seller == texts.seller and rates[0] == rates[1]
+def _buyer_version(bill: Bill) -> int | None:
+    """The buyer's holder version in the billing registration. Old rules did not record former holders."""
+    if order_of(bill.registration) == bill.order:
+        return bill.registration.holder
+    formers = bill.registration.former_holders or ()
+    return next((former.holder for former in formers if former.order == bill.order), None)
+
+
+def _validate_buyer(bill: Bill, buyer: Buyer, details: InvoiceDetails, language: str) -> None:
+    """Raises `Problem` if the buyer's address is invalid or lacks something that this invoice needs."""
+    total = bill.registration.seats[0].currency, bill.total_minor
+    if faults := [
+        *check_postal_address("/buyer", buyer),
+        *_missing("/buyer", buyer, details, total, language),
+    ]:
+        raise invalid_body(*faults)
+
+
+def _says_the_same(bill: Bill, known: InvoiceTexts, texts: InvoiceTexts, *, by_organizer: bool) -> bool:
+    """Whether a new invoice would repeat the open one. Only the organizer corrects seller and tax rates."""
+    if known.buyer != texts.buyer or not bill.has_present_days() or bill.is_outdated():
+        return False
+    invoiced, charged = (
+        {(line.category, line.price_minor, line.tax_bp) for line in lines if line.price_minor}
+        for lines in (bill.invoiced_lines, bill.lines)
+    )
+    return not by_organizer or (known.seller == texts.seller and invoiced == charged)
 
 
 def _account(spec: EventSpec, reference: str = "") -> InvoiceBankAccount | None:
@@ -318,15 +371,18 @@ def _account(spec: EventSpec, reference: str = "") -> InvoiceBankAccount | None:
     return InvoiceBankAccount(transfer.account_holder, transfer.iban, transfer.bic, reference)
 
 
-def _paid_on(spec: EventSpec, found: Registration) -> str:
-    """The day of the last payment; empty if it is not known."""
-    money = () if found.payment is UNSET else found.payment.money or ()
-    days = [
-        each.day or local_day(each.at_ms, spec.time_zone).isoformat()
-        for each in money
-        if each.at_ms is not UNSET
-    ]
-    return max(days, default="")
+def _paid_on(bill: Bill) -> str:
+    """The day of the order's last payment; empty if it is not known."""
+    statement = order_statement(
+        bill.order, [(part.entry.event, part.registration) for part in bill.all_parts]
+    )
+    payments, zone = (
+        [line.payment for line in statement.payments if line.held_minor],
+        bill.entry.event.spec.time_zone,
+    )
+    return max(
+        (paid.day or local_day(paid.at_ms, zone).isoformat() for paid in payments if paid.at_ms), default=""
+    )
 
 
 def _missing(

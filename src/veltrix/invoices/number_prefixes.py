@@ -43,8 +43,7 @@ _SHOWN: Final = {200: BodySchema(Prefix, meaning="The beginning of its numbers")
 class InvoicePrefixOperations:
     """Handlers of the prefix, and the prefix for those who write invoices.
 
-    A record for each prefix has the event that took it. Its id is the prefix without regard to case. It falls
-    due when somebody should look at the event's invoices: see `InvoiceReviewer`.
+    A record for each prefix has the event that took it. Its id is the prefix without regard to case.
     """
 
     def __init__(self, ports: Ports, settings: LiveSettings, signer: Signer, event_cache: EventCache) -> None:
@@ -117,18 +116,15 @@ class InvoicePrefixOperations:
             return prefix
         raise Problem("unavailable").retry_after(1)
 
-    async def look_now(self, organizer: str, event: str) -> None:
-        """Have its record fall due, because the event was cancelled."""
-        for record in await self.records.page(organizer, 1, event=event):
-            await self.records.change(record, record.value, due_ms=self._ports.clock.now_ms())
+    async def has_any(self, organizer: str) -> bool:
+        """False if the organizer has no invoices, and nobody has asked for one."""
+        return bool(await self.records.page(organizer, 1))
 
     async def _take(self, event: Event, prefix: str) -> bool:
         """Whether the event has this prefix now, or had it already."""
         now_ms, record = self._ports.clock.now_ms(), prefix.upper()
         (added,) = await self.records.add(
-            self.records.new(
-                event.organizer, record, Prefix(prefix), now_ms, event=event.id, due_ms=now_ms + limits.DAY_MS
-            )
+            self.records.new(event.organizer, record, Prefix(prefix), now_ms, event=event.id)
         )
         if added:
             return True

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from http import HTTPStatus
-from typing import Final
+from typing import Annotated, Final
 
 import msgspec
 from msgspec import UNSET
@@ -13,14 +13,14 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.commands import IssueInvoice
 from veltrix.domain.event import Event
-from veltrix.domain.money.invoicing import open_invoice
+from veltrix.domain.money.invoicing import is_settled
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import Invoice
-from veltrix.invoices.booking_invoices import CurrentInvoiceStatus
+from veltrix.invoices.bills import Bill
 from veltrix.invoices.branding import looks_of
 from veltrix.invoices.content import InvoiceTexts, buyer_of, lacks_address
 from veltrix.invoices.e_invoice import has_electronic
-from veltrix.invoices.issuing import InvoiceService
+from veltrix.invoices.issuing import InvoiceService, OrderDocument
 from veltrix.invoices.layout import electronic_of, sheet_of
 from veltrix.invoices.pdf import InvoiceRenderInput, Looks, draw
 from veltrix.organizers.images import ImageOperations
@@ -41,9 +41,11 @@ _XML: Final = "application/xml"
 
 
 class InvoiceIn(msgspec.Struct, forbid_unknown_fields=True):
-    """Write an invoice. Without a `buyer`, it is for the contact."""
+    """Issue an invoice. Without a `buyer`, it is addressed to whoever placed the order. After a ticket
+    transfer a registration has several orders; then an organizer can choose the `order`."""
 
     buyer: Buyer = msgspec.field(default_factory=Buyer)
+    order: Annotated[str, msgspec.Meta(max_length=64)] = ""
 
 
 class InvoiceOut(msgspec.Struct):
@@ -69,12 +71,15 @@ class InvoiceOut(msgspec.Struct):
     settled: bool
     lacks_address: bool
     outdated: bool
+    order: str
 
 
 class InvoiceList(msgspec.Struct):
-    """The invoices of a registration, the oldest first. `may_ask`: people can get one themselves now.
+    """The documents of each order, the oldest first: a link lists its own order, and an organizer all orders
+    of the registration. `may_ask`: the holder can get an invoice themselves now.
 
-    `total_minor` is what a new one would be over; 0 if there is nothing to pay for. `needs_address`: then it
+    A new invoice would be for `order`: the holder's, or if that is charged nothing, the buyer's of the
+    tickets. `total_minor` is what it would be over; 0 if there is nothing to pay for. `needs_address`: it
     needs the buyer's address. `receipts`: it would be a receipt.
     """
 
@@ -83,6 +88,7 @@ class InvoiceList(msgspec.Struct):
     total_minor: int
     needs_address: bool
     receipts: bool
+    order: str
 
 
 _decoder = msgspec.json.Decoder(InvoiceIn)
@@ -130,7 +136,7 @@ class InvoiceOperations:
         "For another buyer, the invoice that holds is cancelled, and there is a new one. If somebody gives "
         "tickets back later or gets money back, that follows by itself.",
         scope=Scope.WRITE,
-        open_to=Audience.CONTACT,
+        open_to=Audience.CONTACT | Audience.FORMER_HOLDER,
         keyed=True,
         body=(BodySchema(InvoiceIn, example=_EXAMPLE),),
         answers=_LIST,
@@ -147,19 +153,23 @@ class InvoiceOperations:
         ),
     )
     async def write(self, request: HttpRequest) -> HttpResponse:
-        """Write an invoice."""
         body = await request.json(_decoder, self._settings.current.body_max_bytes, empty=b"{}")
-        subject = await self._subject(request)
+        subject = await self._registrations.resolve(request)
 
-        async def submit(command: IssueInvoice) -> None:
-            answer = await self._registrations.submit_action(request, "invoices", subject, command, body)
+        async def submit(billing: RegistrationAccess, command: IssueInvoice) -> None:
+            # Requests without an order keep the fingerprint that they had before there was one.
+            content = body if body.order else {"buyer": body.buyer}
+            answer = await self._registrations.submit_action(request, "invoices", billing, command, content)
             if answer.status == HTTPStatus.ACCEPTED:  # it is not decided yet
                 raise Problem("unavailable").retry_after(1)
 
-        await self._invoices.write(subject, body.buyer, request.language, submit)
-        after = await self._queries.registration(subject.registration.id)
-        subject.registration = after or subject.registration
-        return json_response(await self._list(subject))
+        bills = await self._invoices.bills_for(subject, request.key)
+        bill = _default([bill for bill in bills if body.order in ("", bill.order)])
+        await self._invoices.write(subject, bill, body.buyer, request.language, submit)
+        subject.registration = (
+            await self._queries.registration(subject.registration.id) or subject.registration
+        )
+        return json_response(await self._list(request, subject))
 
     @Operation(
         "GET",
@@ -168,14 +178,13 @@ class InvoiceOperations:
         "List the invoices of a registration",
         PUBLIC,
         scope=Scope.READ,
-        open_to=Audience.CONTACT,
+        open_to=Audience.CONTACT | Audience.FORMER_HOLDER,
         answers=_LIST,
         problems=BY_REF,
     )
     async def list(self, request: HttpRequest) -> HttpResponse:
-        """The invoices."""
         request.query()
-        return json_response(await self._list(await self._subject(request)))
+        return json_response(await self._list(request, await self._registrations.resolve(request)))
 
     @Operation(
         "GET",
@@ -185,20 +194,20 @@ class InvoiceOperations:
         PUBLIC,
         "PDF/A-3 with the electronic invoice inside (Factur-X, ZUGFeRD).",
         scope=Scope.READ,
-        open_to=Audience.CONTACT,
+        open_to=Audience.CONTACT | Audience.FORMER_HOLDER,
         answers={200: BodySchema(None, PDF, "The invoice")},
         problems=(*BY_REF, "unknown_file", "overloaded"),
     )
     async def printed(self, request: HttpRequest) -> HttpResponse:
         """The PDF. Only some are drawn at once, so that a rush leaves room for registrations."""
         request.query()
-        subject, invoice, texts = await self._found(request)
+        event, invoice, texts = await self._find(request)
         if self._drawing >= limits.TICKET_FILES_AT_ONCE:
             raise Problem("overloaded").retry_after(5)
         self._drawing += 1
         try:
             sheets = [sheet_of(invoice, texts)]
-            looks = await self.looks(subject.entry.event, sheets)
+            looks = await self.looks(event, sheets)
             (drawn,) = await cancel_on_disconnect(request, draw(self._isolation, looks, sheets))
         finally:
             self._drawing -= 1
@@ -212,14 +221,14 @@ class InvoiceOperations:
         PUBLIC,
         "The electronic invoice alone: EN 16931 as Cross Industry Invoice.",
         scope=Scope.READ,
-        open_to=Audience.CONTACT,
+        open_to=Audience.CONTACT | Audience.FORMER_HOLDER,
         answers={200: BodySchema(None, _XML, "The electronic invoice")},
         problems=(*BY_REF, "unknown_file", "no_electronic_invoice"),
     )
     async def electronic(self, request: HttpRequest) -> HttpResponse:
         """The electronic invoice."""
         request.query()
-        _, invoice, texts = await self._found(request)
+        _, invoice, texts = await self._find(request)
         written = electronic_of(invoice, texts)
         if written is None:
             raise Problem("no_electronic_invoice")
@@ -230,46 +239,43 @@ class InvoiceOperations:
         """How these invoices of an event look."""
         return await looks_of(self._brandings, self._images.content, event, drawings)
 
-    async def _list(self, subject: RegistrationAccess) -> InvoiceList:
-        found = await self._visible(subject)
-        years = self._settings.current.invoice_years
-        holds = open_invoice(subject.registration)
-        standing = await self._invoices.together.standing(subject.registration)
-        shown = [
-            _shown(each, texts, subject.registration.kept_until(each, years), standing, holds=each == holds)
-            for each, texts in found
-        ]
-        total_minor = await self._invoices.total_minor(subject)
-        details = await self._invoices.details.offered(subject.entry.event.organizer)
+    async def _list(self, request: HttpRequest, subject: RegistrationAccess) -> InvoiceList:
+        invoices, years = self._invoices, self._settings.current.invoice_years
+        bills = await invoices.bills_for(subject, request.key)
+        default, items = _default(bills), dict[str, InvoiceOut]()
+        for bill in sorted(bills, key=lambda bill: bill is default):
+            for document in await invoices.documents(bill):
+                items[document.invoice.name] = _invoice_out(bill, document, years)
+        own = next((bill for bill in bills if bill.order == subject.order), None)
+        details = await invoices.details.offered(subject.entry.event.organizer)
         return InvoiceList(
-            shown,
-            await self._invoices.may_ask(subject),
-            total_minor,
-            await self._invoices.needs_address(subject),
+            [*items.values()],
+            own is not None and await invoices.may_ask(subject, own),
+            0 if default is None else default.total_minor,
+            default is not None and await invoices.needs_address(default),
             details is not None and details.receipts,
+            subject.order if default is None else default.order,
         )
 
-    async def _subject(self, request: HttpRequest) -> RegistrationAccess:
-        """The registration of the request, or the one that has the invoice for it."""
-        return await self._invoices.together.first(await self._registrations.resolve(request), request.key)
-
-    async def _found(self, request: HttpRequest) -> tuple[RegistrationAccess, Invoice, InvoiceTexts]:
-        """The invoice in the path, which is still kept. Raises `Problem`."""
-        subject = await self._subject(request)
-        for invoice, texts in await self._visible(subject):
-            if str(invoice.number) == request.params["invoice"] and texts is not None:
-                return subject, invoice, texts
+    async def _find(self, request: HttpRequest) -> tuple[Event, Invoice, InvoiceTexts]:
+        """The document in the path, by id or by number: ids of two events can be equal. Raises `Problem`."""
+        subject = await self._registrations.resolve(request)
+        for bill in await self._invoices.bills_for(subject, request.key):
+            for invoice, texts, _, event in await self._invoices.documents(bill):
+                if request.params["invoice"] in (str(invoice.number), invoice.name) and texts is not None:
+                    return event, invoice, texts
         raise Problem("unknown_file")
 
-    async def _visible(self, subject: RegistrationAccess) -> Sequence[tuple[Invoice, InvoiceTexts | None]]:
-        """The organizer sees all invoices, and a holder those that were written for them."""
-        read = self._invoices.read if subject.link is None else self._invoices.of_holder
-        return await read(subject.registration)
+
+def _default(bills: Sequence[Bill]) -> Bill | None:
+    """The first that is charged anything."""
+    return max(bills, key=lambda bill: (bill.total_minor > 0, bool(bill.documents)), default=None)
 
 
-def _shown(
-    invoice: Invoice, texts: InvoiceTexts | None, until: str, standing: CurrentInvoiceStatus, *, holds: bool
-) -> InvoiceOut:
+def _invoice_out(bill: Bill, document: OrderDocument, years: int) -> InvoiceOut:
+    invoice, texts, registration, _ = document
+    is_open = invoice is bill.invoice
+    is_outdated = is_open and bill.is_outdated()
     return InvoiceOut(
         invoice.number,
         invoice.name,
@@ -281,8 +287,9 @@ def _shown(
         None if texts is None else buyer_of(texts),
         texts is not None and texts.receipt,
         texts is not None and has_electronic(invoice, texts),
-        until,
-        invoice == standing.settled,
-        holds and texts is not None and lacks_address(invoice, texts),
-        invoice == standing.outdated,
+        registration.kept_until(invoice, years),
+        is_open and not is_outdated and is_settled(invoice, bill.paid_minor),
+        is_open and texts is not None and lacks_address(invoice, texts),
+        is_outdated,
+        bill.order,
     )

@@ -62,7 +62,7 @@ class SystemCommands:
         return outcome.decision.outcome is Outcome.ACCEPTED
 
     async def submit_named(
-        self, entry: CachedEvent, command: Command, about: str, name: str
+        self, entry: CachedEvent, command: Command, about: str, name: str, version: int | None = None
     ) -> DecidedCommand | None:
         """Submit a command whose id is derived from `about` and `name`. Returns None if it is not decided
         yet; the caller should retry."""
@@ -75,6 +75,7 @@ class SystemCommands:
             Actor.SYSTEM,
             self._clock.now_ms(),
             entry.hashes.request(name.encode()),
+            version=version,
         )
         outcome = await self._gateway.append_and_wait(envelope, entry.partition, limits.WAIT_DEFAULT_S, "")
         return outcome if isinstance(outcome, DecidedCommand) else None

@@ -13,7 +13,7 @@ from itertools import islice
 from typing import Protocol
 
 from veltrix.domain import limits
-from veltrix.domain.facts import NumberedFact
+from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.journal import Charge
 from veltrix.journal.conversion import FactConverter, concerns_journal
 from veltrix.observability.logging import get_logger
@@ -34,6 +34,10 @@ class ChargeObserver(Protocol):
 
         It must not call `Journal.catch_up`, which waits for it.
         """
+        ...
+
+    async def event_cancelled(self, organizer: str, event: str) -> None:
+        """Called in the same way for a cancelled event, whose unpaid charges are yet to be removed."""
         ...
 
 
@@ -221,7 +225,7 @@ class Journal:
         """Returns the number of the last stored fact; None if another process was faster."""
         facts, last = self._heard[partition].page_after(cursor.seq) or await self._read(partition, cursor.seq)
         batch = await self._converter.convert(partition, facts)
-        await self._notify(batch.rows)
+        await self._notify(facts, batch.rows)
         if not await self._store.append(partition, cursor, _cursor_at(last), batch):
             return None
         self._heard[partition].drop_until(last.seq)
@@ -233,7 +237,10 @@ class Journal:
             raise Unavailable(f"the ledger does not show fact {after_seq + 1} of partition {partition} yet")
         return [fact for fact in facts if concerns_journal(fact.fact)], facts[-1]
 
-    async def _notify(self, rows: Sequence[JournalRow]) -> None:
+    async def _notify(self, facts: Sequence[NumberedFact], rows: Sequence[JournalRow]) -> None:
+        for numbered in facts:
+            if numbered.fact.kind is FactKind.EVENT_CANCELLED:
+                await self._observer.event_cancelled(numbered.fact.organizer, numbered.fact.event)
         orders = defaultdict[str, dict[str, None]](dict)
         for row in rows:
             if isinstance(row.row, Charge):

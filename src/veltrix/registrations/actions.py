@@ -18,7 +18,7 @@ from veltrix.commands.booked_occurrences import BookingLookup
 from veltrix.commands.buyers import previous_holders
 from veltrix.commands.consistent_reads import ConsistentReads, wait_for_consistency
 from veltrix.commands.event_cache import CachedEvent, EventCache
-from veltrix.commands.feature_interfaces import SeriesReader
+from veltrix.commands.feature_interfaces import OrderInvoices, SeriesReader
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, fingerprint_content
 from veltrix.commands.waitlist_positions import WaitlistPositions
@@ -281,6 +281,7 @@ class RegistrationOperations:
         waitlists: WaitlistPositions,
         series_reader: SeriesReader,
         booked_occurrences: BookingLookup,
+        invoices: OrderInvoices,
     ) -> None:
         self._ports = ports
         self._settings = settings
@@ -291,6 +292,7 @@ class RegistrationOperations:
         self._waitlists = waitlists
         self._series_reader = series_reader
         self._booked_occurrences = booked_occurrences
+        self._invoices = invoices
 
     @Operation(
         "GET",
@@ -484,7 +486,8 @@ class RegistrationOperations:
             form_version,
         )
         person_hash = subject.entry.hashes.person(canonical_email(contact.email) or "")
-        return Transfer(registration.id, person_hash, box, body.seat)
+        is_invoiced = await self._invoices.is_invoiced_elsewhere(registration)
+        return Transfer(registration.id, person_hash, box, body.seat, invoiced=is_invoiced or UNSET)
 
     async def transfer_splits_off(self, registration: Registration, partition: int) -> bool:
         """Whether a ticket transferred from this registration becomes a registration of its own."""

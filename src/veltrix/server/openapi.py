@@ -64,7 +64,7 @@ _PATH_PARAMETERS: Final[dict[str, dict[str, Any]]] = {
         "schema": {"type": "string", "pattern": "^upl_[0-9a-f]{32}$"},
     },
     "invoice": {
-        "description": "The invoice's place in its event.",
+        "description": "The invoice's `id`. Its `number` works too, and is unique among all events.",
         "schema": {"type": "integer", "minimum": 1},
     },
     "payment": {

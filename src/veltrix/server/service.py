@@ -96,7 +96,8 @@ class RegistrationService:
             "answers": features.answer_deletion.run(),
             "series": features.series.generator.run(),
             "invoices": features.invoices.keys.run(),
-            "invoice-reviews": features.invoice_reviews.run(),
+            "invoice-reviews": base.billing.reconciler.run(),
+            "cancelled-events": base.billing.cancelled_events.run(),
             "refund-files": features.bank_refunds.files.run(),
             "audit-log": base.audit_log.run(),
         }

@@ -10,7 +10,8 @@ from tests.support.payments.shop import eventually
 from tests.support.series.bookings import book, booking
 from veltrix.domain import limits
 from veltrix.domain.event import EventStatus
-from veltrix.domain.money.invoicing import open_invoice
+from veltrix.domain.money.orders import order_of
+from veltrix.domain.rules.billing import open_invoice
 from veltrix.invoices.content import owed_minor
 from veltrix.ports.queries import Filter
 
@@ -111,5 +112,8 @@ async def test_the_documents_add_up_to_the_money(monkeypatch, seed, dates):
         first = (await office.registrations())[0]
         await office.post(first, "invoices", buyer=ADDRESS | {"order": "last"})
         assert await office.difference_minor() == 0
-        holds = open_invoice((await office.registrations())[0])
-        assert holds in (None, open_invoice(first)) or owed_minor(holds) == 0, "a new one asks for no money"
+        order = order_of(first)
+        holds = open_invoice((await office.registrations())[0], order)
+        assert holds in (None, open_invoice(first, order)) or owed_minor(holds) == 0, (
+            "a new one asks for no money"
+        )

@@ -70,7 +70,7 @@ async def test_somebody_asks_for_it_later():
 
 
 async def test_somebody_asks_for_it_after_changing_the_first_date():
-    """Nothing is to be paid for that any more, but for the others."""
+    """The invoice has the new date, and the others."""
     async with a_house() as house:
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         series = await a_series(house, event=await house.open_event(**TIMES, **PRICED), changeable_until=24)
@@ -80,7 +80,7 @@ async def test_somebody_asks_for_it_after_changing_the_first_date():
         await house.public.post(f"/r/{first}/date", data={"key": strong_key(), "date": dates[3]})
         assert "Get an invoice" in (await house.public.get(f"/r/{second}")).text
         await house.public.post(f"/r/{second}/invoice", data={"key": strong_key()})
-        assert await invoices(house, second) == [(False, 2 * CARD)]
+        assert await invoices(house, second) == [(False, 3 * CARD)]
 
 
 async def test_people_order_it_with_their_dates():
@@ -104,7 +104,7 @@ async def test_people_order_it_with_their_dates():
 
 @pytest.mark.parametrize("changes", [False, True])
 async def test_a_receipt_waits_until_all_dates_are_paid(changes):
-    """Also if nothing is due for the first one: it is paid, or was changed. A new date gets its own."""
+    """Also if nothing is due for the first one: it is paid, or was changed."""
     async with a_house() as house:
         await house.organizer.put("/v1/invoice-details", json=SELLER | {"receipts": True})
         series = await a_series(house, event=await house.open_event(**TIMES, **PRICED), changeable_until=24)
@@ -131,12 +131,12 @@ async def test_a_receipt_waits_until_all_dates_are_paid(changes):
         )
         assert (asked.status_code, await invoices(house, second)) == (409, [])
         await pay(second)
-        assert await eventually(lambda: invoices(house, second)) == [(False, CARD if changes else 2 * CARD)]
+        assert await eventually(lambda: invoices(house, second)) == [(False, 2 * CARD)]
         assert await invoices(house, own) == await invoices(house, second)
 
 
-async def test_another_date_leaves_the_invoice_for_all():
-    """It has one of its own, for the same buyer."""
+async def test_a_rebooked_date_stays_on_the_invoice_for_all():
+    """With its new day."""
     async with a_shop(starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00") as (house, provider, event):
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         series = await a_series(house, event=event, changeable_until=24)
@@ -154,13 +154,13 @@ async def test_another_date_leaves_the_invoice_for_all():
         moved = await house.public.post(f"/r/{second}/date", data={"key": strong_key(), "date": dates[3]})
         assert moved.status_code == 303, moved.text
         new = moved.headers["location"].split("/r/")[1].partition("?")[0]
-        assert await invoices(house, new) == [(False, CARD)]
 
         async def corrected():
             return len(await invoices(house, first)) == 3
 
         await eventually(corrected)
-        assert (await invoices(house, first))[-1] == (False, CARD)
+        assert (await invoices(house, first))[-1] == (False, 2 * CARD)
+        assert await invoices(house, new) == await invoices(house, first)
         assert await differences(house) == [0, 0, 0, 0]
 
 
@@ -245,7 +245,7 @@ async def looked_at(house, path):
     """Ask for a change, and wait until the platform has seen it and leaves the booking alone for a while."""
 
     async def document():
-        (found,) = await house.documents.due("booking", 2**52, 1)
+        (found,) = await house.documents.due("invoice_check", 2**52, 1) or [None]
         return found
 
     before, quiet_ms = await document(), house.clock.now_ms() + 60_000
@@ -253,7 +253,7 @@ async def looked_at(house, path):
 
     async def rests():
         found = await document()
-        return found.version > before.version and found.due_ms >= quiet_ms
+        return found is not None and found != before and found.due_ms >= quiet_ms
 
     await eventually(rests)
 
@@ -309,7 +309,7 @@ async def test_a_date_is_corrected_long_after_the_last_one():
         house.clock.now_ms = lambda: now_ms() + 20 * 365 * limits.DAY_MS
 
         async def rests():
-            return not await house.documents.due("booking", 2**52, 1)
+            return not await house.documents.due("invoice_check", 2**52, 1)
 
         await eventually(rests)
         house.clock.now_ms = now_ms

@@ -30,6 +30,7 @@ from veltrix.adapters.system import SystemClock
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, Envelope
 from veltrix.domain.identifiers import received_id
+from veltrix.domain.money.orders import order_of
 from veltrix.formatting.formats import format_day
 from veltrix.invoices import number_prefixes
 from veltrix.invoices.content import read_wish
@@ -355,10 +356,10 @@ async def test_a_ticket_is_on_one_invoice():
         assert len((await house.public.get(f"/v1/registrations/{link}/invoices")).json()["items"]) == 1
 
 
-async def test_the_buyer_has_the_corrections_of_a_ticket_that_was_passed_on():
+async def test_the_buyer_has_the_corrections_of_a_ticket_that_was_passed_on_under_old_rules():
     """They name its part of the invoice. The new holder cannot replace them, another address for the buyer
     demands no money that is paid, and the books have nothing open."""
-    async with a_business() as (house, event):
+    async with a_business(rules_version=10) as (house, event):
         registration, link = await registered(house, event, seats=3)
         await paid(house, registration, 35700)
         await invoiced(house, link, ADDRESS)
@@ -386,7 +387,7 @@ async def test_the_buyer_has_the_corrections_of_a_ticket_that_was_passed_on():
 
 
 async def test_a_ticket_that_older_rules_charged_twice_is_corrected_after_the_update(monkeypatch):
-    """Within a day, although nothing happens to its registration."""
+    """Although nothing happens to its registration."""
     monkeypatch.setattr("veltrix.domain.rules.legacy.steps.invoices.OTHER_DATES_BEFORE_9", 1)
     async with a_house(rules_version=8) as house:
         await house.adopted()
@@ -397,10 +398,14 @@ async def test_a_ticket_that_older_rules_charged_twice_is_corrected_after_the_up
         adopt = Envelope("cmd_" + "9" * 32, "", "", AdoptRules(9), Actor.SYSTEM, now_ms(), "")
         await base.submitter.gateway.append_and_wait(adopt, 0, limits.WAIT_MAX_S, "")
         await base.submitter.rules.require(0, 9)
-        house.clock.now_ms = lambda: now_ms() + limits.DAY_MS
-        assert await house.service.features.invoice_reviews.sweep() == 1
-        found = (await house.organizer.get(f"/v1/registrations/{registration}/invoices")).json()["items"]
-        assert [each["total_minor"] for each in found[-2:]] == [2 * 11900, 11900]
+
+        async def totals():
+            found = (await house.organizer.get(f"/v1/registrations/{registration}/invoices")).json()["items"]
+            return [each["total_minor"] for each in found[-2:]] == [2 * 11900, 11900]
+
+        order = order_of(await house.ledger.registration(registration))
+        await base.billing.charges_changed("acme", [order])  # as the journal does when it converts old facts
+        await eventually(totals)
 
 
 async def test_nobody_owes_for_a_cancelled_event():

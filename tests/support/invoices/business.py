@@ -8,6 +8,7 @@ from python_calamine import CalamineWorkbook
 
 from tests.support.house import a_house, local_today, person, strong_key
 from tests.support.payments.shop import eventually
+from veltrix.domain.decider import NEWEST_RULES
 
 SELLER = {
     "name": "Harbour Society",
@@ -36,9 +37,9 @@ ADDRESS = COMPANY | {"street": "1 Example Road", "postal_code": "N1 1AA"}
 
 
 @asynccontextmanager
-async def a_business(details=SELLER, **changes):
+async def a_business(details=SELLER, rules_version=NEWEST_RULES, **changes):
     """A house whose organizer writes invoices, and an event that costs 119 euros with 19 % VAT."""
-    async with a_house() as house:
+    async with a_house(rules_version=rules_version) as house:
         await house.adopted()
         if details:
             answer = await house.organizer.put("/v1/invoice-details", json=details)

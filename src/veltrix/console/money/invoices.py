@@ -21,6 +21,7 @@ from veltrix.ports.access import Scope
 from veltrix.schemas.countries import country_names
 from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpResponse, Sendable
+from veltrix.web.url_repair import lenient_query
 
 _DETAILS: Final = "/v1/invoice-details"
 _SWITCHES: Final = ("receipts", "deductible")
@@ -94,9 +95,11 @@ class InvoicePages:
     @console_page("GET", "/events/{event}/people/{registration}/invoices", "writeInvoice", Scope.WRITE)
     @signed_in
     async def ask(self, visitor: Visitor) -> HttpResponse:
-        """The form for an invoice, with the buyer of the last one."""
-        found = (await visitor.api.get(f"{_registration(visitor)}/invoices"))["items"]
-        return await self._form(visitor, (found[-1]["buyer"] if found else None) or {})
+        """The form for an invoice, with the buyer of the order's last one."""
+        listed = await visitor.api.get(f"{_registration(visitor)}/invoices")
+        order = _chosen_order(visitor) or listed["order"]
+        documents = [document for document in listed["items"] if document["order"] == order]
+        return await self._form(visitor, (documents[-1]["buyer"] if documents else None) or {})
 
     @console_page("POST", "/events/{event}/people/{registration}/invoices", "writeInvoiceForm", Scope.WRITE)
     @signed_in
@@ -106,7 +109,9 @@ class InvoicePages:
         buyer = {name: fields.get(name, "").strip() for name in _BUYER}
         try:
             path = f"{_registration(visitor)}/invoices"
-            await visitor.api.post(path, {"buyer": buyer}, key=fields.get("key", ""))
+            await visitor.api.post(
+                path, {"buyer": buyer, "order": _chosen_order(visitor)}, key=fields.get("key", "")
+            )
         except Problem as problem:
             return await self._form(visitor, fields, problem)
         return visitor.go(_person(visitor), "saved")
@@ -242,6 +247,10 @@ async def _ticket(visitor: Visitor, fits: Callable[[dict[str, Any]], bool], *sta
             if category["price"]["amount_minor"] and fits(category):
                 return f"{best(category['title'], visitor)}, {best(each['title'], visitor)}"
     return ""
+
+
+def _chosen_order(visitor: Visitor) -> str:
+    return lenient_query(visitor.call.scope).get("order", "")
 
 
 def _registration(visitor: Visitor) -> str:

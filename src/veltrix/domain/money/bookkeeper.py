@@ -65,6 +65,7 @@ class Bookkeeper:
         self.refunds = {refund.id: refund for refund in account.refunds}
         self.buyers = {buyer.order: buyer for buyer in account.buyers}
         self.rebooked = account.rebooked
+        self.origin = account.origin
 
     def account(self) -> Account:
         return Account(
@@ -77,6 +78,7 @@ class Bookkeeper:
             tuple(self.refunds.values()),
             tuple(self.buyers.values()),
             self.rebooked,
+            self.origin,
         )
 
     def charge(self, claim: Claim, amount_minor: int) -> None:
@@ -180,3 +182,4 @@ class Bookkeeper:
         for funds in handover.funds:
             self.post(position_of(funds)._replace(seat=seats[funds.seat - 1]), funds.amount_minor)
         self.buyers |= {buyer.order: buyer for buyer in handover.buyers if buyer.order != self.order}
+        self.origin = handover.buyers[-1].registration

@@ -128,6 +128,7 @@ def _is_consistent(body: JoinOccurrence, registration: Registration) -> bool:
     payments = {payment.id for payment in handover.payments}
     return (
         handover.to == registration.id
+        and bool(handover.buyers)
         and count == len(handover.prices_minor) == len(set(body.seats))
         and set(body.seats) <= {seat.number for seat in registration.seats}
         and all(1 <= charge.seat <= count and charge.amount_minor > 0 for charge in handover.charges)

@@ -17,16 +17,15 @@ from veltrix.domain.facts import ADDRESS_CORRECTED, Fact, FactKind
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.money.allocation import bookkeeper_of, settle
 from veltrix.domain.money.bookkeeper import Bookkeeper
-from veltrix.domain.money.invoicing import open_invoice
 from veltrix.domain.money.orders import order_of, order_of_holder
 from veltrix.domain.money.refunds import bought_ms
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.passes import split_passes
 from veltrix.domain.registration import SEATED, FormerHolder, Payment, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.admission import person_limit_refusal
+from veltrix.domain.rules.billing import open_invoice
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.events import has_passed
-from veltrix.domain.rules.invoices import transferred_invoices
 from veltrix.domain.rules.lookup import (
     addon_seats,
     find_active_registration,
@@ -111,7 +110,7 @@ def _change_contact(context: Context, body: Transfer, registration: Registration
 
 
 def _split_off(context: Context, body: Transfer, registration: Registration, ticket: Seat) -> Decided:
-    """Make a registration of its own from a ticket and its add-ons, with their money and invoice lines."""
+    """Make a registration of its own from a ticket and its add-ons, with their prices and money."""
     seats = [ticket, *addon_seats(registration, ticket.number)]
     new_numbers = {seat.number: number for number, seat in enumerate(seats, context.event.next_seat)}
     remaining = next_version(context, registration)
@@ -132,7 +131,6 @@ def _split_off(context: Context, body: Transfer, registration: Registration, tic
         decided_ms=context.now_ms,
         changed_ms=context.now_ms,
         source=registration.source,
-        invoices=transferred_invoices(registration, new_numbers),
         from_booking=registration.booking or registration.from_booking,
     )
     received.set_seats(
@@ -180,7 +178,7 @@ def _leave_order(
 
     Of the transferred `seats`, only those that are unpaid and on no invoice go to the new holder's `order`.
     """
-    if not body.invoiced and open_invoice(before) is None:
+    if not body.invoiced and open_invoice(before, books.order) is None:
         unpaid = {
             claim.seat
             for claim, amount_minor in books.charges.items()

@@ -10,7 +10,7 @@ from msgspec import UNSET
 
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.money.invoicing import is_shared, other_lines
+from veltrix.domain.money.invoicing import other_lines, reaches_beyond
 from veltrix.domain.registration import SEATED, Invoice, Registration
 
 
@@ -36,7 +36,8 @@ def check_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
         written[after.id] = after.invoices
         if len(after.invoices) > len(before):
             yield from (f"{where}: {wrong}" for wrong in _unsold(after, before))
-        waits = is_shared(after) and len(after.invoices) == len(before)  # see `check_shared_invoices`
+        # `check_shared_invoices` checks these.
+        waits = reaches_beyond(after.invoices[-1], after) and len(after.invoices) == len(before)
         if events[fact.event].status is not EventStatus.CANCELLED and not waits:
             yield from (f"{where}: {wrong}" for wrong in _wrong_sum(after))
 

@@ -11,9 +11,10 @@ from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import BookedOccurrence, total_amount_due
 from veltrix.domain.event import BankTransfer, EventSpec
-from veltrix.domain.money.invoicing import open_invoice
+from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.registration import PaymentMethod
+from veltrix.domain.rules.billing import open_invoice
 from veltrix.formatting.formats import amount, format_day, format_iban, local_day
 from veltrix.texts import texts
 
@@ -45,7 +46,10 @@ def bank_transfer_view(
         return None
     due_ms = account.due_ms(first.decided_ms, spec.starts_ms())
     day, in_time = local_day(due_ms, spec.time_zone), now_ms < due_ms
-    if (invoice := open_invoice(first)) is not None and invoice.due not in (UNSET, day.isoformat()):
+    if (invoice := open_invoice(first, order_of(first))) is not None and invoice.due not in (
+        UNSET,
+        day.isoformat(),
+    ):
         day = date.fromisoformat(str(invoice.due))
         in_time = local_day(now_ms, spec.time_zone) <= day
     payment_request = texts(language, "pages")["transfer_until" if in_time else "transfer_to"].format(

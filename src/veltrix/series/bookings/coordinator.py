@@ -12,22 +12,18 @@ from collections.abc import Sequence
 from copy import deepcopy
 from typing import Final, Protocol
 
-from msgspec import UNSET
-
 from veltrix.commands.booked_occurrences import without_cancelled_events
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.gateway import CommandGateway
 from veltrix.domain import limits
 from veltrix.domain.commands import ConfirmHold, Envelope, ReleaseHold
 from veltrix.domain.credentials import Signer
-from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.domain.rules.bookings import awaits_payment
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
-from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
 from veltrix.records.bookings import Booking, BookingEntry, BookingStage, booking_records
 from veltrix.records.store import Record
@@ -45,7 +41,6 @@ _LATE_MS: Final = 5 * 60_000
 _DEADLINE_GRACE_MS: Final = 30_000
 """How long after the payment deadline a held booking is checked. A payment triggers the check immediately."""
 _DUE_BATCH: Final = 20
-_FINAL_STAGES: Final = frozenset({BookingStage.CONFIRMED, BookingStage.RELEASED})
 _BACKOFF_S: Final = _LEASE_MS / 1000 + 5.0
 """How long a process leaves bookings to other processes after a failure: it may be the only one that cannot
 reach a store."""
@@ -53,11 +48,10 @@ _BACKOFF_MAX_S: Final = 600.0
 
 
 class BookingInvoicer(Protocol):
-    """Implemented by `invoices.booking_invoices`."""
+    """Implemented by `invoices.reconciler.InvoiceReconciler`."""
 
-    async def bill(self, booking: Booking, /) -> int:
-        """Issue or correct the invoice for all occurrences. Returns until when it may need corrections, or 0
-        if there is no invoice. Raises `Problem`."""
+    async def issue_wished(self, registration_id: str, /) -> None:
+        """Issue the invoice that was asked for with this first registration of a booking, if it is due."""
 
 
 class BookingCoordinator:
@@ -81,11 +75,6 @@ class BookingCoordinator:
         self._invoices = invoices
         self._mails = mails
         self.sends_mail = mails is not None
-        self._changed_bookings = dict[tuple[str, str], None]()
-        """An ordered set of (organizer, booking id) that recent facts concerned."""
-        self._cancelled_events = dict[tuple[str, str], int]()
-        """For each cancelled (organizer, event), the arrival number up to which its registrations were
-        scanned."""
 
     async def start(self, organizer: str, booking_id: str, envelopes: Sequence[Envelope]) -> Record[Booking]:
         """Store the booking and request all holds concurrently. Idempotent."""
@@ -97,26 +86,11 @@ class BookingCoordinator:
             await asyncio.gather(*(self._request_hold(envelope) for envelope in envelopes))
         return await self.advance(await self.records.get(organizer, booking_id) or record)
 
-    def apply_fact(self, numbered: NumberedFact) -> None:
-        """Queue the bookings whose invoice may need a correction because of this fact."""
-        fact = numbered.fact
-        registration = fact.registration
-        if registration is not None and (booking := registration.booking or registration.from_booking):
-            self._changed_bookings[fact.organizer, booking] = None
-        elif fact.kind is FactKind.EVENT_CANCELLED:
-            self._cancelled_events[fact.organizer, fact.event] = -1
-
     async def run(self) -> None:
         """Process due bookings until cancelled."""
         clock, backoff_s = self._ports.clock, _BACKOFF_S
         while True:
             try:
-                if self._cancelled_events:
-                    await self._scan_cancelled_event()
-                while self._changed_bookings:
-                    booking = next(iter(self._changed_bookings))
-                    await self._schedule_invoice_update(*booking)  # retried if it fails
-                    del self._changed_bookings[booking]
                 due = await self.records.due(clock.now_ms(), _DUE_BATCH)
                 lease_ms = clock.now_ms() + _LEASE_MS
                 claimed = [await self.records.change(record, record.value, due_ms=lease_ms) for record in due]
@@ -124,51 +98,11 @@ class BookingCoordinator:
                     if record is not None:
                         await self.advance(record)
                 backoff_s = _BACKOFF_S
-                await asyncio.sleep(0 if due or self._cancelled_events else limits.JOB_POLL_S)
+                await asyncio.sleep(0 if due else limits.JOB_POLL_S)
             except (PortError, Problem) as error:  # the lease expires, and the step is retried
                 _log.warning("booking_interrupted", error=str(error))
                 await asyncio.sleep(backoff_s)
                 backoff_s = min(2 * backoff_s, _BACKOFF_MAX_S)
-
-    async def _scan_cancelled_event(self) -> None:
-        """Queue the bookings in the next page of a cancelled event's registrations, which get no facts of
-        their own."""
-        (organizer, event), arrival = next(iter(self._cancelled_events.items()))
-        page = await self._ports.queries.registrations(Filter(event), arrival, limits.PAGE_MAX_ROWS)
-        self._changed_bookings |= {
-            (organizer, registration.booking): None
-            for registration in page
-            if registration.booking is not UNSET
-        }
-        if page:
-            self._cancelled_events[organizer, event] = page[-1].arrival
-        else:
-            del self._cancelled_events[organizer, event]
-
-    async def _schedule_invoice_update(self, organizer: str, booking_id: str) -> None:
-        """Schedule the invoice correction of a finished booking after a quiet period. Its occurrences change
-        one by one, and each change would otherwise get its own invoice."""
-        record = await self.records.get(organizer, booking_id)
-        if record is None or record.value.stage not in _FINAL_STAGES or len(record.value.dates) == 1:
-            return
-        first = await self._ports.queries.registration(record.value.dates[0].registration)
-        if first is None or (first.invoices is UNSET and first.invoice_wish is UNSET):
-            return
-        delay_ms = round(limits.INVOICE_QUIET_S * 1000) if first.invoices else 0
-        while record is not None:
-            if await self.records.change(record, record.value, due_ms=self._ports.clock.now_ms() + delay_ms):
-                return
-            record = await self.records.get(organizer, booking_id)
-
-    async def _update_invoice(self, booking: Booking, now_ms: int) -> int:
-        """Issue or correct the booking's invoice, and return the next due time. It is checked daily until
-        some months after the last occurrence, because a process that dies can miss facts."""
-        try:
-            until_ms = await self._invoices.bill(booking)
-        except Problem as problem:
-            _log.warning("invoice_not_decided", reason=problem.code)
-            return now_ms + _RETRY_MS
-        return 0 if now_ms > until_ms else now_ms + limits.DAY_MS
 
     async def advance(self, record: Record[Booking]) -> Record[Booking]:
         """Advance a booking through as many stages as possible now, and return it."""
@@ -185,6 +119,8 @@ class BookingCoordinator:
         if notifies and self._mails is not None:  # before saving, so that a crash cannot lose the mail
             await self._mails.notify_booked(record.document.organizer, record.id, booking)
         changed = await self.records.change(record, booking, due_ms=due_ms)
+        if notifies and booking.stage is BookingStage.CONFIRMED:
+            await self._invoices.issue_wished(booking.dates[0].registration)
         return changed or await self.records.get(record.document.organizer, record.id) or record
 
     async def _step(self, record: Record[Booking], booking: Booking) -> int:
@@ -206,7 +142,7 @@ class BookingCoordinator:
                 await self._submit_for_all(record, booking, ReleaseHold, booking.stage)
                 return late_ms
             return await self._submit_for_all(record, booking, ReleaseHold, BookingStage.RELEASED)
-        return await self._update_invoice(booking, now_ms) if booking.stage in _FINAL_STAGES else 0
+        return 0
 
     async def _check_holds(self, record: Record[Booking], booking: Booking, now_ms: int) -> int:
         """Move on to `HELD` if all holds were granted, or to `RELEASING` after a refusal or a timeout."""

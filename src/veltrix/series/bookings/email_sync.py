@@ -22,10 +22,11 @@ from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, finger
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Command, Transfer
 from veltrix.domain.facts import ADDRESS_CORRECTED, Fact
-from veltrix.domain.money.invoicing import open_invoice
+from veltrix.domain.money.orders import order_of
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.passes import cards_of
 from veltrix.domain.registration import Registration, RegistrationStatus
+from veltrix.domain.rules.billing import open_invoice
 from veltrix.domain.rules.events import has_passed
 from veltrix.domain.rules_versions import VERSION_9
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
@@ -207,7 +208,9 @@ class EmailSync:
         if registration.status is RegistrationStatus.CONFIRMED:
             # One mail lists all links. But an open invoice is only attached to an individual confirmation.
             is_over = has_passed(entry.event, self._clock.now_ms())
-            corrected.listed = is_over or (self._mails is not None and open_invoice(registration) is None)
+            corrected.listed = is_over or (
+                self._mails is not None and open_invoice(registration, order_of(registration)) is None
+            )
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         nonce, identity = (
             self._submitter.random_bytes.token(NONCE_BYTES),

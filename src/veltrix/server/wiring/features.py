@@ -12,11 +12,8 @@ from veltrix.imports.jobs import ImportJobs
 from veltrix.imports.run import Importer
 from veltrix.invoices.accounting_export import AccountingExport
 from veltrix.invoices.accounting_reader import BooksReader
-from veltrix.invoices.booking_invoices import BookingInvoices
-from veltrix.invoices.corrections import InvoiceReviewer
 from veltrix.invoices.issuer import InvoiceDetailsOperations
 from veltrix.invoices.issuing import InvoiceService
-from veltrix.invoices.number_prefixes import InvoicePrefixOperations
 from veltrix.invoices.operations import InvoiceOperations
 from veltrix.invoices.retention import InvoiceKeyRetention
 from veltrix.jobs.api_requests import JobApiClient
@@ -293,7 +290,6 @@ class BookingParts:
         runner: JobRunner,
         mails: MailParts,
         registrations: RegistrationParts,
-        invoices: InvoiceService,
         passes: PassParts,
     ) -> None:
         self.coordinator = BookingCoordinator(
@@ -302,7 +298,7 @@ class BookingParts:
             base.event_cache,
             base.submitter.gateway,
             base.system_commands,
-            invoices.together,
+            base.billing.reconciler,
             mails.bookings,
         )
         self.operations = BookingOperations(
@@ -438,9 +434,6 @@ class Features:
         self.jobs = JobParts(base)
         self.mails = MailParts(base)
         self.invoices = _invoices(base)
-        self.invoice_reviews = InvoiceReviewer(
-            base.ports, base.signer, base.event_cache, base.submitter, self.invoices.series
-        )
         self.registrations = RegistrationParts(base, self.invoices)
 
         door_tickets = DoorTicketReader(
@@ -456,9 +449,7 @@ class Features:
             base, self.jobs, self.mails, self.registrations, self.invoices, self.bank_refunds.files, alerts
         )
         self.passes = PassParts(base, self.registrations)
-        self.bookings = BookingParts(
-            base, self.jobs.runner, self.mails, self.registrations, self.invoices, self.passes
-        )
+        self.bookings = BookingParts(base, self.jobs.runner, self.mails, self.registrations, self.passes)
         self.corrections = CorrectionOperations(
             base.ports.vault,
             base.ports.clock,
@@ -546,22 +537,18 @@ def _invoices(base: Foundation) -> InvoiceService:
     issuer = InvoiceDetailsOperations(
         base.ports.documents, base.ports.clock, base.ports.entropy, base.settings, base.signer
     )
-    number_prefixes = InvoicePrefixOperations(base.ports, base.settings, base.signer, base.event_cache)
     keys = InvoiceKeyRetention(base.ports, base.settings, base.signer, base.event_cache, base.system_commands)
-    bookings = BookingInvoices(
-        base.ports, base.signer, base.event_cache, base.submitter.rules, base.system_commands
-    )
     return InvoiceService(
         base.ports,
         base.settings,
-        base.event_cache,
+        base.signer,
         base.submitter,
         base.stores.payment_accounts,
         base.stores.brandings,
         issuer,
-        number_prefixes,
+        base.billing.prefixes,
         keys,
-        bookings,
+        base.billing.reconciler,
     )
 
 
@@ -601,6 +588,7 @@ def _registration_operations(base: Foundation) -> RegistrationOperations:
         base.waitlists,
         base.stores.series,
         base.booked_occurrences,
+        base.billing.bills,
     )
 
 

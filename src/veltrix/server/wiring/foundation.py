@@ -25,6 +25,11 @@ from veltrix.console.common.sessions import SignIns
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.door.access import DoorDevices
+from veltrix.invoices.bills import Bills
+from veltrix.invoices.cancelled_events import CancelledEvents
+from veltrix.invoices.number_prefixes import InvoicePrefixOperations
+from veltrix.invoices.order_parts import OrderFinder
+from veltrix.invoices.reconciler import InvoiceReconciler
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.journal.conversion import FactConverter
 from veltrix.journal.journal import Journal
@@ -101,9 +106,32 @@ class Stores:
         self.turns = Locks(ports.documents, signer, ports.entropy, ports.clock)
 
 
-class _NoChargeObserver:
+class Billing:
+    """What keeps invoices in line with charges. It observes the journal."""
+
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        signer: Signer,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        system_commands: SystemCommands,
+    ) -> None:
+        self.prefixes = InvoicePrefixOperations(ports, settings, signer, event_cache)
+        self.bills = Bills(OrderFinder(ports, signer, event_cache), submitter.gateway)
+        self.reconciler = InvoiceReconciler(
+            ports, signer, submitter.rules, system_commands, self.bills, self.prefixes
+        )
+        self.cancelled_events = CancelledEvents(
+            ports, signer, event_cache, submitter.gateway, system_commands, self.reconciler
+        )
+
     async def charges_changed(self, organizer: str, orders: Collection[str]) -> None:
-        pass
+        await self.reconciler.charges_changed(organizer, orders)
+
+    async def event_cancelled(self, organizer: str, event: str) -> None:
+        await self.cancelled_events.event_cancelled(organizer, event)
 
 
 class Foundation:
@@ -152,13 +180,16 @@ class Foundation:
         self.system_commands = SystemCommands(self.ports.clock, self.submitter.gateway)
         self.booked_occurrences = BookingLookup(self.ports, self.signer, self.event_cache, self.stores.series)
         self.refund_accounts = self._build_refund_accounts()
+        self.billing = Billing(
+            ports, self.settings, self.signer, self.event_cache, self.submitter, self.system_commands
+        )
         rebookings = LegacyRebookings(ports.documents, signer, ports.entropy)
         self.journal = Journal(
             ports.journal,
             ports.queries,
             ports.log.identity.partitions,
             FactConverter(ports.journal, rebookings),
-            _NoChargeObserver(),
+            self.billing,
         )
         self.rows = RegistrationRows(self.ports.vault, self.signer, self.stores.notes)
         self.mail_reach = DeliverabilityChecker(self.settings, self.signer, self.notification)

@@ -1,8 +1,10 @@
-"""The invoice section of a registration's page: it lists the issued documents, and has the form to request an
-invoice. A booking of several occurrences has one invoice, which belongs to its first registration."""
+"""The invoice section of a registration's page: it lists the documents of the reader's own order, and has the
+form to request an invoice."""
 
 from __future__ import annotations
 
+from collections import Counter
+from collections.abc import Iterable
 from functools import partial
 from typing import Any
 
@@ -10,10 +12,11 @@ import msgspec
 from msgspec import UNSET
 
 from veltrix.domain.commands import IssueInvoice
+from veltrix.domain.money.invoicing import is_settled
+from veltrix.domain.registration import Invoice
 from veltrix.invoices.content import ADDRESS_FIELDS, InvoiceParty, lacks_address
 from veltrix.invoices.e_invoice import has_electronic
 from veltrix.invoices.issuing import InvoiceService
-from veltrix.invoices.transferred_tickets import cancelled, is_for_giver
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.schemas.countries import country_options
 from veltrix.schemas.registration_requests import BUYER_FIELDS, Buyer
@@ -49,24 +52,23 @@ class InvoicePages:
     async def issue(self, request: HttpRequest) -> HttpResponse:
         """Issue an invoice to the buyer named in the form."""
         values, subject = await self._pages.read_registration_form(request)
-        page_subject, subject = subject, await self._invoices.together.first(subject, None)
-        identity = self._pages.request(subject, "invoice", values)
         buyer = Buyer(**{name: values.get(name, "").strip() for name in BUYER_FIELDS})
 
-        async def submit(command: IssueInvoice) -> HttpResponse:
-            content = msgspec.json.encode(buyer).decode()
-            return await self._pages.submit_and_redirect(request, subject, identity, command, content)
+        async def submit(billing: RegistrationAccess, command: IssueInvoice) -> HttpResponse:
+            identity, content = self._pages.request(billing, "invoice", values), msgspec.json.encode(buyer)
+            return await self._pages.submit_and_redirect(
+                request, billing, identity, command, content.decode()
+            )
 
         try:
-            await self._invoices.write(subject, buyer, self._pages.language(request), submit)
+            bill = next(iter(await self._invoices.bills_for(subject, None)), None)
+            await self._invoices.write(subject, bill, buyer, self._pages.language(request), submit)
         except Problem as problem:
             if is_decided(problem):
-                page_subject = await self._registrations.resolve_for_page(request)
+                subject = await self._registrations.resolve_for_page(request)
             form_values = {f"buyer.{name}": getattr(buyer, name) for name in BUYER_FIELDS}
-            return await self._registration_pages.page(
-                request, page_subject, problem=problem, typed=form_values
-            )
-        return self._pages.redirect(request, f"/r/{page_subject.link}", "&done=invoice#invoice")
+            return await self._registration_pages.page(request, subject, problem=problem, typed=form_values)
+        return self._pages.redirect(request, f"/r/{subject.link}", "&done=invoice#invoice")
 
 
 class InvoicePart:
@@ -79,51 +81,56 @@ class InvoicePart:
     async def part(self, request: HttpRequest, subject: RegistrationAccess) -> dict[str, Any] | None:
         """The template data: the invoices, and a form if there is something to pay for. None without the
         organizer's invoice details, or if there is nothing to show."""
-        subject = await self._invoices.together.first(subject, None)
-        registration, language = subject.registration, self._pages.language(request)
-        paid_minor = 0 if registration.payment is UNSET else registration.payment.paid_minor
-        has_costs = registration.invoices or registration.total_minor() or paid_minor
-        if subject.seat is not None or not (has_costs or await self._invoices.total_minor(subject)):
+        registration, invoices, language = subject.registration, self._invoices, self._pages.language(request)
+        if subject.seat is not None or not (
+            registration.has_price() or registration.invoices or registration.booking
+        ):
             return None
         try:
-            details = await self._invoices.details.of(subject.entry.event.organizer)
+            details = await invoices.details.of(subject.entry.event.organizer)
         except Problem:
             return None
-        written = [
-            (invoice, content)
-            for invoice, content in await self._invoices.of_holder(registration)
-            if content is not None
-        ]
-        holder_invoices = [(invoice, content) for invoice, content in written if not is_for_giver(invoice)]
-        buyer = (
-            holder_invoices[-1][1].buyer
-            if holder_invoices
-            else await self._invoices.requested_buyer(registration)
-        )
+        bill = next(iter(await invoices.bills_for(subject, None)), None)
+        if bill is None or not (bill.documents or bill.total_minor):
+            return None
+        written = [(invoice, content) for invoice, content, *_ in await invoices.documents(bill) if content]
+        known, invoice, is_outdated = await invoices.present_texts(bill), bill.invoice, bill.is_outdated()
         part = {
             "t": texts(language, "invoices")["page"],
             "receipt": details.receipts,
-            "is_practice": await self._invoices.practises(subject),
-            "is_wished": registration.invoice_wish is not UNSET,
-            "is_unpaid": details.receipts and await self._invoices.together.is_unpaid(registration),
+            "is_practice": await invoices.practises(subject),
+            "is_wished": bill.is_wished,
+            "is_unpaid": details.receipts and bill.is_unpaid,
             "written": written,
-            "standing": await self._invoices.together.standing(registration),
-            "incomplete": next(
-                (invoice for invoice, content in holder_invoices[-1:] if lacks_address(invoice, content)),
-                None,
-            ),
-            "void": cancelled(invoice for invoice, _ in written),
+            "outdated": invoice if is_outdated else None,
+            "settled": invoice
+            if invoice and not is_outdated and is_settled(invoice, bill.paid_minor)
+            else None,
+            "incomplete": invoice if invoice and known and lacks_address(invoice, known) else None,
+            "void": _fully_credited(document for document, _ in written),
             "electronic": has_electronic,
-            "may_ask": await self._invoices.may_ask(subject),
-            "is_too_late": await self._invoices.is_too_late(subject),
+            "may_ask": await invoices.may_ask(subject, bill),
+            "is_too_late": invoices.is_too_late(bill),
             "fields": [
                 name
                 for name in BUYER_FIELDS
                 if name != "country" and not (details.receipts and name in ("vat_id", "order"))
             ],
-            "known": buyer or InvoiceParty("", country=details.country),
+            "known": InvoiceParty("", country=details.country) if known is None else known.buyer,
             "countries": partial(country_options, language),
-            "needed": ADDRESS_FIELDS if await self._invoices.needs_address(subject) else (),
+            "needed": ADDRESS_FIELDS if await invoices.needs_address(bill) else (),
         }
         visible_keys = ("written", "may_ask", "is_practice", "is_wished", "is_unpaid", "is_too_late")
         return part if any(part[name] for name in visible_keys) else None
+
+
+def _fully_credited(documents: Iterable[Invoice]) -> set[str]:
+    """The numbers of the invoices of which credit notes have left nothing."""
+    left_minor, credited = Counter[str](), set[str]()
+    for document in documents:
+        if document.cancels and document.about is not UNSET:
+            left_minor[document.about] -= document.total_minor()
+            credited.add(document.about)
+        else:
+            left_minor[document.name] += document.total_minor()
+    return {name for name in credited if left_minor[name] <= 0}

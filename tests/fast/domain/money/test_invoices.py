@@ -19,19 +19,18 @@ from tests.support.domain.partition import Partition, category, event_spec, seal
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
-from veltrix.domain.decider import Judgement
+from veltrix.domain.decider import NEWEST_RULES, Judgement
 from veltrix.domain.event import OnlinePayment, PaymentTerms, PoolSpec, TaxPart, Waitlist
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.money.invoicing import (
-    invoice_lines,
+    box_of,
     line_nets,
     net_total,
-    open_invoice,
     part_prices,
     rate_sums,
-    says_the_same,
+    reaches_beyond,
 )
-from veltrix.domain.money.refunds import undecided_minor
+from veltrix.domain.money.orders import order_of
 from veltrix.domain.notices import NoticeKind, addressees
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import (
@@ -43,8 +42,9 @@ from veltrix.domain.registration import (
     Registration,
     RegistrationStatus,
 )
-from veltrix.domain.rules.legacy import limits as legacy_limits
+from veltrix.domain.rules.billing import invoiced_orders, invoices_of, open_invoice
 from veltrix.domain.rules_versions import VERSION_7, VERSION_8, VERSION_9
+from veltrix.domain.statement import statement_of
 from veltrix.invoices.content import title_of
 
 BOX = sealed("cmd_" + "7" * 32)
@@ -69,7 +69,7 @@ lines_of_any_invoice = st.lists(
 @pytest.fixture
 def partition() -> Partition:
     """An empty partition under the newest rules."""
-    return under_rules(VERSION_9)
+    return under_rules()
 
 
 @pytest.fixture
@@ -92,6 +92,10 @@ def paid(partition: Partition, found: Registration, amount_minor: int) -> None:
     """Money arrives, or goes back."""
     body = ask.RecordPayment(found.id, found.person, amount_minor, source=MoneySource.TRANSFER)
     assert partition.ask(body, found.event).decision.refusal is None
+
+
+def present_invoice(registration: Registration) -> Invoice | None:
+    return open_invoice(registration, order_of(registration))
 
 
 def documents(partition: Partition, found: Registration) -> list[tuple[str, int]]:
@@ -180,12 +184,14 @@ def test_an_amount_is_called_kept_once_somebody_has_decided_that(partition, even
         assert partition.ask(ask.ReturnMoney(found.id, keep=True), event).decision.refusal is None
         assert len(documents(partition, found)) == 3, "“not refunded” is still true"
         invoiced(partition, found)
-    lines = open_invoice(partition.registration(found.id)).lines
+    lines = present_invoice(partition.registration(found.id)).lines
     assert [line.undecided for line in lines] == [undecided, UNSET]
     assert title_of(lines[0], "en").endswith("amount kept)" if decides else "not refunded so far)")
 
 
-@pytest.mark.parametrize(("version", "kept_worth_minor"), [(VERSION_8, 8_000), (VERSION_9, 0)])
+@pytest.mark.parametrize(
+    ("version", "kept_worth_minor"), [(VERSION_8, 8_000), (VERSION_9, 0), (NEWEST_RULES, 0)]
+)
 def test_a_ticket_that_was_given_back_is_worth_nothing(version: int, kept_worth_minor: int):
     """A receipt does not count it in what its donor received. Older logs replay as they were."""
     partition = under_rules(version)
@@ -196,11 +202,11 @@ def test_a_ticket_that_was_given_back_is_worth_nothing(version: int, kept_worth_
     invoiced(partition, found)
     partition.ask(ask.Cancel(found.id, found.seats[0].number), event)
     paid(partition, found, -12_500)
-    lines = open_invoice(partition.registration(found.id)).lines
+    lines = present_invoice(partition.registration(found.id)).lines
     assert [line.worth_minor for line in lines] == [kept_worth_minor, 8_000]
 
 
-@pytest.mark.parametrize(("version", "last_minor"), [(VERSION_8, 44_700), (VERSION_9, 14_900)])
+@pytest.mark.parametrize(("version", "last_minor"), [(VERSION_8, 44_700), (NEWEST_RULES, 14_900)])
 def test_the_thousandth_ticket_is_charged_once(version: int, last_minor: int):
     """Older rules took it for one of another date, and their logs replay so. The next change mends that."""
     partition = under_rules(version)
@@ -211,7 +217,7 @@ def test_the_thousandth_ticket_is_charged_once(version: int, last_minor: int):
     invoiced(partition, found)
     paid(partition, found, 100)
     assert documents(partition, found)[-1][1] == last_minor
-    partition.ask(ask.AdoptRules(VERSION_9), "")
+    partition.ask(ask.AdoptRules(NEWEST_RULES), "")
     paid(partition, found, 100)
     assert documents(partition, found)[-1][1] == 14_900
 
@@ -222,7 +228,7 @@ def test_a_correction_that_veltrix_asks_for_stays_with_the_buyer(partition: Part
     invoiced(partition, found)
     partition.ask(ask.Transfer(found.id, "b" * 32, sealed("cmd_" + "8" * 32)), event)
     (fact,) = invoiced(partition, found, actor=Actor.SYSTEM).facts
-    assert (fact.registration.holder, open_invoice(fact.registration).holder) == (2, 1)
+    assert (fact.registration.holder, fact.registration.invoices[-1].holder) == (2, 1)
     assert addressees(fact) == []
 
 
@@ -292,14 +298,17 @@ def test_money_that_came_too_late_can_be_kept(partition: Partition):
     other = partition.registered(event, "std")
     paid(partition, found, 14_900)
     late = partition.registration(found.id)
-    assert (late.status, undecided_minor(late)) == (RegistrationStatus.EXPIRED, 14_900)
+    assert (late.status, statement_of(partition.event(event), late).undecided_minor) == (
+        RegistrationStatus.EXPIRED,
+        14_900,
+    )
     partition.ask(ask.ReturnMoney(found.id, keep=True), event)
     assert documents(partition, found)[2:] == [("HC27-0003", 14_900)]
     partition.ask(ask.ReleaseHold(other), event)
     paid(partition, found, 100)
     back = partition.registration(found.id)
     assert (back.status, back.total_minor()) == (RegistrationStatus.CONFIRMED, 14_900)
-    assert open_invoice(back) is not None
+    assert present_invoice(back) is not None
 
 
 def test_another_buyer_gets_a_new_invoice(partition: Partition, event: str):
@@ -311,51 +320,73 @@ def test_another_buyer_gets_a_new_invoice(partition: Partition, event: str):
     assert [total for _, total in documents(partition, found)] == [14_900, -14_900, 14_900]
 
 
-def test_a_ticket_that_was_passed_on_stays_on_its_invoice(partition: Partition, event: str):
-    """The company keeps its invoice, and the documents still add up when the new holder gets the money."""
+def test_a_transferred_ticket_stays_on_its_invoice(partition: Partition, event: str):
+    """It takes no document along, and the decider leaves an invoice alone that it cannot see all of."""
     found = partition.registration(partition.registered(event, "std", "std", addons=((1, "dinner"),)))
     paid(partition, found, 34_300)
     invoiced(partition, found)
     ticket = found.seats[1].number
     by_contact(partition, found, ask.Transfer(found.id, "colleague", BOX, ticket))
+    partition.ask(ask.Move(found.id, found.seats[0].number, "vip"), event)
     assert documents(partition, found) == [("HC27-0001", 34_300)]
-    colleague = partition.registration(received_id(found.id, ticket))
-    assert documents(partition, colleague) == [("HC27-0001", 19_400)]
-    partition.ask(ask.Cancel(colleague.id), event)
-    paid(partition, colleague, -19_400)
-    assert documents(partition, colleague)[1:] == [("HC27-0002", -19_400)]
-    assert documents(partition, found) == [("HC27-0001", 34_300)]
+    assert partition.registration(received_id(found.id, ticket)).invoices is UNSET
+
+
+def test_each_order_of_a_registration_has_its_own_documents(partition: Partition, event: str):
+    """The new holder is invoiced what they add. Each credit note has the recipient of its own invoice."""
+    found = partition.registration(partition.registered(event, "std"))
+    paid(partition, found, 14_900)
+    invoiced(partition, found)
+    buyer, other_box = order_of(found), sealed("cmd_" + "9" * 32)
+    partition.ask(ask.Transfer(found.id, "b" * 32, sealed("cmd_" + "8" * 32)), event)
+    holder = order_of(partition.registration(found.id))
+
+    def asked(order: str, version: int) -> Refusal | None:
+        body = ask.IssueInvoice(found.id, "HC27-", "en", other_box, order=order)
+        return partition.ask(body, event, actor=Actor.REGISTRANT, holder=version).decision.refusal
+
+    assert asked(holder, 2) is Refusal.NOT_ACTIVE
+    assert asked(buyer, 2) is Refusal.ORGANIZER_MUST_CHANGE
+    partition.ask(ask.ChooseAddOn(found.id, found.seats[0].number, "dinner"), event)
+    assert asked(holder, 1) is Refusal.LINK_REPLACED
+    assert asked(holder, 2) is None
+    partition.ask(ask.Cancel(found.id), event)
+    partition.ask(ask.ReturnMoney(found.id), event)
+    after = partition.registration(found.id)
+    for order, total_minor, box in ((buyer, 14_900, BOX), (holder, 4_500, other_box)):
+        chain = [
+            (entry.cancels, entry.total_minor(), box_of(after, entry)) for entry in invoices_of(after, order)
+        ]
+        assert chain == [(UNSET, total_minor, box), (True, total_minor, box)]
+    assert [entry.number for entry in after.invoices] == [1, 2, 3, 4]
 
 
 def passed_on(partition: Partition, event: str) -> tuple[Registration, Registration]:
-    """An order of two tickets that is paid and has an invoice, and what its second ticket became."""
+    """A paid order of two tickets with an invoice, and what its second ticket became under rules 10."""
+    partition.state.rules_version = 10
     found = partition.registration(partition.registered(event, "std", "vip"))
     paid(partition, found, 44_900)
     invoiced(partition, found)
     ticket = found.seats[1].number
     by_contact(partition, found, ask.Transfer(found.id, "colleague", BOX, ticket))
+    partition.ask(ask.AdoptRules(NEWEST_RULES), "")
     return found, partition.registration(received_id(found.id, ticket))
 
 
 @pytest.mark.parametrize("step", [1, -1])
-def test_giver_and_new_holder_each_cancel_their_part(partition: Partition, event: str, step: int):
-    """Whoever gets their money first: no ticket is cancelled twice, and none stays on an invoice."""
+def test_the_parts_of_an_invoice_that_old_rules_split_are_credited_apart(
+    partition: Partition, event: str, step
+):
+    """Whoever gets their money first: no ticket is credited twice, and none stays on an invoice."""
     found, colleague = passed_on(partition, event)
     partition.ask(ask.CancelEvent(), event)
-    for each, paid_minor in [(found, 14_900), (colleague, 30_000)][::step]:
-        paid(partition, each, -paid_minor)
-        assert [total for _, total in documents(partition, each)[1:]] == [-paid_minor]
-        last = partition.registration(each.id).invoices[-1]
+    for registration, paid_minor in [(found, 14_900), (colleague, 30_000)][::step]:
+        paid(partition, registration, -paid_minor)
+        if registration is found:
+            invoiced(partition, found, actor=Actor.SYSTEM)
+        assert [total for _, total in documents(partition, registration)[1:]] == [-paid_minor]
+        last = partition.registration(registration.id).invoices[-1]
         assert (last.about, last.partly) == ("HC27-0001", True)
-
-
-def test_an_invoice_that_is_written_again_keeps_a_ticket_that_was_passed_on(partition: Partition, event: str):
-    """Unless the new holder's documents have it by then."""
-    found, _ = passed_on(partition, event)
-    invoiced(partition, found)
-    again = ask.IssueInvoice(found.id, "HC27-", "en", BOX, elsewhere=(found.seats[1].number,))
-    partition.ask(again, event)
-    assert [total for _, total in documents(partition, found)] == [44_900, -44_900, 44_900, -14_900, 14_900]
 
 
 def test_money_back_for_a_cancelled_event_cancels_the_invoice(partition: Partition, event: str):
@@ -379,8 +410,8 @@ def test_who_gets_no_invoice(partition: Partition, event: str):
 
 def test_very_many_corrections_end(partition: Partition, event: str, monkeypatch: pytest.MonkeyPatch):
     """So that a registration does not grow without an end. The last document is then a cancellation."""
-    monkeypatch.setattr(legacy_limits, "INVOICES_MAX", 4)
-    monkeypatch.setattr(legacy_limits, "INVOICES_ASKED_MAX", 4)
+    monkeypatch.setattr(limits, "INVOICES_MAX", 4)
+    monkeypatch.setattr(limits, "INVOICES_ASKED_MAX", 4)
     found = partition.registration(partition.registered(event, "std"))
     invoiced(partition, found)
     for key in ("vip", "std", "vip", "std"):
@@ -393,14 +424,14 @@ def test_very_many_corrections_end(partition: Partition, event: str, monkeypatch
 def test_whatever_happens_the_documents_add_up(seed: int):
     """In random sequences of commands, half of the people want invoices. One event has sold many tickets."""
     random = Random(seed)
-    partition, asker = under_rules(VERSION_9), None
-    events = [partition.create(any_spec(random, slug, VERSION_9)) for slug in ("first", "second")]
+    partition, asker = under_rules(), None
+    events = [partition.create(any_spec(random, slug, NEWEST_RULES)) for slug in ("first", "second")]
     asker = Asker(partition, events)
     partition.of(events[1]).next_seat = 990
     written: dict[str, tuple[Invoice, ...]] = {}
     numbers: dict[str, list[int]] = {event: [] for event in events}
     for _ in range(150):
-        envelope = asker.envelope(any_intent(random, VERSION_9))
+        envelope = asker.envelope(any_intent(random, NEWEST_RULES))
         if random.random() < 0.2:
             wanted = [each for each in partition.of(random.choice(events)).registrations.values() if each]
             if wanted:
@@ -412,15 +443,23 @@ def test_whatever_happens_the_documents_add_up(seed: int):
             after = fact.registration
             if after is None or after.invoices is UNSET:
                 continue
-            before = written.get(after.id, after.invoices[:1] if after.invoices[0].received else ())
+            before = written.get(after.id, ())
             assert after.invoices[: len(before)] == before, "a document never changes"
             numbers[after.event] += [each.number for each in after.invoices[len(before) :]]
             written[after.id] = after.invoices
-            if any(each.holder == after.holder for each in after.invoices[len(before) :]):
+            if any(each.order == order_of(after) for each in after.invoices[len(before) :]):
                 told = {each.key_id for each in addressees(fact)}
                 assert after.box.key_id in told, f"nobody gets the documents of {fact.kind}, {fact.reason}"
-            last, lines = open_invoice(after), invoice_lines(partition.event(after.event), after, "en")
-            assert says_the_same(() if last is None else last.lines, lines)
+            for order in invoiced_orders(after):
+                chain = invoices_of(after, order)
+                if not reaches_beyond(chain[-1], after):
+                    charges = () if after.account is UNSET else after.account.charges
+                    invoiced_minor = sum(
+                        (-1 if entry.cancels else 1) * entry.total_minor() for entry in chain
+                    )
+                    assert invoiced_minor == sum(
+                        charge.amount_minor for charge in charges if charge.order == order
+                    )
     assert any(numbers.values())
     for event, used in numbers.items():
         assert used == list(range(1, len(used) + 1)), "numbers have no gaps"
@@ -511,16 +550,20 @@ def test_money_for_a_cancelled_order_is_no_sale(partition: Partition, event: str
     assert documents(partition, found)[2:] == [("HC27-0003", 4_900)]
 
 
-def test_a_part_that_was_paid_for_a_held_place_is_no_sale(partition: Partition, event: str):
-    """Whether the hold ends, is released, or the event is called off."""
-    for ending in (ask.ExpireHold, ask.ReleaseHold, ask.Cancel):
-        found = partition.registration(partition.registered(event, "std"))
-        invoiced(partition, found)
-        paid(partition, found, 10_000)
-        body = ending(found.id, 1) if ending is ask.ExpireHold else ending(found.id)
-        partition.later(15 * 86_400 if ending is ask.ExpireHold else 0)
-        partition.ask(body, event, actor=Actor.SYSTEM)
-        assert [total for _, total in documents(partition, found)] == [14_900, -14_900], ending
+@pytest.mark.parametrize(
+    ("ending", "undecided"), [(ask.ExpireHold, []), (ask.ReleaseHold, [10_000]), (ask.Cancel, [10_000])]
+)
+def test_a_part_payment_for_a_hold_is_invoiced_as_it_is_charged(partition, event, ending, undecided):
+    """An expired hold was never sold. One that is given up stays charged until the organizer has decided."""
+    found = partition.registration(partition.registered(event, "std"))
+    invoiced(partition, found)
+    paid(partition, found, 10_000)
+    body = ending(found.id, 1) if ending is ask.ExpireHold else ending(found.id)
+    partition.later(15 * 86_400 if ending is ask.ExpireHold else 0)
+    partition.ask(body, event, actor=Actor.SYSTEM)
+    assert [total for _, total in documents(partition, found)] == [14_900, -14_900, *undecided]
+    partition.ask(ask.ReturnMoney(found.id), event)
+    assert sum(total for _, total in documents(partition, found)) == 0
 
 
 def test_money_for_a_ticket_that_was_given_back_is_no_sale(partition: Partition, event: str):
@@ -548,7 +591,7 @@ def test_an_addon_that_was_never_paid_leaves_its_ticket_on_the_invoice(partition
 def test_what_was_paid_for_a_cancelled_event_stays_on_an_invoice(method: PaymentMethod):
     """Also if it was only a part: until it goes back, or because it is kept. Before rules version 8, the
     whole invoice was cancelled."""
-    for version, after_cancelling in ((VERSION_7, []), (VERSION_8, [10_000])):
+    for version, after_cancelling in ((VERSION_7, []), (VERSION_8, [10_000]), (NEWEST_RULES, [10_000])):
         partition = under_rules(version)
         event = partition.create(
             event_spec(

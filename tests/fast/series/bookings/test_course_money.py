@@ -16,6 +16,7 @@ from tests.support.series.priced_dates import PRICED
 from tests.support.series.series import jump
 from veltrix.domain import limits
 from veltrix.domain.event import instant_ms
+from veltrix.domain.money.orders import order_of
 from veltrix.formatting.formats import format_day
 from veltrix.ports.members import Role
 
@@ -83,12 +84,22 @@ async def test_what_is_kept_names_the_days_that_somebody_had(monkeypatch):
         await given_back(house, own)
         await move(house, ids[0], "2031-03-19")
         await move(house, ids[1], "2031-03-26")
-        together = house.service.features.invoices.together
-        booking = await together._booking(await queries.registration(ids[0]))
-        await together.bill(booking)
+        reconciler, first = house.service.base.billing.reconciler, await queries.registration(ids[0])
+
+        async def is_outdated():
+            return (
+                await reconciler.bills.load(await queries.registration(first.id), order_of(first))
+            ).is_outdated()
+
+        async def is_corrected():
+            later_ms = house.clock.now_ms
+            house.clock.now_ms = lambda: later_ms() + 60_000
+            return not await is_outdated()
+
+        await eventually(is_corrected)
         assert [line.day for line in (await invoiced(house, ids[0], 7500)).lines] == days
         await move(house, ids[2], "2031-04-02")
-        await together.bill(booking)
+        assert not await is_outdated()
         assert len(await invoices(house, ids[0])) == 3
 
 

@@ -54,16 +54,14 @@ def derive_account(registration: Registration, rates: Callable[[Seat], Rates]) -
 
 def _plain_account(registration: Registration, rates: Callable[[Seat], Rates]) -> Account | None:
     """A shortcut for lists and totals: most registrations are unpaid, or exactly paid by one payment."""
-    order, charged_order = order_of(registration), _charged_order(registration)
+    order, charged = order_of(registration), charged_order(registration)
     charges, total_minor = [], 0
     for seat in registration.seats:
         if seat.kept_minor or seat.held_until_ms is not None:
             return None
         if seat.price_minor and is_charged(registration, seat):
             charges.append(
-                SeatCharge(
-                    seat.number, charged_order, Pot.PRICE, seat.price_minor, seat.category, rates(seat)
-                )
+                SeatCharge(seat.number, charged, Pot.PRICE, seat.price_minor, seat.category, rates(seat))
             )
             total_minor += seat.price_minor
     payment = registration.payment
@@ -78,14 +76,12 @@ def _plain_account(registration: Registration, rates: Callable[[Seat], Rates]) -
     received = ReceivedPayment(
         identity, order, money.source, money.reference, money.at_ms or 0, money.day or "", total_minor
     )
-    funds = [
-        Funds(identity, Pot.PRICE, charge.seat, charged_order, "", charge.amount_minor) for charge in charges
-    ]
+    funds = [Funds(identity, Pot.PRICE, charge.seat, charged, "", charge.amount_minor) for charge in charges]
     return Account(order, tuple(charges), tuple(funds), (received,))
 
 
 def _full_account(registration: Registration, rates: Callable[[Seat], Rates]) -> Account:
-    books, order = Bookkeeper(Account(order_of(registration))), _charged_order(registration)
+    books, order = Bookkeeper(Account(order_of(registration))), charged_order(registration)
     for seat in registration.seats:
         books.rates[seat.number] = seat.category, rates(seat)
         if is_charged(registration, seat):
@@ -138,6 +134,8 @@ def is_first_buyer(registration: Registration, order: str) -> bool:
 def order_of_invoice(registration: Registration, invoice: Invoice) -> str:
     if invoice.order is not UNSET:
         return invoice.order
+    if registration.booking is not UNSET and any(line.day for line in invoice.lines):
+        return order_of_purchase(registration.booking)  # whoever held the first occurrence by then
     return order_of_holder(registration, registration.held_since(invoice.holder))
 
 
@@ -145,7 +143,7 @@ def _received_invoice(registration: Registration) -> bool:
     return any(invoice.received for invoice in registration.invoices or ())
 
 
-def _charged_order(registration: Registration) -> str:
+def charged_order(registration: Registration) -> str:
     """Old rules put all seats of a registration on one invoice, which may be that of a booking."""
     if registration.invoices:
         return order_of_invoice(registration, registration.invoices[-1])
@@ -191,7 +189,7 @@ def _add_payments(books: Bookkeeper, registration: Registration) -> Counter[str]
     assert registration.payment is not UNSET, "the caller has checked it"
     money, returned = registration.payment.money or (), registration.payment.returned or ()
     held = _by_payment(registration, money, registration.payment.paid_minor)
-    arrived, order = held.copy(), _charged_order(registration)
+    arrived, order = held.copy(), charged_order(registration)
     for old in returned:
         taken = _by_payment(registration, old.taken or (), old.amount_minor)
         arrived += taken

@@ -34,7 +34,7 @@ _ADDED_FIELDS: Final[dict[type, tuple[str, ...]]] = {
     Register: ("order",),
     RecordPayment: ("payment", "payer"),
     Transfer: ("invoiced",),
-    IssueInvoice: ("order",),
+    IssueInvoice: ("order", "others_due_ms"),
 }
 
 

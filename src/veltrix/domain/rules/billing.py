@@ -1,0 +1,105 @@
+"""The documents of an order, and the lines that its charges make.
+
+All documents of an order are stored with one of its registrations, the billing registration.
+"""
+
+from __future__ import annotations
+
+from copy import copy
+from dataclasses import replace
+
+from msgspec import UNSET
+
+from veltrix.domain.account import Account, Pot, SeatCharge
+from veltrix.domain.amounts import spread
+from veltrix.domain.event import Event, EventSpec, EventStatus
+from veltrix.domain.money.allocation import is_charged, settle
+from veltrix.domain.money.invoicing import Charged, part_prices
+from veltrix.domain.money.orders import order_of_holder
+from veltrix.domain.registration import Invoice, InvoiceLine, Registration
+from veltrix.domain.rules.bridge.accounts import account_of, open_account, order_of_invoice
+
+
+def invoices_of(registration: Registration, order: str) -> list[Invoice]:
+    """The order's invoices and credit notes, the oldest first. Only its billing registration has any."""
+    return [
+        invoice for invoice in registration.invoices or () if order_of_invoice(registration, invoice) == order
+    ]
+
+
+def invoiced_orders(registration: Registration) -> list[str]:
+    """The orders whose billing registration this is."""
+    orders = [order_of_invoice(registration, invoice) for invoice in registration.invoices or ()]
+    return list(dict.fromkeys(orders))
+
+
+def wished_order(registration: Registration) -> str | None:
+    """The order whose buyer asked for an invoice when registering, until it is issued."""
+    return None if registration.invoice_wish is UNSET else order_of_holder(registration, 1)
+
+
+def open_invoice(registration: Registration, order: str) -> Invoice | None:
+    """The order's last document, unless that is a credit note."""
+    documents = invoices_of(registration, order)
+    return documents[-1] if documents and not documents[-1].cancels else None
+
+
+def charged_to(order: str, event: Event, registration: Registration, language: str) -> Charged:
+    """What an order is charged in one registration. Its holder's free seats are listed, too."""
+    account, is_cancelled = _settled_account(event, registration), event.status is EventStatus.CANCELLED
+    charges = [charge for charge in account.charges if charge.order == order]
+    if order == account.order and not is_cancelled:
+        charges += [
+            SeatCharge(seat.number, order, Pot.PRICE, 0, seat.category, ((0, 1),))
+            for seat in registration.seats
+            if not seat.price_minor and is_charged(registration, seat)
+        ]
+    seats: dict[InvoiceLine, list[int]] = {}
+    for charge in sorted(charges, key=lambda charge: charge.seat):
+        for line in _lines_of(event.spec, charge, language):
+            if charge.pot is Pot.PRICE and not is_cancelled:
+                seats.setdefault(line, []).append(charge.seat)
+            else:
+                seats.setdefault(_retained(line, charge.pot), []).append(charge.seat)
+    lines = tuple(replace(line, seats=tuple(numbers)) for line, numbers in seats.items())
+    claims = {(charge.seat, charge.pot) for charge in charges}
+    paying = [funds for funds in account.funds if funds.order == order and (funds.seat, funds.pot) in claims]
+    return Charged(lines, sum(funds.amount_minor for funds in paying))
+
+
+def _settled_account(event: Event, registration: Registration) -> Account:
+    """The account as the next decision would find it: an event's cancellation reaches accounts one by one."""
+    if registration.account is not UNSET and event.status is not EventStatus.CANCELLED:
+        return registration.account
+    draft = copy(registration)
+    open_account(event.spec, registration, draft)
+    settle(event, draft)
+    return account_of(event.spec, draft)
+
+
+def _retained(line: InvoiceLine, pot: Pot) -> InvoiceLine:
+    """The line for money that pays no seat any more. A donor gets nothing for it."""
+    worth_minor = 0 if line.worth_minor else line.worth_minor
+    return replace(line, worth_minor=worth_minor, kept=True, undecided=pot is not Pot.FEE or UNSET)
+
+
+def _lines_of(spec: EventSpec, charge: SeatCharge, language: str) -> list[InvoiceLine]:
+    """The lines of a charge, without seats: one, or one for each part with a tax rate of its own.
+
+    They have the category's present rates, so that an organizer can correct a wrong one.
+    """
+    key, price_minor, category = charge.category, charge.amount_minor, spec.category(charge.category)
+    if category is None:
+        parts = spread(price_minor, dict(charge.rates))
+        return [InvoiceLine(key, key, (), part_minor, tax_bp) for tax_bp, part_minor in parts.items()]
+    title = category.title.best(language)
+    worth_minor = UNSET if category.worth_minor is None else min(category.worth_minor, price_minor)
+    lines = [
+        InvoiceLine(f"{title} – {part.title.best(language)}", key, (), part_minor, part.rate_bp)
+        for part, part_minor in zip(category.tax_parts, part_prices(category, price_minor), strict=True)
+        if part_minor
+    ]
+    rest_minor = price_minor - sum(line.price_minor for line in lines)
+    if rest_minor or not lines:
+        lines.insert(0, InvoiceLine(title, key, (), rest_minor, category.tax_bp, worth_minor=worth_minor))
+    return lines

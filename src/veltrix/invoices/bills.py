@@ -1,0 +1,198 @@
+"""The bill of an order: its charges in all its registrations, compared with its open invoice."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from msgspec import UNSET
+
+from veltrix.commands.gateway import CommandGateway
+from veltrix.domain.commands import IssueInvoice
+from veltrix.domain.money.invoicing import (
+    Charged,
+    amounts_of,
+    is_wrongly_marked_paid,
+    total_of,
+    without_seats,
+)
+from veltrix.domain.money.orders import order_of
+from veltrix.domain.passes import service_time
+from veltrix.domain.registration import (
+    SEATED,
+    EncryptedPayload,
+    InvoiceLine,
+    Registration,
+    RegistrationStatus,
+)
+from veltrix.domain.rules.billing import charged_to, invoiced_orders, invoices_of, open_invoice, wished_order
+from veltrix.domain.rules.bridge.accounts import charged_order
+from veltrix.domain.rules.invoices import is_billable
+from veltrix.invoices import bills_legacy
+from veltrix.invoices.content import asking_ends_ms
+from veltrix.invoices.order_parts import OrderFinder, OrderParts, Part
+from veltrix.texts import LANGUAGES
+
+_DAY: Final = len("2031-03-18")
+
+
+class Bill:
+    """`registration` is the billing registration, and `entry` its event. `documents` are the order's invoices
+    and credit notes, and `invoice` is the open one. `lines` and `paid_minor` are for all parts."""
+
+    def __init__(self, order: str, parts: OrderParts, *, has_journal: bool) -> None:
+        self.order = order
+        self.parts = parts
+        self.all_parts = [parts.billing, *parts.others]
+        self.has_journal = has_journal
+        self.registration, self.entry = parts.billing.registration, parts.billing.entry
+        self.documents = invoices_of(self.registration, order)
+        self.invoice = open_invoice(self.registration, order)
+        self.is_wished = wished_order(self.registration) == order
+        self._elsewhere = bills_legacy.split_off_seats(parts)
+        own, self._others = self._charged(LANGUAGES[0], by_old_rules=not has_journal)
+        self.lines = (*own.lines, *self._others.lines)
+        self.paid_minor = own.paid_minor + self._others.paid_minor
+        self.total_minor = total_of(self.lines)
+
+    @property
+    def is_unpaid(self) -> bool:
+        return self.paid_minor < self.total_minor
+
+    @property
+    def asking_ends_ms(self) -> int:
+        return max(asking_ends_ms(part.entry.event.spec) for part in self.all_parts)
+
+    @property
+    def invoiced_lines(self) -> tuple[InvoiceLine, ...]:
+        return () if self.invoice is None else without_seats(self.invoice.lines, self._elsewhere)
+
+    def is_outdated(self) -> bool:
+        """Whether the documents need a correction. Those that were right under old rules stay until a
+        registration changes."""
+        if not self.documents or self.parts.is_incomplete:
+            return False
+        if self.has_journal and all(part.registration.account is UNSET for part in self.all_parts):
+            own, others = self._charged(LANGUAGES[0], by_old_rules=True)
+            if not self._differs((*own.lines, *others.lines), own.paid_minor + others.paid_minor):
+                return False
+        return self._differs(self.lines, self.paid_minor)
+
+    def is_only_rebooked(self) -> bool:
+        """Whether the same is charged as invoiced, apart from the occurrences."""
+        charged, invoiced = (
+            amounts_of(replace(line, event=UNSET) for line in lines)
+            for lines in (self.lines, self.invoiced_lines)
+        )
+        return charged == invoiced
+
+    def is_wish_due(self) -> bool:
+        """Whether the invoice that was asked for with the order can be issued now."""
+        wish, registrations = self.registration.invoice_wish, [part.registration for part in self.all_parts]
+        if wish is UNSET or not self.is_wished or self.parts.is_incomplete or not self.total_minor:
+            return False
+        if any(registration.is_practice for registration in registrations) or (
+            wish.receipt and self.is_unpaid
+        ):
+            return False
+        held = [
+            registration for registration in registrations if registration.status is RegistrationStatus.HELD
+        ]
+        return not held or (not self.parts.is_booking and all(map(is_billable, held)))
+
+    def has_present_days(self) -> bool:
+        """Whether the open invoice says when its seats take place now. An event may have been moved."""
+        starts, ends = service_time(self.entry.event.spec, self.registration)
+        days = {seat: line.day for line in self.lines for seat in line.seats if line.day and not line.kept}
+        return self.invoice is not None and all(
+            line.day == days.get(line.seats[0], starts[:_DAY])
+            if line.day
+            else (self.invoice.starts, self.invoice.ends) == (starts, ends)
+            for line in self.invoiced_lines
+            if not line.kept
+        )
+
+    def command(self, prefix: str, language: str, box: EncryptedPayload) -> IssueInvoice:
+        """The command that credits the open invoice and invoices what is charged now."""
+        _, others = self._charged(language, by_old_rules=not self.has_journal)
+        deadlines = [
+            part.registration.hold_deadline_ms
+            for part in self.parts.others
+            if part.registration.status in SEATED and part.registration.hold_deadline_ms is not None
+        ]
+        return IssueInvoice(
+            self.registration.id,
+            prefix,
+            language,
+            box,
+            others.lines or UNSET,
+            others.paid_minor or UNSET,
+            self._elsewhere or UNSET,
+            self.order,
+            min(deadlines) if deadlines else UNSET,
+        )
+
+    def _differs(self, lines: tuple[InvoiceLine, ...], paid_minor: int) -> bool:
+        events = {
+            number: part.entry.event.id
+            for part in reversed(self.all_parts)
+            for number in part.numbers.values()
+        }
+        if amounts_of(self.invoiced_lines, events) != amounts_of(lines, events):
+            return True
+        is_spread = bool(self._others.lines) and not self._elsewhere
+        return is_spread and self.invoice is not None and is_wrongly_marked_paid(self.invoice, paid_minor)
+
+    def _charged(self, language: str, *, by_old_rules: bool) -> tuple[Charged, Charged]:
+        """The charges of the billing registration, and those of the others as lines of its invoice."""
+        if by_old_rules:
+            own, *others = bills_legacy.charged(self.order, self.parts, language)
+        else:
+            own, *others = (
+                charged_to(self.order, part.entry.event, part.registration, language)
+                for part in self.all_parts
+            )
+        lines = tuple(
+            self._on_invoice(line, part)
+            for part, charged in zip(self.parts.others, others, strict=True)
+            for line in charged.lines
+        )
+        return own, Charged(lines, sum(charged.paid_minor for charged in others))
+
+    def _on_invoice(self, line: InvoiceLine, part: Part) -> InvoiceLine:
+        event = part.entry.event
+        return replace(
+            line,
+            seats=tuple(part.numbers[seat] for seat in line.seats),
+            day=UNSET if event.id == self.entry.event.id else event.spec.starts_local[:_DAY],
+            event=event.id if self.has_journal else UNSET,
+        )
+
+
+def orders_of(registration: Registration) -> list[str]:
+    """The orders that concern a registration: its holder's, those that it charges, and earlier ones."""
+    account = registration.account
+    if account is UNSET:
+        others = [charged_order(registration)]
+    else:
+        others = [*(charge.order for charge in account.charges), *(buyer.order for buyer in account.buyers)]
+    return list(dict.fromkeys([order_of(registration), *others, *invoiced_orders(registration)]))
+
+
+class Bills:
+    def __init__(self, finder: OrderFinder, gateway: CommandGateway) -> None:
+        self.finder = finder
+        self._gateway = gateway
+
+    async def load(self, registration: Registration, order: str) -> Bill:
+        """The bill of one of the registration's orders."""
+        parts = await self.finder.parts(registration, order)
+        return Bill(order, parts, has_journal=await self._gateway.has_journal(parts.billing.entry.partition))
+
+    async def is_invoiced_elsewhere(self, registration: Registration) -> bool:
+        """Whether another registration has an open invoice for the order of this one's holder."""
+        if not registration.has_price():
+            return False
+        order = order_of(registration)
+        billing = (await self.finder.parts(registration, order)).billing.registration
+        return billing.id != registration.id and open_invoice(billing, order) is not None

@@ -1,0 +1,98 @@
+"""Invoices of rules 10 and earlier: for old data, and for partitions that are pinned.
+
+Those rules derived lines from seats and money. A transferred ticket took a copy of its lines along
+(`Invoice.received`), which its new registration corrects in the buyer's name, as an order of its own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from msgspec import UNSET
+
+from veltrix.domain.commands import IssueInvoice
+from veltrix.domain.money.invoicing import Charged, box_of, passed_seats, total_of
+from veltrix.domain.registration import Invoice, Registration
+from veltrix.domain.rules.billing import invoices_of, open_invoice
+from veltrix.domain.rules.bridge.accounts import charged_order
+from veltrix.domain.rules.bridge.invoices import lines_by_old_rules
+from veltrix.domain.rules.lookup import payment_of
+from veltrix.invoices.order_parts import OrderParts, Part
+
+
+def charged(order: str, parts: OrderParts, language: str) -> list[Charged]:
+    """What the old rules invoice for each part, the billing one first.
+
+    The invoice of a booking had lines of other registrations, but only of other occurrences.
+    """
+    billing = parts.billing.registration
+    if charged_order(billing) != order:
+        return [Charged()] * (1 + len(parts.others))
+    invoice = open_invoice(billing, order)
+    return [
+        _charged(parts.billing, billing, language),
+        *(
+            _charged(part, _with_its_lines(part, invoice), language)
+            if part.registration.event != billing.event and not part.registration.invoices
+            else Charged()
+            for part in parts.others
+        ),
+    ]
+
+
+def _charged(part: Part, registration: Registration, language: str) -> Charged:
+    lines = lines_by_old_rules(part.entry.event, registration, language)
+    return Charged(lines, min(payment_of(registration).paid_minor, total_of(lines)))
+
+
+def _with_its_lines(part: Part, invoice: Invoice | None) -> Registration:
+    """The registration with its lines of the booking's invoice, as if they were an invoice of its own."""
+    if invoice is None:
+        return part.registration
+    own = {number: seat for seat, number in part.numbers.items()}
+    lines = tuple(
+        replace(line, seats=seats, day=UNSET)
+        for line in invoice.lines
+        if (seats := tuple(own[number] for number in line.seats if number in own))
+    )
+    return replace(part.registration, invoices=(replace(invoice, lines=lines),))
+
+
+def _receivers(parts: OrderParts) -> Iterator[tuple[Part, set[int]]]:
+    """The registrations that took lines along, each with the billing registration's seats that it got."""
+    transferred = set(passed_seats(parts.billing.registration))
+    for part in parts.others if transferred else ():
+        if (invoices := part.registration.invoices) and invoices[0].received:
+            yield part, transferred.intersection(part.numbers.values())
+
+
+def split_off_seats(parts: OrderParts) -> tuple[int, ...]:
+    """The billing registration's seats whose lines other registrations correct."""
+    return tuple(sorted({seat for _, seats in _receivers(parts) for seat in seats}))
+
+
+def split_off_corrections(order: str, parts: OrderParts) -> Iterator[tuple[Part, Invoice]]:
+    """The documents that those registrations issued to the buyer of this order."""
+    billing = parts.billing.registration
+    keys = {box_of(billing, invoice).key_id for invoice in invoices_of(billing, order)}
+    for part, _ in _receivers(parts):
+        received, *issued = part.registration.invoices or ()
+        if box_of(part.registration, received).key_id in keys:
+            yield from ((part, invoice) for invoice in issued if invoice.holder == 0)
+
+
+def as_requested_under_old_rules(command: IssueInvoice, parts: OrderParts) -> IssueInvoice:
+    """There, a new invoice repeats the lines of transferred tickets, unless they were corrected since."""
+    receivers = list(_receivers(parts))
+    corrected = {
+        seat for part, seats in receivers if len(part.registration.invoices or ()) > 1 for seat in seats
+    }
+    paid_minor = sum(
+        payment_of(part.registration).paid_minor for part, seats in receivers if seats - corrected
+    )
+    return replace(
+        command,
+        others_paid_minor=(command.others_paid_minor or 0) + paid_minor or UNSET,
+        elsewhere=tuple(sorted(corrected)) or UNSET,
+    )

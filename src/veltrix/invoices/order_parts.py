@@ -1,0 +1,170 @@
+"""Finds the registrations of an order, and the number that each of their seats has on its invoice.
+
+They form trees: a purchase has one registration for each occurrence, and ticket transfers and rebookings hand
+seats over to further ones. The trees are read from the ledger, so the result never lags like the journal's.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+from msgspec import UNSET
+
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
+from veltrix.domain.identifiers import received_id
+from veltrix.domain.money.invoicing import other_lines
+from veltrix.domain.money.orders import order_of, order_of_purchase
+from veltrix.domain.registration import OTHER_DATES, OTHER_DATES_BEFORE_9, Registration, Seat
+from veltrix.domain.rules.billing import invoices_of, open_invoice, wished_order
+from veltrix.ports.registration import Ports
+from veltrix.records.bookings import booking_records
+
+_REBOOKED: Final = OTHER_DATES * 1_024
+"""Seats that are added after a rebooking are numbered from here, beyond the occurrences of any booking."""
+
+
+@dataclass(frozen=True, slots=True)
+class Part:
+    """A registration of an order. `numbers` has each seat's number on the invoice."""
+
+    registration: Registration
+    entry: CachedEvent
+    numbers: dict[int, int]
+
+
+class OrderParts(NamedTuple):
+    """The billing registration, and the others that its invoice covers.
+
+    `is_booking`: the order began with several occurrences. `is_incomplete`: seats are on their way to a
+    registration, so the charges are not those of the whole order.
+    """
+
+    billing: Part
+    others: list[Part]
+    is_booking: bool
+    is_incomplete: bool
+
+
+class _Node(NamedTuple):
+    """`tree` is the index of its root. `inherited` leads from its seats to those of its `parent`."""
+
+    registration: Registration
+    tree: int
+    parent: Registration | None
+    inherited: dict[int, int]
+
+
+class OrderFinder:
+    def __init__(self, ports: Ports, signer: Signer, event_cache: EventCache) -> None:
+        self._queries = ports.queries
+        self._event_cache = event_cache
+        self._bookings = booking_records(ports.documents, signer, ports.entropy)
+
+    async def first_of_booking(self, organizer: str, booking_id: str) -> Registration | None:
+        booking = await self._bookings.get(organizer, booking_id)
+        first = "" if booking is None else booking.value.dates[0].registration
+        return await self._queries.registration(first) if first else None
+
+    async def parts(self, registration: Registration, order: str) -> OrderParts:
+        """The parts of an order, starting from any of its registrations."""
+        roots = await self._roots(registration, order)
+        nodes = [_Node(root, index, None, {}) for index, root in enumerate(roots) if root is not None]
+        is_complete = await self._add_descendants(nodes) and None not in roots
+        billing, covered = _billing([node.registration for node in nodes], registration, order)
+        numbers = _numbers(nodes, billing, order)
+        load = self._event_cache.latest if len(nodes) > 1 else self._event_cache.find
+        parts = [Part(part, await load(part.event), numbers[part.id]) for part in (billing, *covered)]
+        return OrderParts(parts[0], parts[1:], len(roots) > 1, not is_complete)
+
+    async def _roots(self, registration: Registration, order: str) -> list[Registration | None]:
+        """The registrations of the purchase; None for an occurrence that is not decided yet."""
+        root = registration
+        for _ in range(limits.ORDER_REGISTRATIONS_MAX):
+            origin = "" if root.account is UNSET else root.account.origin
+            if not origin or (parent := await self._queries.registration(origin)) is None:
+                break
+            root = parent
+        booking_id = root.booking or root.from_booking
+        if booking_id is UNSET or order_of_purchase(booking_id) != order:
+            return [root]
+        organizer = (await self._event_cache.find(root.event)).event.organizer
+        booking = await self._bookings.get(organizer, booking_id)
+        roots: list[Registration | None] = []
+        for entry in () if booking is None else booking.value.dates:
+            if entry.registration == root.id:
+                roots.append(root)
+            elif not entry.registration and not entry.refusal:
+                roots.append(None)
+            elif entry.registration and (other := await self._queries.registration(entry.registration)):
+                roots.append(other)
+        return roots if any(roots) else [root, *roots]
+
+    async def _add_descendants(self, nodes: list[_Node]) -> bool:
+        """Add the registrations that seats were handed over to. Returns whether all have arrived."""
+        for parent, index, *_ in nodes:
+            if len(nodes) > limits.ORDER_REGISTRATIONS_MAX:
+                return False
+            for child_id, seats in _transfers(parent):
+                if (child := await self._queries.registration(child_id)) is not None:
+                    nodes.append(_Node(child, index, parent, _paired(child.seats, seats)))
+            if parent.account is UNSET or parent.account.rebooked is None:
+                continue
+            child = await self._queries.registration(parent.account.rebooked.to)
+            if child is None or child.account is UNSET or child.account.origin != parent.id:
+                return False
+            tickets = [seat for seat in child.seats if seat.addon is UNSET]
+            nodes.append(_Node(child, index, parent, _paired(tickets, parent.tickets())))
+        return True
+
+
+def _transfers(registration: Registration) -> Iterator[tuple[str, list[Seat]]]:
+    """The registration that each transferred ticket became, with that ticket and its add-ons."""
+    transferred = [seat for seat in registration.seats if seat.passed_on is True]
+    for ticket in transferred:
+        if ticket.addon is UNSET:
+            addons = [seat for seat in transferred if seat.addon and seat.addon.ticket == ticket.number]
+            yield received_id(registration.id, ticket.number), [ticket, *addons]
+
+
+def _paired(seats: Sequence[Seat], origins: Sequence[Seat]) -> dict[int, int]:
+    return {seat.number: origin.number for seat, origin in zip(seats, origins, strict=False)}
+
+
+def _billing(
+    registrations: Sequence[Registration], start: Registration, order: str
+) -> tuple[Registration, list[Registration]]:
+    """The billing registration, and the others that it covers.
+
+    Old rules could give an occurrence of a booking an invoice of its own, which then covers only that.
+    """
+    invoiced = [candidate for candidate in registrations if invoices_of(candidate, order)]
+    for separate in invoiced[1:]:
+        if separate.id == start.id:
+            return separate, []
+    wishing = [candidate for candidate in registrations if wished_order(candidate) == order]
+    held = [candidate for candidate in registrations if order_of(candidate) == order]
+    billing = (invoiced or wishing or held or registrations)[0]
+    return billing, [other for other in registrations if other is not billing and other not in invoiced]
+
+
+def _numbers(nodes: Sequence[_Node], billing: Registration, order: str) -> dict[str, dict[int, int]]:
+    """Seats keep their numbers when they are handed over, because attendees' names are stored by number."""
+    invoice = open_invoice(billing, order)
+    old_lines = () if invoice is None else other_lines(invoice, billing)
+    is_before_9 = any(not line.event and line.seats[0] < OTHER_DATES for line in old_lines)
+    apart, shift = OTHER_DATES_BEFORE_9 if is_before_9 else OTHER_DATES, billing is not nodes[0].registration
+    offsets, numbers = dict[str, int](), dict[str, dict[int, int]]()
+    for registration, index, parent, inherited in nodes:
+        offset, kept = (index + shift) * apart, {}
+        if registration is billing:
+            offset = 0
+        elif parent is not None:
+            offset = offsets[parent.id] + (0 if parent.event == registration.event else _REBOOKED)
+            kept = {seat: numbers[parent.id][origin] for seat, origin in inherited.items()}
+        offsets[registration.id] = offset
+        numbers[registration.id] = {seat.number: offset + seat.number for seat in registration.seats} | kept
+    return numbers

@@ -1,0 +1,214 @@
+"""Keeps the invoice of an order correct once the order spans several registrations, which no decider sees
+together: after a booking, a ticket transfer or a rebooking.
+
+The journal reports each changed charge at least once. If the order's invoice then needs work, a record is
+stored that any process picks up. Published facts add what changes no charge, such as a payment.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection
+from contextlib import suppress
+from typing import Final
+
+import msgspec
+from msgspec import UNSET
+
+from veltrix.commands.rules_versions import RulesVersions
+from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
+from veltrix.domain.facts import INVOICE_ISSUED, NumberedFact
+from veltrix.domain.identifiers import ORDER, REGISTRATION
+from veltrix.domain.money.invoicing import box_of, is_rebooked, passed_seats
+from veltrix.domain.outcomes import Refusal
+from veltrix.domain.registration import Registration
+from veltrix.domain.rules.billing import wished_order
+from veltrix.domain.rules_versions import VERSION_9
+from veltrix.invoices.bills import Bill, Bills, orders_of
+from veltrix.invoices.number_prefixes import InvoicePrefixOperations
+from veltrix.jobs.system_commands import SystemCommands
+from veltrix.observability.logging import get_logger
+from veltrix.ports.errors import PortError
+from veltrix.ports.registration import Ports
+from veltrix.records.bookings import BOOKING
+from veltrix.records.store import Record, RecordStore
+from veltrix.web.problems import Problem
+
+_log = get_logger("registration")
+_RETRY_MS: Final = 1_000
+_LEASE_MS: Final = 30_000
+_NEVER: Final = 0
+
+
+class InvoiceCheck(msgspec.Struct):
+    """The invoice of an order needs work, since the last change at `changed_ms`."""
+
+    order: str
+    registration: str
+    changed_ms: int
+
+
+class InvoiceReconciler:
+    def __init__(
+        self,
+        ports: Ports,
+        signer: Signer,
+        rules: RulesVersions,
+        system_commands: SystemCommands,
+        bills: Bills,
+        prefixes: InvoicePrefixOperations,
+    ) -> None:
+        self._ports = ports
+        self._rules = rules
+        self._commands = system_commands
+        self.bills = bills
+        self._prefixes = prefixes
+        self._checks = RecordStore(ports.documents, signer, ports.entropy, "invoice_check", InvoiceCheck)
+        self._heard: dict[tuple[str, str], str] = {}
+        """A registration of each (organizer, order) that recent facts concerned."""
+        self._wake = asyncio.Event()
+
+    async def charges_changed(self, organizer: str, orders: Collection[str]) -> None:
+        if not await self._prefixes.has_any(organizer):
+            return
+        for order in orders:
+            if (registration := await self._find_registration(organizer, order)) is not None:
+                await self.review(registration, order)
+
+    def apply_fact(self, numbered: NumberedFact) -> None:
+        fact, registration = numbered.fact, numbered.fact.registration
+        if registration is None or fact.reason == INVOICE_ISSUED or not _has_relatives(registration):
+            return
+        for order in orders_of(registration):
+            self._heard[fact.organizer, order] = registration.id
+        self._wake.set()
+
+    async def review(self, registration: Registration, order: str) -> None:
+        """Schedule the work that the order's invoice needs, if any.
+
+        The occurrences of a booking change one by one, so its correction waits until they are quiet.
+        """
+        bill = await self.bills.load(registration, order)
+        if not _needs_work(bill):
+            return
+        now_ms, event = self._ports.clock.now_ms(), bill.entry.event
+        waits = bill.documents and bill.parts.is_booking and not bill.is_only_rebooked()
+        due_ms = now_ms + (round(limits.INVOICE_QUIET_S * 1000) if waits else 0)
+        check, check_id = InvoiceCheck(order, bill.registration.id, now_ms), f"{bill.registration.id}/{order}"
+        while True:
+            stored = await self._checks.get(event.organizer, check_id)
+            if await self._checks.put(
+                event.organizer, check_id, stored, check, now_ms, event=event.id, due_ms=due_ms
+            ):
+                break
+        self._wake.set()
+
+    async def issue_wished(self, registration_id: str) -> None:
+        """Issue the invoice of a booking now, so that it exists when the buyer gets the response."""
+        registration = await self._ports.queries.registration(registration_id)
+        if registration is not None and (order := wished_order(registration)) is not None:
+            with suppress(Problem):  # the journal has reported its charges too
+                await self._reconcile(InvoiceCheck(order, registration_id, self._ports.clock.now_ms()))
+
+    async def run(self) -> None:
+        """Issue and correct invoices until cancelled."""
+        while True:
+            self._wake.clear()
+            try:
+                await self._review_heard()
+                while await self._work_on_due():
+                    pass
+            except (PortError, Problem) as error:
+                _log.warning("invoice_not_decided", error=str(error))
+            with suppress(TimeoutError):
+                async with asyncio.timeout(limits.JOB_POLL_S):
+                    await self._wake.wait()
+            await asyncio.sleep(limits.INVOICE_GATHER_S)
+
+    async def _find_registration(self, organizer: str, order: str) -> Registration | None:
+        """Any registration of the order. That of a purchase follows from its id, even before it has rows."""
+        queries, digits = self._ports.queries, order.removeprefix(ORDER)
+        registration = await queries.registration(REGISTRATION + digits)
+        registration = registration or await self.bills.finder.first_of_booking(organizer, BOOKING + digits)
+        if registration is not None:
+            return registration
+        for registration_id in await self._ports.journal.registrations_of(organizer, order, 1):
+            return await queries.registration(registration_id)
+        return None
+
+    async def _review_heard(self) -> None:
+        for organizer, order in list(self._heard):
+            registration_id = self._heard.pop((organizer, order))
+            if await self._prefixes.has_any(organizer) and (
+                registration := await self._ports.queries.registration(registration_id)
+            ):
+                await self.review(registration, order)
+
+    async def _work_on_due(self) -> bool:
+        """Returns whether anything was due."""
+        clock = self._ports.clock
+        due = await self._checks.due(clock.now_ms(), limits.JOB_CHUNK)
+        for record in due:
+            claimed = await self._checks.change(record, record.value, due_ms=clock.now_ms() + _LEASE_MS)
+            if claimed is not None:
+                is_done = await self._reconcile(record.value)
+                await self._checks.change(
+                    claimed, claimed.value, due_ms=_NEVER if is_done else self._later(claimed)
+                )
+        return bool(due)
+
+    def _later(self, record: Record[InvoiceCheck]) -> int:
+        now_ms = self._ports.clock.now_ms()
+        return now_ms + max(_RETRY_MS, min(now_ms - record.value.changed_ms, limits.INVOICE_RETRY_MAX_MS))
+
+    async def _reconcile(self, check: InvoiceCheck) -> bool:
+        """Returns whether nothing is left to do."""
+        bill = await self._load(check)
+        if bill is None or not _needs_work(bill):
+            return True
+        wish = bill.registration.invoice_wish
+        if bill.is_outdated():
+            last = bill.documents[-1]
+            command = bill.command(last.prefix, last.language, box_of(bill.registration, last))
+        elif wish is not UNSET and bill.is_wish_due():
+            command = bill.command(wish.prefix, wish.language, wish.box)
+        else:
+            return self._ports.clock.now_ms() >= bill.asking_ends_ms and not bill.documents
+        await self._rules.require(bill.entry.partition, VERSION_9)
+        versions = _versions(bill)
+        if _versions(await self._load(check)) != versions:  # the parts were read one after the other
+            return False
+        decided = await self._commands.submit_named(
+            bill.entry, command, "invoice of an order", f"{check.order}/{versions}", bill.registration.version
+        )
+        if decided is None or decided.decision.refusal is Refusal.VERSION_CONFLICT:
+            return False
+        return _versions(await self._load(check))[1:] == versions[1:]
+
+    async def _load(self, check: InvoiceCheck) -> Bill | None:
+        registration = await self._ports.queries.registration(check.registration)
+        return None if registration is None else await self.bills.load(registration, check.order)
+
+
+def _has_relatives(registration: Registration) -> bool:
+    """Whether its orders may have other registrations."""
+    if registration.booking or registration.from_booking:
+        return True
+    account = registration.account
+    return account is not UNSET and bool(
+        account.origin or is_rebooked(registration) or passed_seats(registration)
+    )
+
+
+def _needs_work(bill: Bill) -> bool:
+    """The decider issues the wished invoice of an order that is in one registration."""
+    if bill.parts.is_incomplete:
+        return bool(bill.documents) or bill.is_wished
+    return bill.is_outdated() or (bill.is_wished and bool(bill.parts.others) and bill.total_minor > 0)
+
+
+def _versions(bill: Bill | None) -> list[int]:
+    """Changes with anything that the bill depends on. The billing registration's version comes first."""
+    parts = [] if bill is None else bill.all_parts
+    return [*(part.registration.version for part in parts), *(part.entry.event.version for part in parts)]

@@ -1,0 +1,270 @@
+"""Invoices belong to orders: ticket transfers and rebookings change neither their sum nor their recipient."""
+
+from contextlib import asynccontextmanager
+from dataclasses import replace
+
+import pytest
+
+from tests.support.house import a_house, person, strong_key
+from tests.support.invoices.bookings import invoices
+from tests.support.invoices.business import ADDRESS, SELLER, invoiced, paid
+from tests.support.payments.shop import a_shop, eventually
+from tests.support.series.bookings import book, booking, paid_dates
+from tests.support.series.priced_dates import PRICED, TIMES
+from tests.support.series.series import a_series
+from tests.support.series.series import dates as dates_of
+from veltrix.domain import limits
+from veltrix.domain.commands import Actor, AdoptRules, Envelope
+from veltrix.domain.decider import NEWEST_RULES
+from veltrix.domain.identifiers import received_id
+from veltrix.domain.money.orders import order_of
+from veltrix.invoices.bills import orders_of
+
+PRICE = 2500
+BOB = {"name": "Bob", "email": "bob@example.org"}
+OTHER = {"name": "Other Ltd"}
+
+
+@pytest.fixture(autouse=True)
+def _without_quiet_time(monkeypatch):
+    monkeypatch.setattr(limits, "INVOICE_QUIET_S", 0.0)
+
+
+@asynccontextmanager
+async def occurrences(details=SELLER, **house_options):
+    """An organizer who issues invoices, and the events of a series."""
+    async with a_house(**house_options) as house:
+        await house.adopted()
+        await house.organizer.put("/v1/invoice-details", json=details)
+        series = await a_series(house, event=await house.open_event(**TIMES, **PRICED), changeable_until=24)
+        yield house, [occurrence["event"] for occurrence in await dates_of(house, series)]
+
+
+async def post(house, registration, action, **body):
+    path, headers = f"/v1/registrations/{registration}/{action}", {"idempotency-key": strong_key()}
+    response = await house.organizer.post(path, json=body, headers=headers)
+    assert response.is_success, response.text
+    return response.json()
+
+
+async def ordered(house, event, seats=1, *, pays=True):
+    """The id of a registration with an invoice to a company."""
+    body = person("Ada", seats, payment="at_door", invoice=ADDRESS)
+    registration = (await house.register(event, body)).json()["registration"]["id"]
+    if pays:
+        await paid(house, registration, seats * PRICE)
+    return registration
+
+
+async def booked(house, events):
+    """The ids of a booking's registrations, once it has its invoice."""
+    links = [
+        entry["link"]
+        for entry in (await book(house, booking(events, payment="at_door", invoice=ADDRESS))).json()["dates"]
+    ]
+    await eventually(lambda: invoices(house, links[0]))
+    return [
+        (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]["id"] for link in links
+    ]
+
+
+async def split_off(house, registration, index=-1):
+    seat = (await house.ledger.registration(registration)).seats[index].number
+    await post(house, registration, "transfer", contact=BOB, seat=seat)
+    return received_id(registration, seat)
+
+
+async def rebooked(house, registration, event):
+    await post(house, registration, "other-dates", event=event)
+    return (await house.ledger.registration(registration)).account.rebooked.to
+
+
+async def refunded(house, registration):
+    await post(house, registration, "cancel")
+    await paid(house, registration, -PRICE)
+
+
+async def link_of(house, registration):
+    return house.signer.link(registration, (await house.ledger.registration(registration)).holder)
+
+
+async def documents(house, registration):
+    """Recipient and signed total of each document that the organizer sees, once none needs a correction."""
+
+    async def are_correct():
+        stored, bills = await house.ledger.registration(registration), house.service.base.billing.bills
+        return not any([(await bills.load(stored, order)).is_outdated() for order in orders_of(stored)])
+
+    await eventually(are_correct)
+    items = (await house.organizer.get(f"/v1/registrations/{registration}/invoices")).json()["items"]
+    return [
+        (item["buyer"]["name"], -item["total_minor"] if item["cancels"] else item["total_minor"])
+        for item in items
+    ]
+
+
+def to_company(*totals):
+    return [(ADDRESS["name"], total * PRICE) for total in totals]
+
+
+async def adopt_newest_rules(house):
+    adopt = Envelope(
+        "cmd_" + "9" * 32, "", "", AdoptRules(NEWEST_RULES), Actor.SYSTEM, house.clock.now_ms(), ""
+    )
+    await house.service.base.submitter.gateway.append_and_wait(adopt, 0, limits.WAIT_MAX_S, "")
+
+
+@pytest.mark.parametrize("rules_version", [10, NEWEST_RULES])
+async def test_a_new_holder_cannot_replace_the_buyers_invoice(rules_version):
+    """After a transfer of all tickets, they neither see it nor get one for what the buyer paid."""
+    async with occurrences(rules_version=rules_version) as (house, events):
+        registration = await ordered(house, events[0])
+        await post(house, registration, "transfer", contact=BOB)
+        link = await link_of(house, registration)
+        assert (await invoiced(house, link, OTHER, 403))["type"].endswith("organizer_must_change")
+        assert await invoices(house, link) == []
+        assert await documents(house, registration) == to_company(1)
+
+
+async def test_buyer_and_new_holder_each_have_their_own_invoice():
+    """The buyer reaches theirs with the order link, and the organizer chooses by order."""
+    async with occurrences() as (house, events):
+        registration = await ordered(house, events[0])
+        order = order_of(await house.ledger.registration(registration))
+        await post(house, registration, "transfer", contact=BOB)
+        await post(house, registration, "seats", category="std")
+        link, order_link = await link_of(house, registration), house.signer.order_link(registration, 1)
+        [own] = (await invoiced(house, link, {}))["items"]
+        assert (own["buyer"]["name"], own["total_minor"]) == ("Bob", PRICE)
+        for reader, statuses in ((link, [404, 200]), (order_link, [200, 404])):
+            path = f"/v1/registrations/{reader}/invoices"
+            assert [
+                (await house.public.get(f"{path}/{number}/xml")).status_code for number in (1, 2)
+            ] == statuses
+        await invoiced(house, order_link, {})
+        await post(house, registration, "invoices", buyer=ADDRESS, order=order)
+        assert await documents(house, registration) == [
+            *to_company(1, -1), ("Ada", PRICE), ("Ada", -PRICE), *to_company(1), ("Bob", PRICE),
+        ]  # fmt: skip
+
+
+async def test_a_new_holder_who_rebooks_leaves_the_invoice_with_its_buyer(monkeypatch):
+    """The transfer causes no document, and the rebooking one with the new day and the buyer's attendee."""
+    monkeypatch.setattr(limits, "INVOICE_QUIET_S", 3_600.0)
+    async with occurrences() as (house, events):
+        registration = await ordered(house, events[0])
+        received = await split_off(house, registration)
+        assert await documents(house, received) == to_company(1)
+        new = await rebooked(house, received, events[1])
+        assert await documents(house, new) == to_company(1, -1, 1)
+        assert await invoices(house, await link_of(house, new)) == []
+        assert len(await invoices(house, await link_of(house, registration))) == 3
+        *_, (invoice, texts) = await house.service.features.invoices.read(
+            await house.ledger.registration(registration)
+        )
+        [line], day = invoice.lines, (await house.ledger.event(events[1])).event.spec.starts_local[:10]
+        assert (line.day, invoice.starts, invoice.paid_minor) == (day, day, PRICE)
+        assert texts.names[line.seats[0]] == "Ada"
+
+
+async def test_a_date_of_a_booking_that_is_transferred_and_rebooked_stays_invoiced(monkeypatch):
+    """Without waiting for the booking's quiet time. It is unpaid, and still does not become the holder's."""
+    async with occurrences(partitions=3) as (house, events):
+        first, second = await booked(house, events[:2])
+        monkeypatch.setattr(limits, "INVOICE_QUIET_S", 3_600.0)
+        new = await rebooked(house, await split_off(house, second), events[2])
+        assert await documents(house, first) == await documents(house, new) == to_company(2, -2, 2)
+        assert await invoices(house, await link_of(house, new)) == []
+
+
+async def test_a_receipt_that_was_asked_for_is_issued_after_a_rebooking():
+    """It waits for the money, which arrives at the new occurrence."""
+    async with occurrences(SELLER | {"receipts": True}) as (house, events):
+        new = await rebooked(house, await ordered(house, events[0], pays=False), events[1])
+        link = await link_of(house, new)
+        assert await invoices(house, link) == []
+        await paid(house, new, PRICE)
+        assert await eventually(lambda: invoices(house, link)) == [(False, PRICE)]
+
+
+async def test_each_credit_note_names_the_invoice_that_was_open():
+    """Also for a transferred ticket that ends after the buyer has changed the name."""
+    async with occurrences() as (house, events):
+        registration = await ordered(house, events[0], 2)
+        received = await split_off(house, registration)
+        await invoiced(house, await link_of(house, registration), OTHER)
+        await refunded(house, received)
+        renamed = [(OTHER["name"], count * PRICE) for count in (2, -2, 1)]
+        assert await documents(house, registration) == [*to_company(2, -2), *renamed]
+        stored = (await house.ledger.registration(registration)).invoices
+        assert [stored[1].about, stored[3].about] == [stored[0].name, stored[2].name]
+
+
+async def test_the_invoice_of_a_booking_that_is_still_held_is_corrected():
+    """It does not stay open for a date that was cancelled."""
+    async with a_shop() as (house, _, _event):
+        await house.organizer.put("/v1/invoice-details", json=SELLER)
+        made = (await book(house, booking(await paid_dates(house, [3, 3, 3])))).json()
+        await invoiced(house, made["dates"][0]["link"], ADDRESS)
+        last = (await house.public.get(f"/v1/registrations/{made['dates'][2]['link']}")).json()[
+            "registration"
+        ]
+        assert last["status"] == "held"
+        await post(house, last["id"], "cancel")
+        assert await documents(house, last["id"]) == to_company(3, -3, 2)
+
+
+async def test_a_correction_needs_no_published_fact():
+    """The journal reports the changed charge, even if every process has missed the fact."""
+    async with occurrences() as (house, events):
+        first, second = await booked(house, events[:2])
+
+        async def forget():
+            house.service.base.billing.reconciler._heard.clear()
+
+        house.service.base.billing.reconciler._review_heard = forget
+        await post(house, second, "cancel")
+        assert await documents(house, first) == to_company(2, -2, 1)
+
+
+async def test_the_update_causes_no_document_and_old_invoices_are_corrected_afterwards():
+    """Under rules 10, a paid date of a booking is cancelled, and a ticket takes its lines along."""
+    async with occurrences(rules_version=10) as (house, events):
+        first, second, third = await booked(house, events[:3])
+        await paid(house, third, PRICE)
+        await post(house, third, "cancel")
+        buyer = await ordered(house, events[3], 2)
+        received = await split_off(house, buyer)
+        await adopt_newest_rules(house)
+        assert await documents(house, first) == to_company(3)
+        assert await documents(house, buyer) == to_company(2)
+        await post(house, second, "cancel")
+        assert await documents(house, first) == to_company(3, -3, 2)
+        await refunded(house, buyer)
+        assert await documents(house, buyer) == to_company(2, -1)
+        await rebooked(house, received, events[1])
+        assert await documents(house, received) == to_company(1, -1, 1)
+        assert await documents(house, buyer) == to_company(2, -1, -1, 1)
+
+
+@pytest.mark.parametrize("rules_version", [10, NEWEST_RULES])
+async def test_a_cancelled_event_charges_nothing_that_is_unpaid(rules_version):
+    """Its invoices are credited at once. Under old rules, its accounts wait for the new ones."""
+    async with occurrences(rules_version=rules_version) as (house, events):
+        with_invoice = await ordered(house, events[0], pays=False)
+        without = (await house.register(events[0], person("Bo", payment="at_door"))).json()["registration"][
+            "id"
+        ]
+        await house.organizer.post(f"/v1/events/{events[0]}/cancel")
+        assert await documents(house, with_invoice) == to_company(1, -1)
+        await adopt_newest_rules(house)
+
+        async def is_settled():
+            for record in await house.documents.due("event_settlement", 2**52, 1):
+                if record.due_ms > house.clock.now_ms() + 60_000:
+                    await house.documents.change(replace(record, due_ms=1))
+                    house.service.base.billing.cancelled_events._wake.set()
+            account = (await house.ledger.registration(without)).account
+            return bool(account) and not account.charges
+
+        await eventually(is_settled)
