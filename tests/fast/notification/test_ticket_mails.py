@@ -12,16 +12,19 @@ import pytest
 from tests.support.notification.mails import ParsedMail, opened
 from tests.support.notification.stage import ORGANIZER, SIGNER, Stage, address_of, event_spec, person_of, text
 from veltrix.adapters.memory import MemoryNotificationSettings
+from veltrix.domain.account import RefundStatus
 from veltrix.domain.codes import find_code
 from veltrix.domain.commands import (
     Actor,
     AdoptRules,
     AttributeKey,
+    BeginRefund,
     Cancel,
     CancelEvent,
     ChooseAddOn,
     ChosenAddOn,
     ConfirmHold,
+    EndRefund,
     ErasePerson,
     ExpireHold,
     ExtendHold,
@@ -31,6 +34,7 @@ from veltrix.domain.commands import (
     ReturnMoney,
     Transfer,
 )
+from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.event import (
     AccessCode,
     BankTransfer,
@@ -344,6 +348,39 @@ async def test_under_old_rules_the_new_holder_names_the_account_for_a_bank_trans
     is_asked = source is not MoneySource.PROVIDER
     assert ("it goes to the account that you can enter on the page" in text) == is_asked
     assert ("Not decided yet: €49.00" in text) == is_asked
+
+
+@pytest.mark.parametrize("whole", [True, False])
+async def test_an_online_refund_is_announced_to_its_payer_alone(whole):
+    """When it is sent and when it fails, with their own link. Setting the money aside causes no mail."""
+    stage = await Stage().begin()
+    await stage.ask(AdoptRules(NEWEST_RULES))
+    desk = Desk(stage, await stage.event(SPEC))
+    made, payment = await desk.register("Ada"), "pay_" + "1" * 32
+    await desk.mails()
+    await desk.ask(RecordPayment(made.id, person_of("Ada"), 4900, payment, MoneySource.PROVIDER))
+    await desk.mails()
+    box = await stage.box(desk.event, Person("Bob", address_of("Bob")))
+    await desk.ask(Transfer(made.id, person_of("Bob"), box, None if whole else made.seats[0].number))
+    await desk.mails()
+    bobs = made.id if whole else received_id(made.id, made.seats[0].number)
+    await desk.ask(Cancel(bobs))
+    assert (await desk.mails()).keys() == {"Bob"}
+    await desk.ask(ReturnMoney(bobs))
+    refund = {"registration": bobs, "person": person_of("Bob"), "refund": "ref_1"}
+    refund |= {"amount_minor": 4900, "source": MoneySource.PROVIDER, "reference": payment}
+    await desk.ask(BeginRefund(**refund, payments=(payment,)))
+    assert await desk.mails() == {}
+    link = (SIGNER.order_link if whole else SIGNER.link)(made.id, 1)
+    for status, line in (
+        (RefundStatus.SENT, "Sent back: €49.00"),
+        (RefundStatus.FAILED, "You get back: €49.00"),
+    ):
+        await desk.ask(EndRefund(**refund, status=status))
+        ((name, mail),) = (await desk.mails()).items()
+        assert (name, mail.links) == ("Ada", [f"https://tickets.example/r/{link}"])
+        assert line in mail.text
+        assert "Bob" not in mail.text + mail.html
 
 
 async def test_a_mail_about_all_the_money_has_no_total(desk):

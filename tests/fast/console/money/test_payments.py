@@ -384,7 +384,11 @@ async def test_a_failed_refund_is_owed_to_who_paid(action, rules):
         await gone_back(provider, payment, 2500)
         await failed(house, provider, event, payment)
         holder = (await house.public.get(f"/r/{house.signer.link(registration, 2)}?lang=en")).text
-        assert "in another way. Somebody else paid for this ticket: the money goes to them" in holder
+        assert ("Cancelled" in holder, "by itself" in holder, "You get back" in holder) == (
+            True,
+            False,
+            False,
+        )
         owner, money = await browser(), f"/console/events/{event}/payments"
         page, whose = f"/console/events/{event}/people/{registration}", "belongs to Ada (ada@example.org)"
         text = await owner.open(page)

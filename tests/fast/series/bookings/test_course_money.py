@@ -202,7 +202,7 @@ async def test_the_fee_can_be_kept_of_a_transfer_that_is_recorded_late(before, l
         assert "23 April" not in last_mail(house), "they never had that day"
         page = (await house.public.get(own)).text
         assert ("Payment for these 6 dates" in page, "still has to decide" in page) == (True, True)
-        assert "At least €25.00 comes back" in page
+        assert "<dt>You get back</dt><dd>€25.00</dd>" in page
         ada, told = await browser(), len(mails(house))
         series = (await house.organizer.get(f"/v1/events/{desk.event}")).json()["series"]
         page = await ada.open(f"/console/series/{series}")

@@ -4,8 +4,9 @@ import pytest
 
 from tests.support.house import strong_key
 from tests.support.payments.shop import eventually
+from tests.support.series.date_changes import a_course, take
 from tests.support.site.outline import Outline
-from tests.support.site.passing_on import ADA, BO, WAYS, a_scene, link_in
+from tests.support.site.passing_on import ADA, BO, EVENT, WAYS, a_scene, link_in
 from veltrix.domain import limits
 from veltrix.schemas.personal_data import decrypt_payloads
 
@@ -98,6 +99,30 @@ async def test_an_unpaid_ticket_stays_the_buyers_to_pay_only_with_an_invoice(way
         await scene.post(registration, "payments", {"amount_minor": 4000})
         assert "Confirmed" in await scene.page("bo", bos)
         assert "Please transfer" not in await scene.page("ada", adas)
+
+
+@pytest.mark.parametrize("way", ["seat", "all"])
+async def test_the_payer_is_found_after_the_new_holder_took_another_date(way):
+    """Their mail and page show the refund, with the date that they know."""
+    async with a_scene() as scene:
+        _, (scene.event, other_date, *_) = await a_course(scene.house, **EVENT)
+        registration, link = await scene.register("std", invoice=False)
+        await scene.pay(registration, 4000)
+        _, adas, bos = await scene.pass_on(way, link)
+        bos = link_in((await take(scene.house, bos, other_date)).headers["location"])
+        assert (await scene.mails()).keys() == {"bo"}
+        await scene.page("bo", bos)
+        await scene.post(bos, "cancel")
+        mail = (await scene.mails())["ada"]
+        assert ("You get back: €20.00" in mail, "18 March 2031" in mail, link_in(mail)) == (True, True, adas)
+        assert (
+            await scene.house.public.post(f"/r/{adas}/refund-account", data=ADAS_ACCOUNT)
+        ).status_code == 303
+        assert "You get back €20.00 You get it by bank transfer, to the account DE89" in await scene.page(
+            "ada", adas
+        )
+        assert "You get back" not in await scene.page("bo", bos)
+        assert (bos in " ".join(scene.seen["ada"]), adas in " ".join(scene.seen["bo"])) == (False, False)
 
 
 async def test_an_order_link_opens_nothing_but_the_order():
