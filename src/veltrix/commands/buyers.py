@@ -6,6 +6,7 @@ from collections.abc import Iterable
 
 from msgspec import UNSET
 
+from veltrix.domain.facts import ADDRESS_CORRECTED, FORMER_HOLDER_CORRECTED, Fact
 from veltrix.domain.money.orders import BuyerContact as BuyerContact  # noqa: PLC0414 - re-exported
 from veltrix.domain.money.orders import buyer_in, order_of
 from veltrix.domain.registration import Registration
@@ -27,6 +28,31 @@ async def find_buyer(queries: Queries, registration: Registration, order: str) -
         if buyer.order == order and (origin := await queries.registration(buyer.registration)) is not None:
             return buyer_in(origin, order)
     return None
+
+
+async def corrected_buyer(queries: Queries, fact: Fact) -> tuple[BuyerContact, BuyerContact] | None:
+    """The person whose address this fact corrects, before and after; None for other facts."""
+    before, after = fact.previous, fact.registration
+    if before is None or after is None or fact.reason not in (ADDRESS_CORRECTED, FORMER_HOLDER_CORRECTED):
+        return None
+    order = next(
+        (
+            former.order
+            for former in before.former_holders or ()
+            if former not in (after.former_holders or ())
+        ),
+        "",
+    )
+    old, new = [await find_buyer(queries, version, order or order_of(version)) for version in (before, after)]
+    return None if old is None or new is None else (old, new)
+
+
+def version_when_held(buyer: BuyerContact) -> int:
+    """The holder version with which the buyer held their registration last."""
+    account = buyer.registration.account
+    if buyer.is_holder or account is UNSET:
+        return buyer.holder
+    return next(previous.holder for previous in account.buyers if previous.order == buyer.order)
 
 
 async def previous_holders(

@@ -180,9 +180,9 @@ class Move:
 class Transfer:
     """Transfer a registration or one seat to another person. The old link and ticket codes become invalid.
 
-    `corrects`: it is the same person, whose address was wrong. Then `friends` are the tickets whose attendees
-    have a link to enter their own data. It stays valid. `follows`: the address was corrected for something
-    that was booked with this registration (since rules version 9).
+    `corrects`: it is the same person, whose address was wrong; with `order`, that order's former holder.
+    `follows`: the correction applies in any status, and beyond the limit of tickets for a person (since rules
+    version 9). `friends` is only for rules 10 and earlier: unclaimed tickets whose links stay valid.
     """
 
     registration: str
@@ -192,6 +192,7 @@ class Transfer:
     corrects: bool | UnsetType = UNSET
     friends: tuple[int, ...] | UnsetType = UNSET
     follows: bool | UnsetType = UNSET
+    order: str | UnsetType = UNSET
     invoiced: bool | UnsetType = UNSET
     """The order has an invoice, which another of its registrations holds."""
 

@@ -72,6 +72,9 @@ PAYMENT_OPENED: Final = "payment_opened"
 """The reason of a change, or of a longer hold, because an online payment may still be completed. It leads to
 no notice."""
 
+FORMER_HOLDER_CORRECTED: Final = "former_holder_corrected"
+"""The reason of a change that gave a former holder another e-mail address. It leads to no notice."""
+
 ADDRESS_CORRECTED: Final = "address_corrected"
 """The reason of a change that gave the contact another e-mail address. `previous` had the wrong one."""
 

@@ -32,6 +32,7 @@ from veltrix.domain.facts import (
     CLOCK,
     DATE_CHANGED,
     ERASURE,
+    FORMER_HOLDER_CORRECTED,
     INVOICE_ISSUED,
     KEPT_TOGETHER,
     MISTAKEN,
@@ -177,6 +178,7 @@ _STANDING: Final = {
 _SILENT: Final = frozenset(
     {
         ERASURE,
+        FORMER_HOLDER_CORRECTED,
         PAYMENT_QUESTION,
         PAYMENT_OPENED,
         PASSED_ON,
@@ -342,7 +344,7 @@ def _concerned(fact: Fact, registration: Registration) -> list[Addressee]:
 
 def _as_new(fact: Fact, registration: Registration) -> list[Addressee]:
     if registration.status not in ACTIVE:
-        return []  # its address only followed that of another date
+        return []  # it has no tickets; the job of the correction mails the link
     friends = [_attendee(NoticeKind.TICKET, registration, seat) for seat in with_new_codes(fact)]
     return _once([_contact(_STANDING[registration.status], registration), *friends])
 

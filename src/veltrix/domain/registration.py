@@ -416,7 +416,10 @@ class CardVisit:
 
 @dataclass(frozen=True, slots=True)
 class FormerHolder:
-    """Somebody who transferred the whole registration, and keeps their order. `holder` was their version."""
+    """Somebody who transferred the whole registration, and keeps their order.
+
+    Their order link is signed with `holder`: their last holder version, or a new one after a correction.
+    """
 
     order: str
     holder: int

@@ -61,6 +61,7 @@ from veltrix.schemas.registration_requests import (
 )
 from veltrix.schemas.registration_responses import (
     Changed,
+    FormerHolderOut,
     RegistrationView,
     add_addon_positions,
     add_details,
@@ -552,6 +553,12 @@ class RegistrationOperations:
         else:
             add_holder_balance(out, event, registration)
         view = view_out(out, decrypted)
+        if subject.link is None and key is not None and registration.former_holders:
+            orders = [former.order for former in registration.former_holders]
+            people = await previous_holders(self._ports.queries, self._ports.vault, key, registration, orders)
+            view.former_holders = [
+                FormerHolderOut(order, person.name, person.email) for order, person in people.items()
+            ]
         if subject.seat is not None:
             restrict_view_to_ticket(view, subject.seat, decrypted)
             view.link, view.url = subject.link or "", self._links.page(subject.link or "")

@@ -2,7 +2,7 @@
 
 Personal data is one encrypted payload, so a change decrypts it, merges the patch and submits the whole
 payload under a new key. A corrected contact address is submitted as a `Transfer`, which invalidates the link
-and the tickets that were sent to the wrong address.
+and the tickets that were sent to the wrong address, and the links of unclaimed tickets.
 """
 
 from __future__ import annotations
@@ -15,15 +15,16 @@ from typing import Annotated, Final, Protocol, TypeVar
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
+from veltrix.commands.booked_occurrences import BookedOccurrence, BookingLookup
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
-from veltrix.domain.commands import ChangeAnswers, Command, Transfer
+from veltrix.domain.commands import Actor, ChangeAnswers, Command, Transfer
 from veltrix.domain.event import Form, QuestionScope
 from veltrix.domain.languages import tag_of
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import Registration
-from veltrix.domain.rules_versions import VERSION_7, VERSION_8
+from veltrix.domain.registration import EncryptedPayload, Registration
+from veltrix.domain.rules_versions import VERSION_7, VERSION_8, VERSION_9
 from veltrix.encoding.encryption import NONCE_BYTES, Attendee, Person, encrypt_person
 from veltrix.encoding.encryption import Answer as FormAnswer
 from veltrix.formatting.email_addresses import canonical_email, cleaned_email, same_email
@@ -32,7 +33,7 @@ from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.registrations.consents import record_permissions
-from veltrix.schemas.personal_data import decrypt_registrations
+from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
 from veltrix.schemas.registration_requests import (
     UNANSWERED,
     AnswerList,
@@ -54,7 +55,7 @@ from veltrix.schemas.registration_requests import (
     check_texts,
     consents_of,
 )
-from veltrix.schemas.registration_responses import Changed, format_timestamp, seats_missing_details
+from veltrix.schemas.registration_responses import Changed, format_timestamp
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import BY_REF_CHANGING, PUBLIC, BodySchema, Operation
 from veltrix.web.problems import FieldFault, Problem, invalid_body
@@ -95,8 +96,15 @@ class SeatChange(msgspec.Struct, forbid_unknown_fields=True):
     answers: AnswerChanges = {}
 
 
+class FormerHolderChange(msgspec.Struct, forbid_unknown_fields=True):
+    """The corrected e-mail address of one of the registration's `former_holders`."""
+
+    order: Annotated[str, Meta(min_length=1, max_length=64)]
+    email: Email
+
+
 class ChangeBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Changes to a registration; omitted fields stay."""
+    """Changes to a registration; omitted fields stay. `former_holder` is for organizers, and stands alone."""
 
     contact: ContactChange | None = None
     seats: Annotated[list[SeatChange], Meta(max_length=limits.SEATS_PER_REGISTRATION_MAX)] = []
@@ -104,6 +112,7 @@ class ChangeBody(msgspec.Struct, forbid_unknown_fields=True):
     form_version: FormVersion | None = None
     metadata: MetadataChanges = {}
     consents: Annotated[list[ConsentIn], Meta(max_length=limits.CONSENTS_MAX)] | None = None
+    former_holder: FormerHolderChange | UnsetType = UNSET
 
 
 _decoder = msgspec.json.Decoder(ChangeBody)
@@ -111,8 +120,8 @@ _EXAMPLE: Final = {"contact": {"name": "Ada King"}}
 
 
 class AddressPropagation(Protocol):
-    """Applies a corrected e-mail address to related registrations: the rest of a booking, or a pass and its
-    visits."""
+    """Applies a corrected e-mail address to related registrations: the rest of a booking, rebookings, or a
+    pass and its visits. Implemented by `EmailSync` in `series/bookings`."""
 
     async def has_related(self, registration: Registration) -> bool:
         """Whether the registration has related registrations."""
@@ -131,6 +140,7 @@ class CorrectionOperations:
         clock: Clock,
         settings: LiveSettings,
         submitter: CommandSubmitter,
+        bookings: BookingLookup,
         registrations: RegistrationOperations,
         following: AddressPropagation,
     ) -> None:
@@ -138,6 +148,7 @@ class CorrectionOperations:
         self._clock = clock
         self._settings = settings
         self._submitter = submitter
+        self._bookings = bookings
         self._registrations = registrations
         self.following = following
 
@@ -149,7 +160,8 @@ class CorrectionOperations:
         PUBLIC,
         "Omitted fields stay as they are. Organizers can correct the contact's e-mail address: the link and"
         " the tickets that went to the wrong one stop working, and the right one gets new ones. That holds"
-        " for all dates that were booked together, and for a card with its visits.",
+        " for all dates of the order, and for a card with its visits. It is possible in any status while"
+        " money is due or to be refunded, and for a `former_holder`.",
         scope=Scope.WRITE,
         open_to=Audience.HOLDER,
         keyed=True,
@@ -168,6 +180,8 @@ class CorrectionOperations:
             Refusal.ALREADY_REGISTERED,
             Refusal.SEATS_PER_PERSON,
             "upgrade_in_progress",
+            "organizers_only",
+            "not_found",
         ),
     )
     async def change(self, request: HttpRequest) -> HttpResponse:
@@ -185,13 +199,14 @@ class CorrectionOperations:
         """Build the command for the changes: a `Transfer` if the contact's address is corrected, otherwise
         `ChangeAnswers`. Raises `Problem`."""
         body = sanitize_body(body)
+        if body.former_holder is not UNSET:
+            return await self._build_former_holder_command(body, body.former_holder, subject, request)
         (decrypted,) = await decrypt_registrations(self._vault, [subject.registration])
         if subject.seat is not None:
             return await self._build_guest_command(body, subject, request, decrypted.seats.get(subject.seat))
         if decrypted.person is None:
             raise Problem("person_erased")
-        event = subject.entry.event
-        form, version, old_person = event.spec.form, decrypted.form_version, decrypted.person
+        form, version, old_person = subject.entry.event.spec.form, decrypted.form_version, decrypted.person
         answers_changed = (
             body.form_version is not None or body.answers or any(seat.answers for seat in body.seats)
         )
@@ -200,34 +215,77 @@ class CorrectionOperations:
             if version == form.version != decrypted.form_version:
                 old_person = _drop_obsolete_answers(old_person, form)
         person = self._apply_changes(body, old_person, subject, version if answers_changed else None)
-        command_id = self._submitter.command_id(request, subject.entry)
-        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-        box = encrypt_person(
-            person,
-            key,
-            self._submitter.random_bytes.token(NONCE_BYTES),
-            event.id,
-            command_id,
-            key_id,
-            version,
-        )
         if not same_email(person.email, old_person.email):
-            await self._submitter.rules.require(subject.entry.partition, VERSION_7)
-            person_hash = subject.entry.hashes.person(canonical_email(person.email) or "")
-            unnamed_seats = seats_missing_details(subject.registration, old_person, event.spec)
-            supports_unnamed = unnamed_seats and await self._submitter.rules.adopted(
-                subject.entry.partition, VERSION_8
-            )
-            return Transfer(
-                subject.registration.id,
-                person_hash,
-                box,
-                corrects=True,
-                friends=unnamed_seats if supports_unnamed else UNSET,
-            )
+            return await self._build_correction(person, version, subject, request)
+        box = await self._encrypt(person, version, subject, request)
         # Without changed answers, the form version cannot be outdated.
         checked_version = version if answers_changed else form.version
         return ChangeAnswers(subject.registration.id, subject.registration.person, box, checked_version)
+
+    async def _build_correction(
+        self, person: Person, version: int, subject: RegistrationAccess, request: RequestIdentity
+    ) -> Transfer:
+        """The organizer can correct the address of an inactive registration while its booking has an open
+        balance, because whoever has the link can name the account for the refund."""
+        occurrence = BookedOccurrence(subject.registration, subject.entry.event)
+        in_any_status = (
+            request.actor is Actor.ORGANIZER
+            and not occurrence.is_active
+            and any(map(_has_open_balance, await self._bookings.occurrences_of(subject.registration)))
+        )
+        await self._submitter.rules.require(
+            subject.entry.partition, VERSION_9 if in_any_status else VERSION_7
+        )
+        person.listed = occurrence.is_event_cancelled  # it gets the new link, and no confirmation
+        return Transfer(
+            subject.registration.id,
+            subject.entry.hashes.person(canonical_email(person.email) or ""),
+            await self._encrypt(person, version, subject, request),
+            corrects=True,
+            follows=in_any_status or UNSET,
+        )
+
+    async def _build_former_holder_command(
+        self,
+        body: ChangeBody,
+        change: FormerHolderChange,
+        subject: RegistrationAccess,
+        request: RequestIdentity,
+    ) -> Transfer:
+        registration = subject.registration
+        if subject.link is not None:
+            raise Problem("organizers_only")
+        former = next(
+            (former for former in registration.former_holders or () if former.order == change.order), None
+        )
+        if former is None:
+            raise Problem("not_found")
+        (person,) = await decrypt_payloads(self._vault, registration.event, [former.box])
+        if person is None:
+            raise Problem("person_erased")
+        faults = list(
+            check_email("/former_holder/email", change.email, self._settings.current.private_domains)
+        )
+        if body != ChangeBody(former_holder=change):
+            faults.append(FieldFault("/former_holder", "unknown_field"))
+        if faults:
+            raise invalid_body(*faults)
+        person.email = cleaned_email(change.email)
+        return Transfer(
+            registration.id,
+            subject.entry.hashes.person(canonical_email(person.email) or ""),
+            await self._encrypt(person, former.box.form_version, subject, request),
+            corrects=True,
+            order=former.order,
+        )
+
+    async def _encrypt(
+        self, person: Person, form_version: int, subject: RegistrationAccess, request: RequestIdentity
+    ) -> EncryptedPayload:
+        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
+        nonce = self._submitter.random_bytes.token(NONCE_BYTES)
+        command_id = self._submitter.command_id(request, subject.entry)
+        return encrypt_person(person, key, nonce, subject.entry.event.id, command_id, key_id, form_version)
 
     async def _build_guest_command(
         self,
@@ -278,10 +336,7 @@ class CorrectionOperations:
             ]
         if faults:
             raise invalid_body(*faults)
-        command_id = self._submitter.command_id(request, cached_event)
-        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-        nonce = self._submitter.random_bytes.token(NONCE_BYTES)
-        box = encrypt_person(new_person, key, nonce, cached_event.event.id, command_id, key_id, form.version)
+        box = await self._encrypt(new_person, form.version, subject, request)
         # The key belongs to the attendee, so that erasing the contact does not destroy it.
         person_hash = cached_event.hashes.person(canonical_email(old_person.email) or "")
         return ChangeAnswers(subject.registration.id, person_hash, box, form.version)
@@ -302,20 +357,8 @@ class CorrectionOperations:
             raise invalid_body(FieldFault("/email", "email_same"))
         await self._submitter.rules.require(cached_event.partition, VERSION_8)
         new_person = msgspec.structs.replace(old_person, email=cleaned_email(email))
-        command_id, version = (
-            self._submitter.command_id(request, cached_event),
-            cached_event.event.spec.form.version,
-        )
-        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-        box = encrypt_person(
-            new_person,
-            key,
-            self._submitter.random_bytes.token(NONCE_BYTES),
-            cached_event.event.id,
-            command_id,
-            key_id,
-            version,
-        )
+        version = cached_event.event.spec.form.version
+        box = await self._encrypt(new_person, version, subject, request)
         seat = next(candidate for candidate in subject.registration.seats if candidate.number == number)
         person_hash = cached_event.hashes.person(canonical_email(new_person.email) or "")
         change = ChangeAnswers(subject.registration.id, person_hash, box, version)
@@ -400,6 +443,11 @@ class CorrectionOperations:
             faults += check_texts(f"{pointer}/answers", merged)
             answers[indexes[0]] = merged or None
         return faults
+
+
+def _has_open_balance(occurrence: BookedOccurrence) -> bool:
+    statement = occurrence.statement
+    return bool(occurrence.due_minor or (occurrence.is_event_cancelled and statement.returnable_minor))
 
 
 def _drop_obsolete_answers(person: Person, form: Form) -> Person:

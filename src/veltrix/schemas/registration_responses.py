@@ -187,8 +187,17 @@ class RegistrationOut(msgspec.Struct, kw_only=True):
     tags: list[str] | UnsetType = UNSET
 
 
+class FormerHolderOut(msgspec.Struct):
+    """Somebody who passed the whole registration on, and keeps their order."""
+
+    order: str
+    name: str
+    email: str
+
+
 class RegistrationView(msgspec.Struct):
-    """A registration with its personal data. `contact` is null if that was erased."""
+    """A registration with its personal data. `contact` is null if that was erased. Only organizers see
+    `former_holders`."""
 
     registration: RegistrationOut
     contact: ContactOut | None
@@ -199,6 +208,7 @@ class RegistrationView(msgspec.Struct):
     consents: list[ConsentOut]
     link: str | UnsetType = UNSET
     url: str | UnsetType = UNSET
+    former_holders: list[FormerHolderOut] | UnsetType = UNSET
 
 
 class Registered(msgspec.Struct):

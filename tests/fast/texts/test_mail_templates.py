@@ -18,6 +18,7 @@ from veltrix.ports.branding import Branding
 from veltrix.series import update_mails
 from veltrix.series.bookings import mail_values as booking
 from veltrix.series.bookings.bank_transfer import BankTransferView
+from veltrix.series.bookings.email_sync import AddressCorrectedMail
 from veltrix.site.registration.email_change import AddressChangedMail, AddressConfirmationMail
 from veltrix.site.series.pass_page import PassWithdrawalMail
 from veltrix.site.tickets.my_tickets import ListedRegistration, MyTicketsMail
@@ -37,6 +38,7 @@ CHANGED = update_mails.ChangedOccurrence(URL, DAY, "Hall", DAY, DAY, paid_by_oth
 CANCELLED = update_mails.CancelledOccurrence(URL, DAY, booked_with_pass=True)
 EXAMPLES = [
     AddressChangedMail("en", TITLE, "help@example.org", for_all=True),
+    AddressCorrectedMail("en", TITLE, URL),
     AddressConfirmationMail("en", TITLE, URL, 24),
     InvitationMail("en", URL, TITLE),
     LowBookingsMail("en", TITLE, [DAY, DAY], URL),

@@ -179,6 +179,8 @@ class PersonPages:
             parts = parts_of(event, view)
             if body := changes(parts, together(_sent(parts, fields), present(parts))):
                 await visitor.api.patch(base, body, key=key)
+        elif action == "address":
+            await visitor.api.patch(base, _address_change(fields), key=key)
         elif action == "note":
             note = await visitor.api.get(f"{base}/note")
             both = together(fields, _written(note))
@@ -285,6 +287,16 @@ class PersonPages:
             seen_note=field_hashes(_written(note), note["version"]),
             active=view["registration"]["status"] in _ACTIVE and view["contact"] is not None,
         )
+
+
+def _address_change(fields: Fields) -> dict[str, Any]:
+    """The correction of the contact's address or, with an order, of a former holder's."""
+    address = {"email": fields.get("address", "")}
+    return (
+        {"former_holder": address | {"order": fields["order"]}}
+        if fields.get("order")
+        else {"contact": address}
+    )
 
 
 def _sent(parts: Sequence[Part], fields: Fields) -> Fields:

@@ -7,13 +7,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import Final
 
 from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.account import Account, Buyer, Pot
 from veltrix.domain.commands import Transfer
-from veltrix.domain.facts import ADDRESS_CORRECTED, Fact, FactKind
+from veltrix.domain.facts import ADDRESS_CORRECTED, FORMER_HOLDER_CORRECTED, Fact, FactKind
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.money.allocation import bookkeeper_of, settle
 from veltrix.domain.money.bookkeeper import Bookkeeper
@@ -36,6 +37,9 @@ from veltrix.domain.rules.lookup import (
 )
 from veltrix.domain.rules.settlement import confirm_if_paid, is_paid_hold
 
+_CORRECTED_FORMER_HOLDER: Final = 1 << 24
+"""Corrected former holders get versions above this one, which no holder of the registration reaches."""
+
 
 def transfer(context: Context, body: Transfer) -> Decided:
     """Transfer a registration or one ticket to another person, or correct the contact's address.
@@ -44,7 +48,9 @@ def transfer(context: Context, body: Transfer) -> Decided:
     waitlisted party stays together instead, because it has one waitlist position.
     """
     if body.corrects:
-        return _correct_address(context, body)
+        return (
+            _correct_address(context, body) if body.order is UNSET else _correct_former_holder(context, body)
+        )
     registration = find_active_registration(context, body.registration)
     if isinstance(registration, Decided):
         return registration
@@ -217,8 +223,8 @@ def _split_money(
 def _correct_address(context: Context, body: Transfer) -> Decided:
     """Give the same person another address, and replace the link and the codes sent to the wrong one.
 
-    A correction that `follows` that of a related registration is not subject to status or limits, because no
-    link that went to the wrong address may stay valid.
+    One that `follows` is not subject to status or limits, because no link that went to the wrong address may
+    stay valid. It is for related registrations, and for inactive ones with an open balance.
     """
     find = find_any_registration if body.follows else find_active_registration
     registration = find(context, body.registration)
@@ -237,16 +243,39 @@ def _correct_address(context: Context, body: Transfer) -> Decided:
     after.corrected = (*(registration.corrected or ()), after.holder)
     is_obsolete = body.follows and has_passed(context.event.event, context.now_ms)
     mailed = [] if is_obsolete else registration.mailed_tickets()
-    after.seats = tuple(_corrected_seat(seat, body.friends or (), mailed) for seat in registration.seats)
+    after.seats = tuple(_corrected_seat(seat, mailed) for seat in registration.seats)
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after, reason=ADDRESS_CORRECTED)
     fact.previous = registration
     return accepted(fact)
 
 
-def _corrected_seat(seat: Seat, friends: Sequence[int], mailed: Sequence[Seat]) -> Seat:
-    """The contact's unused tickets get a new link and code. Other attendees get only a new code, and only if
-    theirs was `mailed` to the contact."""
-    if seat.box is None and seat.checked_in_ms is None and seat.number not in friends:
+def _correct_former_holder(context: Context, body: Transfer) -> Decided:
+    """Give a former holder another address, and a version that ends the link to their order."""
+    registration = find_any_registration(context, body.registration)
+    if isinstance(registration, Decided):
+        return registration
+    formers = registration.former_holders or ()
+    if context.by_registrant and not body.follows:
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer corrects a former holder")
+    if all(former.order != body.order for former in formers):
+        return refused(Refusal.UNKNOWN_REGISTRATION, f"no former holder has the order {body.order}")
+    holder = max(_CORRECTED_FORMER_HOLDER, *(former.holder for former in formers)) + 1
+    after = next_version(context, registration)
+    after.former_holders = tuple(
+        replace(former, holder=holder, person=body.person, box=body.box)
+        if former.order == body.order
+        else former
+        for former in formers
+    )
+    fact = context.fact(FactKind.REGISTRATION_CHANGED, after, reason=FORMER_HOLDER_CORRECTED)
+    fact.previous = registration
+    return accepted(fact)
+
+
+def _corrected_seat(seat: Seat, mailed: Sequence[Seat]) -> Seat:
+    """Unused tickets that nobody else has claimed get a new link and code. Other attendees get only a new
+    code, and only if theirs was `mailed` to the contact."""
+    if seat.box is None and seat.checked_in_ms is None:
         return replace(seat, holder=seat.holder + 1)
     if seat in mailed:
         return replace(with_new_code(seat), renewed=(*(seat.renewed or ()), seat.holder + 1))

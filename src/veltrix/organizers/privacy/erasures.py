@@ -16,6 +16,7 @@ from typing import Final
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from veltrix.commands.buyers import corrected_buyer
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
@@ -32,7 +33,7 @@ from veltrix.domain.commands import (
 from veltrix.domain.credentials import Signer
 from veltrix.domain.decider import ATTENDEES_RULES
 from veltrix.domain.event import Event
-from veltrix.domain.facts import ADDRESS_CORRECTED, NumberedFact
+from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.notices import invoices_of
@@ -322,15 +323,12 @@ class ErasureOperations:
         queue = [(search.person, "")]
         for person, only_registration in queue:
             async for decision, numbered in self._history(event, person):
-                fact = None if numbered is None else numbered.fact
-                if (
-                    fact is None
-                    or fact.reason != ADDRESS_CORRECTED
-                    or only_registration not in ("", decision.subject)
-                ):
+                corrected = (
+                    None if numbered is None else await corrected_buyer(self._ports.queries, numbered.fact)
+                )
+                if corrected is None or only_registration not in ("", decision.subject):
                     continue
-                assert fact.previous is not None, "it had another address"
-                wrong_hash = fact.previous.person
+                wrong_hash = corrected[0].person
                 async for earlier, _ in self._history(event, wrong_hash):
                     if earlier.subject == decision.subject:
                         search.add_corrected(earlier)

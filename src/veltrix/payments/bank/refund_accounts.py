@@ -13,7 +13,7 @@ from typing import NamedTuple
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import BookedOccurrence, BookingLookup
-from veltrix.commands.buyers import BuyerContact, find_buyer
+from veltrix.commands.buyers import BuyerContact, find_buyer, version_when_held
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.gateway import CommandGateway
 from veltrix.domain.account import MoneySource
@@ -229,7 +229,7 @@ class RefundAccounts:
                 zip(boxes, await decrypt_payloads(self._vault, event, [*boxes.values()]), strict=True)
             )
         by_order = await self._accounts.entered(organizer, {contact.order for contact in contacts})
-        holders = [(contact.registration, contact.holder) for contact in contacts]
+        holders = [(contact.registration, version_when_held(contact)) for contact in contacts]
         payers = []
         for contact, stored in zip(
             contacts, await self._accounts.of_registrations(organizer, holders), strict=True
@@ -241,7 +241,10 @@ class RefundAccounts:
                 account = entered.account if same_email(entered.email, person.email) else None
                 payers.append(Payer(contact, person, account, stored.paid_from))
             else:
-                payers.append(Payer(contact, person, *stored))
+                is_corrected = contact.holder != version_when_held(contact)
+                payers.append(
+                    Payer(contact, person, None if is_corrected else stored.entered, stored.paid_from)
+                )
         return payers
 
     async def _may_roll_back(self, registration: Registration) -> bool:

@@ -157,8 +157,8 @@ class RefundFileOperations:
         "List the refunds by bank transfer",
         ORGANIZER,
         "Euros that are owed and were paid or ordered by bank transfer, for each payer and account. Money"
-        " that you have not decided about is not listed. Dates that were booked together have one sum, which is"
-        " listed with each of them, and gets into one file.",
+        " that you have not decided about is not listed. Dates that were booked together have one sum,"
+        " which is listed with each of them, and gets into one file.",
         scope=Scope.READ,
         query=(CURSOR, LIMIT),
         answers={200: BodySchema(TransferRefundPage, meaning="A page of refunds")},

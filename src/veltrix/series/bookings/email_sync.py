@@ -1,5 +1,4 @@
-"""Propagates a corrected e-mail address to related registrations: the other occurrences of a booking, or a
-pass and its visits.
+"""Propagates a corrected e-mail address to related registrations (`related.py`), and mails the new links.
 
 This is a background job, saved before the correction is submitted so that a crash cannot lose it. The job
 stores only the command's id; the resulting fact has both addresses, encrypted. Until a registration is
@@ -8,38 +7,41 @@ corrected, its link gives no access to those that are (`is_same_person`).
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
+from dataclasses import dataclass
 from typing import Final
 
 import msgspec
 from msgspec import UNSET
 
-from veltrix.commands.booked_occurrences import BookedOccurrence, BookingLookup, decrypt_contact
+from veltrix.commands.booked_occurrences import BookedOccurrence, BookingLookup
+from veltrix.commands.buyers import BuyerContact, corrected_buyer, find_buyer
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, fingerprint_content
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Command, Transfer
-from veltrix.domain.facts import ADDRESS_CORRECTED, Fact
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.passes import cards_of
 from veltrix.domain.registration import Registration, RegistrationStatus
 from veltrix.domain.rules.billing import open_invoice
 from veltrix.domain.rules.events import has_passed
 from veltrix.domain.rules_versions import VERSION_9
+from veltrix.domain.statement import order_statement
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.formatting.email_addresses import canonical_email, same_email
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
+from veltrix.messaging.direct_mail_rendering import DirectMail
+from veltrix.messaging.direct_mails import DirectMailer, mail_language
 from veltrix.ports.access import ApiKey, Scope
-from veltrix.ports.queries import Queries
-from veltrix.ports.system import Clock
-from veltrix.ports.vault import Vault
+from veltrix.ports.registration import Ports
 from veltrix.records.audit_log import AuditLog
 from veltrix.schemas.personal_data import decrypt_payloads
-from veltrix.schemas.registration_responses import decision_ref, seats_missing_details
+from veltrix.schemas.registration_responses import decision_ref
 from veltrix.series.bookings.mails import BookingMails
+from veltrix.series.bookings.related import RelatedRegistrations
+from veltrix.web.links import Links
 from veltrix.web.problems import Problem
 
 _ROUTE: Final = "address of all dates"
@@ -47,8 +49,14 @@ _POLL_MS: Final = 30_000
 """How often the job checks whether the correction is decided, unless the request wakes it earlier."""
 _POLLS_MAX: Final = limits.DAY_MS // _POLL_MS
 
-FindPassRegistrations = Callable[[str, str], Awaitable[list[str]]]
-"""Finds the ids of all registrations that were booked with a pass. Arguments: organizer, id of the pass."""
+
+@dataclass(frozen=True)
+class AddressCorrectedMail(DirectMail):
+    """The new link for somebody who has no valid ticket there, and so gets no confirmation."""
+
+    template = "address_corrected"
+    title: str
+    url: str
 
 
 class EmailSyncParams(msgspec.Struct):
@@ -70,34 +78,35 @@ _Context = JobContext[EmailSyncParams, EmailSyncProgress]
 class EmailSync:
     def __init__(
         self,
-        queries: Queries,
-        vault: Vault,
-        clock: Clock,
+        ports: Ports,
+        links: Links,
         event_cache: EventCache,
         submitter: CommandSubmitter,
-        booked_occurrences: BookingLookup,
+        bookings: BookingLookup,
+        related: RelatedRegistrations,
         audit_log: AuditLog,
         jobs: JobRunner,
-        pass_registrations: FindPassRegistrations,
         mails: BookingMails | None,
+        mailer: DirectMailer | None,
     ) -> None:
-        self._queries = queries
-        self._vault = vault
-        self._clock = clock
+        self._queries = ports.queries
+        self._vault = ports.vault
+        self._clock = ports.clock
+        self._links = links
         self._event_cache = event_cache
         self._submitter = submitter
+        self._bookings = bookings
+        self._related = related
         self._audit_log = audit_log
         self._jobs = jobs
-        self._pass_registrations = pass_registrations
-        self._booked_occurrences = booked_occurrences
         self._mails = mails
+        self._mailer = mailer
         self.job_kind = JobKind("address", EmailSyncParams, EmailSyncProgress, self.step)
 
     async def has_related(self, registration: Registration) -> bool:
         """Whether a correction of this registration's address would also apply to other registrations."""
-        entry = await self._event_cache.find(registration.event)
-        others = await self._related(entry.event.organizer, registration)
-        return bool(others) and await self._submitter.rules.adopted(entry.partition, VERSION_9)
+        holder = await find_buyer(self._queries, registration, order_of(registration))
+        return holder is not None and bool(await self._related.of(holder))
 
     @asynccontextmanager
     async def propagating(
@@ -105,7 +114,9 @@ class EmailSync:
     ) -> AsyncIterator[None]:
         """Wrap the submission of a command. If it corrects an address, propagate the correction, and wait a
         few seconds for that. `key` is None if the holder makes the request."""
-        if not isinstance(command, Transfer) or not await self.has_related(registration):
+        if not isinstance(command, Transfer) or not (
+            command.follows or command.order or await self.has_related(registration)
+        ):
             yield
             return
         params = EmailSyncParams(command.box.command, by_registrant=key is None)
@@ -129,79 +140,88 @@ class EmailSync:
         if decided is None:
             progress.polls += 1
             return self._clock.now_ms() + _POLL_MS if progress.polls < _POLLS_MAX else None
-        if decided[1] is None or decided[1].fact.reason != ADDRESS_CORRECTED:
-            return None
-        return None if await self._propagate(context, decided[1].fact) else 0
+        corrected = None if decided[1] is None else await corrected_buyer(self._queries, decided[1].fact)
+        return None if corrected is None or await self._propagate(context, *corrected) else 0
 
-    async def _propagate(self, context: _Context, fact: Fact) -> bool:
+    async def _propagate(self, context: _Context, before: BuyerContact, after: BuyerContact) -> bool:
         """Correct the related registrations and mail the new links. False if the address changed again
         meanwhile."""
-        previous, corrected = fact.previous, fact.registration
-        assert previous is not None and corrected is not None, "it had another address"
-        current = await self._load_registration(corrected.id)
-        source = current if current.is_theirs(corrected.holder) else corrected
+        latest = await self._reload(after)
+        source = latest or after
         *old_contacts, new_contact = await decrypt_payloads(
-            self._vault, source.event, [previous.box, corrected.box, source.box]
+            self._vault, source.registration.event, [before.box, after.box, source.box]
         )
         if new_contact is None:
             return True
-        same_holder = [current] if source is current else []
-        for other in await self._related(context.organizer, corrected):
-            person = await decrypt_contact(self._vault, other) if context.key.sees(other.event) else None
-            if person is None:
+        corrected = [] if latest is None else [latest]
+        for other in await self._related.of(after):
+            if not context.key.sees(other.registration.event):
                 continue
-            if same_email(person.email, new_contact.email):
-                same_holder.append(other)
-            elif any(
-                old_contact is not None and same_email(person.email, old_contact.email)
-                for old_contact in old_contacts
+            (person,) = await decrypt_payloads(self._vault, other.registration.event, [other.box])
+            if person is not None and same_email(person.email, new_contact.email):
+                corrected.append(other)
+            elif person is not None and any(
+                old and same_email(person.email, old.email) for old in old_contacts
             ):
                 await context.give_way()
-                same_holder.append(await self._correct(context, other, person, new_contact.email))
-        if (await self._load_registration(corrected.id)).holder != current.holder:
+                corrected.append(await self._correct(context, other, person, new_contact.email))
+        if (await self._reload(after) or after).holder != source.holder:
             return False
-        occurrences = [
-            BookedOccurrence(registration, (await self._event_cache.latest(registration.event)).event)
-            for registration in same_holder
-        ]
-        if self._mails is not None and len(occurrences) > 1:
-            await self._mails.notify_new_links(
-                context.organizer, f"{source.id} address {source.holder}", occurrences
-            )
+        once = f"{source.registration.id} address {source.holder}"
+        await self._mail_links(context.organizer, once, corrected, source, new_contact)
         return True
 
-    async def _related(self, organizer: str, registration: Registration) -> list[Registration]:
-        """The rest of a registration's booking, or its pass and that pass's visits, whoever holds them
-        now."""
-        queries, spec = self._queries, (await self._event_cache.find(registration.event)).event.spec
-        if cards_of(spec, registration):
-            ids = await self._pass_registrations(organizer, registration.id)
-        elif registration.is_passed_on:
-            return []
-        elif registration.visit is not UNSET:
-            ids = [
-                registration.visit.card,
-                *await self._pass_registrations(organizer, registration.visit.card),
-            ]
-        else:
-            ids = await self._booked_occurrences.related_registration_ids(organizer, registration)
-        others = [await queries.registration(other_id) for other_id in ids if other_id != registration.id]
-        return [
-            other for other in others if other is not None and other.status is not RegistrationStatus.DELETED
+    async def _mail_links(
+        self,
+        organizer: str,
+        once: str,
+        corrected: Sequence[BuyerContact],
+        source: BuyerContact,
+        person: Person,
+    ) -> None:
+        """One mail lists the valid tickets. Without any, a link is mailed if the correction began there, or
+        if it leads to a refund."""
+        if self._mails is None or self._mailer is None:
+            return
+        places = [
+            (
+                buyer,
+                BookedOccurrence(
+                    buyer.registration, (await self._event_cache.latest(buyer.registration.event)).event
+                ),
+            )
+            for buyer in corrected
         ]
+        held = [occurrence for buyer, occurrence in places if buyer.is_holder]
+        if any(occurrence.registration.id != source.registration.id for occurrence in held):
+            await self._mails.notify_new_links(organizer, once, held)
+        summed = set[str]()
+        for buyer, occurrence in places:
+            registration, spec = buyer.registration, occurrence.event.spec
+            statement = order_statement(buyer.order, [(occurrence.event, registration)])
+            is_covered = buyer.is_holder and (occurrence.is_active or registration.id in summed)
+            if is_covered or not (buyer is source or statement.refundable_minor):
+                continue
+            sign = self._links.signer.link if buyer.is_holder else self._links.signer.order_link
+            url = self._links.page(sign(registration.id, buyer.holder))
+            mail = AddressCorrectedMail(
+                mail_language(person.locale, spec), spec.title.best(person.locale), url
+            )
+            await self._mailer.send(
+                organizer, person.email, person.name, mail, once=f"{once} {registration.id}"
+            )
+            if buyer.is_holder:
+                summed.update(other.id for other, _ in await self._bookings.cancelled_with(registration))
 
     async def _correct(
-        self, context: _Context, registration: Registration, person: Person, email: str
-    ) -> Registration:
-        """Correct one registration's address on behalf of the requester, and return the updated registration.
-        Raises `Problem` if it has changed meanwhile or the command is not decided yet, so that the step is
-        retried."""
+        self, context: _Context, buyer: BuyerContact, person: Person, email: str
+    ) -> BuyerContact:
+        """Correct the address in one registration on behalf of the requester. Raises `Problem` if it has
+        changed meanwhile or the command is not decided yet, so that the step is retried."""
+        registration, by_registrant = buyer.registration, context.params.by_registrant
         entry = await self._event_cache.latest(registration.event)
         await self._submitter.rules.require(entry.partition, VERSION_9)
-        by_registrant, name = (
-            context.params.by_registrant,
-            f"{context.id}/{registration.id}/{registration.version}",
-        )
+        name = f"{context.id}/{registration.id}/{registration.version}"
         actor = Actor.REGISTRANT if by_registrant else Actor.ORGANIZER
         request = RequestIdentity(_ROUTE, context.job.by, name, generated_key=False, actor=actor)
         corrected = msgspec.structs.replace(person, email=email)
@@ -212,20 +232,17 @@ class EmailSync:
                 self._mails is not None and open_invoice(registration, order_of(registration)) is None
             )
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-        nonce, identity = (
-            self._submitter.random_bytes.token(NONCE_BYTES),
-            self._submitter.command_id(request, entry),
-        )
-        box = encrypt_person(
-            corrected, key, nonce, registration.event, identity, key_id, registration.box.form_version
-        )
+        nonce = self._submitter.random_bytes.token(NONCE_BYTES)
+        identity = self._submitter.command_id(request, entry)
         command = Transfer(
             registration.id,
             entry.hashes.person(canonical_email(email) or ""),
-            box,
+            encrypt_person(
+                corrected, key, nonce, registration.event, identity, key_id, buyer.box.form_version
+            ),
             corrects=True,
-            friends=seats_missing_details(registration, person, entry.event.spec) or UNSET,
             follows=True,
+            order=UNSET if buyer.is_holder else buyer.order,
         )
         envelope = self._submitter.envelope(request, entry, command, fingerprint_content((_ROUTE, name)))
         envelope.version, envelope.holder = (
@@ -242,11 +259,13 @@ class EmailSync:
             self._audit_log.add(
                 "changeRegistration", context.key, registration.id, registration.event, decided
             )
-        assert settled.own is not None and settled.own.fact.registration is not None, "it has changed"
-        return settled.own.fact.registration
+        change = None if settled.own is None else await corrected_buyer(self._queries, settled.own.fact)
+        assert change is not None, "the correction was accepted"
+        return change[1]
 
-    async def _load_registration(self, registration_id: str) -> Registration:
-        registration = await self._queries.registration(registration_id)
+    async def _reload(self, buyer: BuyerContact) -> BuyerContact | None:
+        """The buyer's present data; None if they have transferred the registration and kept no order."""
+        registration = await self._queries.registration(buyer.registration.id)
         if registration is None:
             raise Problem("unknown_registration")
-        return registration
+        return await find_buyer(self._queries, registration, buyer.order)

@@ -53,6 +53,7 @@ from veltrix.series.bookings.coordinator import BookingCoordinator
 from veltrix.series.bookings.email_sync import EmailSync
 from veltrix.series.bookings.mails import BookingMails
 from veltrix.series.bookings.operations import BookingOperations
+from veltrix.series.bookings.related import RelatedRegistrations
 from veltrix.series.occurrence_generator import LowBookingAlerts, OccurrenceGenerator
 from veltrix.series.passes.operations import PassOperations
 from veltrix.series.passes.sales import PassSaleOperations
@@ -323,17 +324,20 @@ class BookingParts:
             runner,
             mails.bookings,
         )
+        related = RelatedRegistrations(
+            base.ports, base.signer, base.event_cache, base.booked_occurrences, passes.visits.registration_ids
+        )
         self.email_sync = EmailSync(
-            base.ports.queries,
-            base.ports.vault,
-            base.ports.clock,
+            base.ports,
+            base.links,
             base.event_cache,
             base.submitter,
             base.booked_occurrences,
+            related,
             base.audit_log,
             runner,
-            passes.visits.registration_ids,
             mails.bookings,
+            mails.mailer,
         )
 
 
@@ -455,6 +459,7 @@ class Features:
             base.ports.clock,
             base.settings,
             base.submitter,
+            base.booked_occurrences,
             self.registrations.actions,
             self.bookings.email_sync,
         )

@@ -436,7 +436,7 @@ async def test_money_goes_back_with_a_file_for_the_bank():
     async with a_console() as (house, _, browser):
         office = Office(house, await house.open_event(**TERMS))
         ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo")
-        await office.cancel(ada, bo)
+        await office.refund(ada, bo)
         owner, page = await browser(), f"/console/events/{office.event}/payments/refunds"
         assert page in await owner.open(f"/console/events/{office.event}/payments")
         assert "not known yet" in await owner.open(page)

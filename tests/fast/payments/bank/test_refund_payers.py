@@ -4,9 +4,11 @@ import msgspec
 import pytest
 
 from tests.support.console.browsing import a_console
-from tests.support.house import a_house, person
+from tests.support.house import EVENT, a_house, person
 from tests.support.payments.refund_files import IBAN, OTHER, Office
 from tests.support.payments.transfers import TERMS, paid_by_transfer
+from tests.support.series.bookings import book, booking
+from tests.support.series.date_changes import a_course, take
 from veltrix.domain.commands import BeginRefund, EndRefund
 from veltrix.domain.statement import statement_of
 from veltrix.encoding.encryption import decrypt_secret
@@ -241,3 +243,62 @@ async def test_another_account_is_marked():
         accounts = house.service.base.stores.refund_accounts
         assert await accounts.entered("acme", [refund["order"]]) == {}
         assert IBAN not in (await house.organizer.get(history)).text
+
+
+async def in_a_file_of_a_cancelled_date(house):
+    _, events = await a_course(house, categories=EVENT["categories"], **TERMS)
+    office = Office(house, events[0])
+    ada = await office.paid("Ada", IBAN)
+    await house.organizer.post(f"{office.path}/cancel")
+    await office.waive_fee(ada)
+    return office, ada, await office.make(), events[1]
+
+
+@pytest.mark.parametrize("made_under", [10, 11])
+async def test_money_in_a_file_pays_for_no_other_date(made_under):
+    """Also if the journal was adopted a moment ago. The refund is recorded, and the new date is due."""
+    async with a_house(rules_version=made_under) as house:
+        office, ada, file, other_date = await in_a_file_of_a_cancelled_date(house)
+        if made_under == 10:
+            refused = await take(house, await link_of(house, ada), other_date)
+            assert (refused.status_code, "in a file for the bank" in refused.text) == (409, True)
+            await adopt_journal(house)
+        assert (await take(house, await link_of(house, ada), other_date)).status_code == 303
+        (new,) = (await house.organizer.get(f"/v1/events/{other_date}/registrations")).json()["items"]
+        assert await Office(house, other_date).due(new) == 2500
+        assert not (await house.organizer.post(f"{office.path}/refund-files/{file['id']}/sent")).json()[
+            "refused"
+        ]
+        assert await pots(house, ada) == (0, 0, 0, 2500)
+
+
+async def test_both_accounts_follow_a_rebooking():
+    """The one that paid, and the one that was entered."""
+    async with a_house() as house:
+        _, events = await a_course(house, categories=EVENT["categories"], **TERMS)
+        ada, office = await Office(house, events[0]).paid("Ada", IBAN), Office(house, events[1])
+        await enter(house, await link_of(house, ada), OTHER)
+        await take(house, await link_of(house, ada), events[1])
+        await office.refund(*(await house.organizer.get(f"{office.path}/registrations")).json()["items"])
+        (refund,) = await office.refunds()
+        assert (refund["account"]["iban"], refund["paid_from"][0]["iban"]) == (OTHER, IBAN)
+
+
+async def test_two_registrations_on_one_date_are_listed_once():
+    """A date of the booking was rebooked to another one of it. Each page of the list agrees."""
+    async with a_house() as house:
+        _, events = await a_course(house, categories=EVENT["categories"], **TERMS)
+        dates = (await book(house, booking(events[:2], payment="at_door"))).json()["dates"]
+        first, second = ({"id": house.signer.read_link(date["link"]).registration} for date in dates)
+        office = Office(house, events[1])
+        for registration in (first, second):
+            payment = {"amount_minor": 2500, "source": "transfer"}
+            await house.organizer.post(f"/v1/registrations/{registration['id']}/payments", json=payment)
+        await office.refund(second)
+        assert (await take(house, dates[0]["link"], events[1])).status_code == 303
+        registrations = (await house.organizer.get(f"{office.path}/registrations")).json()["items"]
+        await office.refund(*(other for other in registrations if other["id"] != second["id"]))
+        assert await office.owed() == [("Ada", 5000, None, None)]
+        path = f"{office.path}/transfer-refunds"
+        cursor = (await house.organizer.get(path, params={"limit": 1})).json()["next_cursor"]
+        assert (await house.organizer.get(path, params={"cursor": cursor})).json()["items"] == []

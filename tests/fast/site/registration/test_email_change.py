@@ -142,8 +142,8 @@ async def test_the_page_says_what_became_of_the_mail_to_a_new_address(status, sa
         assert (await house.public.get(f"/a/{path.partition('sent=')[2]}")).status_code == 410
 
 
-async def test_a_friend_s_link_outlives_a_new_address():
-    """They have nothing to do with it. Who bought their ticket can still give it back."""
+async def test_an_unclaimed_link_is_replaced_with_a_new_address():
+    """The owner of the old address could read it. The buyer can cancel what a friend claims."""
     async with a_house() as house:
         await house.adopted()
         event = await house.open_event(attendee_names=True)
@@ -159,9 +159,11 @@ async def test_a_friend_s_link_outlives_a_new_address():
         assert done.status_code == 303, done.text
         own = done.headers["location"].partition("?")[0]
         typed = {"key": strong_key(), "name": "Bob", "email": "bob@example.org"}
-        claimed = await house.public.post(f"{friend}/change", data=typed)
-        assert claimed.status_code == 303, claimed.text
+        assert (await house.public.post(f"{friend}/change", data=typed)).status_code == 410
         path = f"/v1{own.replace('/r/', '/registrations/')}"
+        _, seat = (await house.public.get(path)).json()["registration"]["seats"]
+        claimed = await house.public.post(f"/r/{seat['claim_link']}/change", data=typed)
+        assert claimed.status_code == 303, claimed.text
         cancelled = await house.public.post(
             f"{path}/cancel", json={"seat": seat["number"]}, headers={"idempotency-key": strong_key()}
         )
@@ -169,7 +171,7 @@ async def test_a_friend_s_link_outlives_a_new_address():
 
 
 async def test_no_code_in_the_mail_to_a_wrong_address_stays_valid():
-    """Friends' codes were in it too. The page says that they get new ones, which their links show."""
+    """Friends' codes were in it too. They get new ones, and the link that nobody has claimed ends."""
     async with a_house() as house:
         await house.adopted()
         event = await house.open_event(attendee_names=True, pools=[{"key": "main", "capacity": 9}])
@@ -183,10 +185,13 @@ async def test_no_code_in_the_mail_to_a_wrong_address_stays_valid():
         await house.public.post(proof, data={"key": strong_key()})
         before = made["registration"]["seats"]
         assert not any([await admitted(house, event, seat["ticket"]) for seat in before])
-        for seat in before[1:]:
-            link = house.signer.seat_link(made["registration"]["id"], seat["number"], 1)
-            (now,) = (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]["seats"]
-            assert await admitted(house, event, now["ticket"])
+        claimed, unclaimed = (
+            f"/v1/registrations/{house.signer.seat_link(made['registration']['id'], seat['number'], 1)}"
+            for seat in before[1:]
+        )
+        (now,) = (await house.public.get(claimed)).json()["registration"]["seats"]
+        assert await admitted(house, event, now["ticket"])
+        assert (await house.public.get(unclaimed)).status_code == 410
 
 
 async def test_a_friend_changes_their_own_address():

@@ -1,0 +1,103 @@
+"""Finds the other registrations that may have gone to a buyer's e-mail address with the same purchase: the
+rest of their booking, the occurrences that they left or took by rebooking, and a pass with its visits.
+
+The new holder of a transferred registration is related only to what they rebooked themselves. They could have
+typed the buyer's address, so an equal address alone proves nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+
+from msgspec import UNSET
+
+from veltrix.commands.booked_occurrences import BookingLookup
+from veltrix.commands.buyers import BuyerContact, find_buyer, version_when_held
+from veltrix.commands.event_cache import EventCache
+from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
+from veltrix.domain.event import Event
+from veltrix.domain.money.orders import order_of
+from veltrix.domain.passes import cards_of
+from veltrix.domain.registration import Registration, Source
+from veltrix.ports.registration import Ports
+from veltrix.records.bookings import rebooking_records
+
+FindPassRegistrations = Callable[[str, str], Awaitable[list[str]]]
+"""Finds the ids of all registrations that were booked with a pass. Arguments: organizer, id of the pass."""
+
+
+class RelatedRegistrations:
+    def __init__(
+        self,
+        ports: Ports,
+        signer: Signer,
+        event_cache: EventCache,
+        bookings: BookingLookup,
+        pass_registrations: FindPassRegistrations,
+    ) -> None:
+        self._queries = ports.queries
+        self._event_cache = event_cache
+        self._bookings = bookings
+        self._pass_registrations = pass_registrations
+        self._rebookings = rebooking_records(ports.documents, signer, ports.entropy)
+
+    async def of(self, buyer: BuyerContact) -> list[BuyerContact]:
+        """For each related registration, the buyer if they are its former holder, and else its present
+        holder, who may be somebody else."""
+        contacts = []
+        for registration_id in dict.fromkeys(await self._ids(buyer)):
+            other = await self._queries.registration(registration_id)
+            if other is None or other.id == buyer.registration.id:
+                continue
+            is_former = any(former.order == buyer.order for former in other.former_holders or ())
+            if contact := await find_buyer(
+                self._queries, other, buyer.order if is_former else order_of(other)
+            ):
+                contacts.append(contact)
+        return contacts
+
+    async def _ids(self, buyer: BuyerContact) -> list[str]:
+        registration = buyer.registration
+        event = (await self._event_cache.find(registration.event)).event
+        if cards_of(event.spec, registration):
+            return await self._pass_registrations(event.organizer, registration.id)
+        later = await self._rebooked_to(event.organizer, registration.id)
+        if registration.held_since(version_when_held(buyer)) != 1:
+            return later
+        if registration.visit is not UNSET:
+            visit_pass = registration.visit.card
+            return [visit_pass, *await self._pass_registrations(event.organizer, visit_pass)]
+        earlier = await self._rebooked_from(event, registration)
+        ids = [*later, *(left.id for left in earlier)]
+        if earlier and earlier[-1].is_passed_on:
+            return ids
+        return [
+            *ids,
+            *await self._bookings.related_registration_ids(event.organizer, [registration, *earlier][-1]),
+        ]
+
+    async def _rebooked_to(self, organizer: str, registration_id: str) -> list[str]:
+        ids = [registration_id]
+        while (record := await self._rebookings.get(organizer, ids[-1])) and record.value.registration:
+            ids.append(record.value.registration)
+        return ids[1:]
+
+    async def _rebooked_from(self, event: Event, registration: Registration) -> list[Registration]:
+        """The registrations that this one replaced, the latest first, back to the last ticket transfer.
+
+        Rebookings are stored by the registration that was left, so all of the organizer's are read.
+        """
+        if event.spec.series is None or registration.source is not Source.ORGANIZER:
+            return []
+        origins, before = dict[str, str](), None
+        while page := await self._rebookings.page(event.organizer, limits.PAGE_MAX_ROWS, before=before):
+            origins |= {record.value.registration: record.id for record in page}
+            before = page[-1].document.created_ms, page[-1].id
+        earlier, last_id = list[Registration](), registration.id
+        while last_id in origins and (left := await self._queries.registration(origins.pop(last_id))):
+            earlier.append(left)
+            if left.is_passed_on:
+                break
+            last_id = left.id
+        return earlier
