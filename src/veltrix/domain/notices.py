@@ -59,14 +59,13 @@ from veltrix.domain.registration import (
     ACTIVE,
     SEATED,
     AddOnStatus,
-    Invoice,
     PaymentMethod,
     PaymentState,
     Registration,
     RegistrationStatus,
     Seat,
 )
-from veltrix.domain.rules.bridge.accounts import order_of_invoice
+from veltrix.domain.rules.billing import invoices_of
 
 
 class NoticeKind(StrEnum):
@@ -250,15 +249,6 @@ def buyer_notices(fact: Fact) -> list[BuyerNotice]:
         BuyerNotice(kinds.get(buyer.order, NoticeKind.INVOICE), buyer)
         for buyer in registration.account.buyers
         if buyer.order in kinds or _has_new_invoice(registration, buyer.order)
-    ]
-
-
-def invoices_of(registration: Registration, order: str) -> list[Invoice]:
-    """The invoices and credit notes that were issued in this registration to the buyer of an order."""
-    return [
-        invoice
-        for invoice in registration.invoices or ()
-        if not invoice.received and order_of_invoice(registration, invoice) == order
     ]
 
 

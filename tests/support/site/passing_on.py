@@ -44,17 +44,36 @@ class Scene:
         self._service, self._read = service, set()
 
     async def mails(self):
-        """The text of the mails since the last call, by recipient. Nobody may have got two."""
+        """The text of the mails since the last call, by recipient. Nobody may have got two.
+
+        Those with only documents are just `seen`: a background job issues them if an order has several
+        registrations.
+        """
         await eventually(self._service.settled)
-        new = [mail for notice, mail in self.mailbox.sent.items() if notice not in self._read]
-        self._read |= {mail.notice for mail in new}
-        texts = {
-            mail.recipient.partition("@")[0]: " ".join(opened(mail.content).text.split()) for mail in new
-        }
-        assert len(texts) == len(new), [opened(mail.content).message["subject"] for mail in new]
-        for name, text in texts.items():
-            self.seen.setdefault(name, []).append(text)
+        texts = {}
+        for notice, mail in list(self.mailbox.sent.items()):
+            if notice not in self._read:
+                self._read.add(notice)
+                name, parsed = mail.recipient.partition("@")[0], opened(mail.content)
+                self.seen.setdefault(name, []).append(" ".join(parsed.text.split()))
+                if not parsed.message["subject"].startswith("Documents for your books"):
+                    assert name not in texts, parsed.message["subject"]
+                    texts[name] = self.seen[name][-1]
         return texts
+
+    async def document_mailed(self, link, number):
+        """Wait until Ada was mailed the event's document with this number, behind this link."""
+
+        async def is_mailed():
+            await self.mails()
+            sent = [
+                opened(mail.content).text
+                for mail in self.mailbox.sent.values()
+                if mail.recipient == ADA["email"]
+            ]
+            return any(f"/{link}/invoices/{number}/pdf" in text for text in sent)
+
+        await eventually(is_mailed)
 
     async def post(self, ref, action, body=None):
         """An API request by a link, or by the organizer with an id."""

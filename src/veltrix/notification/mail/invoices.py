@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 from veltrix.domain.money.orders import order_of
-from veltrix.domain.notices import NoticeKind, invoices_of
+from veltrix.domain.notices import NoticeKind
 from veltrix.domain.registration import Invoice, PaymentState
+from veltrix.domain.rules.billing import invoices_of
 from veltrix.notification.notice_data import PRESENT, NoticeData
 
 _WITH_OPEN: Final = frozenset(

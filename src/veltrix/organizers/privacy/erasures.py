@@ -36,9 +36,9 @@ from veltrix.domain.event import Event
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.money.orders import order_of
-from veltrix.domain.notices import invoices_of
 from veltrix.domain.outcomes import Decision, split_keys
 from veltrix.domain.registration import EncryptedPayload, Registration
+from veltrix.domain.rules.billing import invoices_of
 from veltrix.domain.statement import orders_statement
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.encoding.wire import WireError, decode_command

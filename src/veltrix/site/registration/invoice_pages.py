@@ -48,7 +48,7 @@ class InvoicePages:
         """The form's URL was opened with GET: redirect to the registration."""
         return self._pages.redirect(request, f"/r/{request.params['link']}")
 
-    @html_page("POST", "/r/{link}/invoice", "invoiceForm", Audience.CONTACT)
+    @html_page("POST", "/r/{link}/invoice", "invoiceForm", Audience.CONTACT | Audience.FORMER_HOLDER)
     async def issue(self, request: HttpRequest) -> HttpResponse:
         """Issue an invoice to the buyer named in the form."""
         values, subject = await self._pages.read_registration_form(request)

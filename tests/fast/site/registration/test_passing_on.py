@@ -3,6 +3,7 @@
 import pytest
 
 from tests.support.house import strong_key
+from tests.support.invoices.business import ADDRESS
 from tests.support.payments.shop import eventually
 from tests.support.series.date_changes import a_course, take
 from tests.support.site.outline import Outline
@@ -43,6 +44,8 @@ async def test_neither_sees_anything_of_the_other(way, by):
         scene.seen["bo"].append(str(await scene.post(bos, "addons", {"seat": ticket, "category": "meal"})))
         assert (await scene.mails()).keys() == {"bo"}
         assert (await scene.pay(received, 1300)).keys() == {"bo"}
+        own_invoices = (await scene.post(bos, "invoices", {"buyer": {"name": "Newman Ltd"}}))["items"]
+        assert [(invoice["id"], invoice["total_minor"]) for invoice in own_invoices] == [(4, 1300)]
         page = await scene.page("bo", bos)
         assert "€6.50 comes back by bank transfer." in page
         assert "The refund of what somebody else paid goes to them, not to you." in page
@@ -52,6 +55,7 @@ async def test_neither_sees_anything_of_the_other(way, by):
         assert "The organizer keeps: €6.50 Paid: €13.00 You get back: €6.50" in mails["bo"]
         assert f"You get back: {'€57.00' if way == 'all' else '€20.00'}" in mails["ada"]
         assert link_in(mails["ada"]) == adas
+        await scene.document_mailed(adas, 6 if way == "all" else 8)
         assert "Tickets that you passed on" in await scene.page("ada", adas)
 
         saved = await public.post(f"/r/{adas}/refund-account", data=ADAS_ACCOUNT)
@@ -83,7 +87,7 @@ async def test_neither_sees_anything_of_the_other(way, by):
         ]
         of_ada += ["€37.00", "€74.00", "€20.00", "€57.00"]
         assert [word for word in of_ada if word in " ".join(scene.seen["bo"])] == []
-        of_bo = [*BO.values(), bos, "Supper", "€13.00", "€6.50"]
+        of_bo = ["Newman", BO["email"], own_invoices[0]["number"], bos, "Supper", "€13.00", "€6.50"]
         assert [word for word in of_bo if word in " ".join(scene.seen["ada"])] == []
 
 
@@ -151,6 +155,19 @@ async def test_an_order_link_opens_nothing_but_the_order():
         assert (await public.post(f"/v1/registrations/{adas}/cancel", headers=headers)).status_code == 404
 
 
+async def test_the_buyer_corrects_their_invoice_with_the_order_link():
+    """It does not name the new holder, who is not notified."""
+    async with a_scene() as scene:
+        registration, _ = await scene.register("std")
+        _, adas, _ = await scene.pass_on("all", registration)
+        form = ADDRESS | {"name": "Analytical Engines", "key": strong_key()}
+        assert (await scene.house.public.post(f"/r/{adas}/invoice", data=form)).status_code == 303
+        await scene.document_mailed(adas, 3)
+        assert len(scene.seen["bo"]) == 1
+        export = await scene.house.organizer.get("/v1/people/export", params={"email": ADA["email"]})
+        assert ("Analytical Engines" in export.text, BO["name"] in export.text) == (True, False)
+
+
 async def test_a_free_registration_leaves_no_order():
     """Its previous holder gets no link, and the new one does not see the ticket that was cancelled before."""
     async with a_scene(categories=[{"key": "std"}], refund_steps=[]) as scene:
@@ -190,9 +207,9 @@ async def test_an_erasure_ends_only_ones_own_data_and_mails(way, erased, other):
     """The invoice and the refund are reported for the previous holder, whose export has their notices."""
     async with a_scene() as scene:
         registration, _ = await after_paying_and_cancelling_the_box(scene)
-        received, _, _ = await scene.pass_on(way, registration)
+        received, adas, _ = await scene.pass_on(way, registration)
         await scene.post(received, "cancel")
-        await scene.mails()
+        await scene.document_mailed(adas, 4)
         export = await scene.house.organizer.get("/v1/people/export", params={"email": ADA["email"]})
         (event,) = export.json()["events"]
         assert {"handed_over", "refund_owed"} <= {notice["kind"] for notice in event["notices"]}
