@@ -40,6 +40,7 @@ class StripeDouble(Double):
 
     endpoint = ""
     endpoint_status = "enabled"
+    secret = KEY
     signing_secret = "whsec_test"
 
     def pay(self, session):
@@ -73,7 +74,7 @@ class StripeDouble(Double):
 
     def do(self, asked):
         """Answer a request."""
-        if asked.secret not in (KEY, NARROW_KEY):
+        if asked.secret not in (self.secret, NARROW_KEY):
             raise Refused(401, {"error": {"code": "api_key_invalid"}})
         if asked.secret == NARROW_KEY and ("expand[]" in asked.sent or asked.steps[0] == "payouts"):
             raise Refused(403, {"error": {"code": "more_permissions_required"}})

@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+import asyncpg
 import httpx
 
 from tests.support.e2e.running import EVENT
@@ -29,9 +30,16 @@ def environment(directory: Path, **changes: str) -> dict[str, str]:
 
 
 class Process:
-    """One process, as its log and its probes show it."""
+    """One process, as its log and its probes show it. The errors that it logs are added to `errors`."""
 
-    def __init__(self, cluster: Cluster, kind: str, changes: Mapping[str, str] | None = None) -> None:
+    def __init__(
+        self,
+        cluster: Cluster,
+        kind: str,
+        changes: Mapping[str, str] | None = None,
+        errors: list[str] | None = None,
+    ) -> None:
+        self.errors = [] if errors is None else errors
         self.cluster = cluster
         self.kind = kind
         self.changes = dict(changes or {})
@@ -67,6 +75,8 @@ class Process:
         async for raw in self.process.stdout:
             line = raw.decode(errors="replace").rstrip()
             self.tail.append(line)
+            if '"level":"error"' in line:
+                self.errors.append(line)
             if not self.running.done() and '"message":"running"' in line:
                 self.watch = json.loads(line)["watch"]
                 self.running.set_result(None)
@@ -126,6 +136,11 @@ class Cluster:
             encoding="utf-8",
         )
         self.superuser = postgres.superuser
+        self._database = f"postgresql://{postgres.superuser}@{postgres.host}:{postgres.port}/{name}"
+
+    def connect(self) -> asyncpg.Pool:
+        """Connections to the platform's database, for `async with`."""
+        return asyncpg.create_pool(self._database, min_size=1, max_size=3)
 
     async def run(self, *arguments: str, **changes: str) -> tuple[int, str, str]:
         """Run `veltrix ARGUMENTS`; (exit code, standard output, standard error)."""

@@ -138,6 +138,9 @@ class InProcess:
                 return
         self._loop.defects.append("the platform does not become idle")
 
+    async def resumes(self, within_s: float) -> bool:
+        return False
+
     async def new_mails(self) -> list[tuple[str, bytes]]:
         mails = self._mailbox.tries[self._mails_read :]
         self._mails_read += len(mails)

@@ -12,7 +12,6 @@ from datetime import datetime, timedelta
 from random import Random
 from typing import Any
 
-from tests.payment_doubles.stripe import KEY
 from tests.support.money_stories.snapshot import Books, Event, Json, Registration, Snapshot, read_snapshot
 from tests.support.money_stories.transport import Response, Transport
 from tests.support.money_stories.world import ORGANIZER_IBAN, Person, Purchase, World
@@ -184,9 +183,11 @@ class Player:
             self.show(Sighting(self.world.named(address), f"the mail {message['subject']!r}", text, address))
 
     async def observe(self) -> Snapshot:
-        """Settle, and read the organizer's view."""
-        await self.settle()
-        before, self.snapshot = self.snapshot, await read_snapshot(self.read, self.world, self.events)
+        """Settle, and read the organizer's view; again if the platform has worked meanwhile."""
+        before = self.snapshot
+        while self.snapshot is before or await self.transport.resumes(0):
+            await self.settle()
+            self.snapshot = await read_snapshot(self.read, self.world, self.events)
         paid_before = {registration.id: registration.amount("paid") for registration in before.registrations}
         for registration in self.snapshot.registrations:
             if registration.amount("paid") < paid_before.get(registration.id, 0):
@@ -248,7 +249,8 @@ class Player:
     # Setting up
 
     async def set_up(self) -> None:
-        account = {"provider": "stripe", "secret": KEY, "notice_secret": self.world.stripe.signing_secret}
+        stripe = self.world.stripe
+        account = {"provider": "stripe", "secret": stripe.secret, "notice_secret": stripe.signing_secret}
         await self.require("PUT", "/v1/payment-account", account)
         await self.require("PUT", "/v1/invoice-details", SELLER)
         first = (await self.require("POST", "/v1/events", self._event_body())).json["id"]

@@ -65,6 +65,9 @@ THEME_FACTOR = 4
 ACTIONS = {action.__name__: action for action in WEIGHTS}
 KINDS = ("event", "event", "series", "series", "series", "series", "course", "pass", "pass")
 DRAWS_MAX = 300
+LATE_WORK_S = 30
+"""How long a broken law waits for work that the transport did not see coming."""
+IRREPARABLE = (Law.NO_ERRORS, Law.PRIVACY)
 
 
 @dataclass
@@ -153,9 +156,14 @@ async def _play_step(player: Player, story: Story, action: Action, choose: Choos
 
 
 async def _check(player: Player) -> list[Violation]:
-    await player.open_links()
-    violations = [violation async for violation in laws.closed_months_stay(player)]
-    violations += [violation for law in laws.STANDING_LAWS for violation in law(player)]
+    while True:
+        await player.open_links()
+        violations = [violation async for violation in laws.closed_months_stay(player)]
+        violations += [violation for law in laws.STANDING_LAWS for violation in law(player)]
+        is_final = any(violation.law in IRREPARABLE for violation in violations)
+        if is_final or not await player.transport.resumes(LATE_WORK_S if violations else 0):
+            break
+        await player.observe()
     player.sightings.clear()
     player.introduced = set()
     return violations

@@ -47,6 +47,9 @@ class Transport(Protocol):
     async def settle(self) -> None:
         """Return when jobs, workers and mails are idle, including work that waits for a quiet period."""
 
+    async def resumes(self, within_s: float) -> bool:
+        """Whether the platform has worked since `settle` returned, or begins to within this time."""
+
     async def new_mails(self) -> list[tuple[str, bytes]]:
         """Recipient and content of the mails that were sent since the last call."""
 

@@ -1,0 +1,183 @@
+"""The transport to a cluster whose processes are killed. Stories share it, each with its own organizer."""
+
+from __future__ import annotations
+
+import asyncio
+import email
+import json
+import time
+from collections.abc import AsyncIterator, Mapping
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from datetime import UTC, datetime, timedelta
+from email.utils import parseaddr
+
+import asyncpg
+import httpx
+
+from tests.payment_doubles.double import Asked, Double
+from tests.payment_doubles.stripe import StripeDouble
+from tests.support.cluster.backlog import Backlog, claimed_jobs, read_backlog
+from tests.support.cluster.killing import Killer, Moment
+from tests.support.cluster.running import PARTITIONS, Cluster, Process
+from tests.support.money_stories.transport import Response
+from veltrix.domain import limits
+
+POLL_S = 0.1
+JOB_POLL_S = 0.02
+QUIET_S = 0.3
+"""A published fact is only in the memory of registration processes until they store the work that it causes.
+If that takes longer, `resumes` notices it."""
+BUSY_POLL_MAX_S = 1.0
+DEADLINE_S = limits.SERIES_AGAIN_MS / 1000 + 2 * limits.SERIES_LOOK_S
+"""The longest recovery: that of a series whose process died just before it started the first job."""
+UNDECIDED = (202, 429, 503)
+SHORT_MAIL_LEASE = {"VELTRIX_NOTIFICATION_LEASE": "5 s", "VELTRIX_SMTP_TIMEOUT": "4 s"}
+
+
+class StripeAccounts(Double):
+    """One address for several doubles. The secret key says which one is asked."""
+
+    def __init__(self, killer: Killer) -> None:
+        super().__init__()
+        self._killer, self._loop = killer, asyncio.get_running_loop()
+        self._accounts: dict[str, StripeDouble] = {}
+
+    def open_account(self, organizer: str) -> StripeDouble:
+        account = StripeDouble(listening=False)
+        account.secret = f"rk_test_{organizer}"
+        self._accounts[account.secret] = account
+        return account
+
+    def answer(self, asked: Asked):
+        answer = self._accounts[asked.secret].answer(asked)
+        if asked.method != "GET":
+            killing = self._killer.provider_has_acted(asked.port)
+            asyncio.run_coroutine_threadsafe(killing, self._loop).result()
+        return answer
+
+
+class Stage:
+    """What the stories on a cluster share. `servers` has the process that got each organizer's last change,
+    and so most likely runs the job that it started."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        killer: Killer,
+        stripe: StripeAccounts,
+        database: asyncpg.Pool,
+        client: httpx.AsyncClient,
+    ) -> None:
+        self.cluster, self.killer, self.database, self.client = cluster, killer, database, client
+        self._stripe = stripe
+        self.servers: dict[str, Process] = {}
+
+    async def transport(self, organizer: str) -> OnCluster:
+        scopes = [f"--scope={scope}" for scope in ("read", "write", "door", "admin")]
+        code, out, err = await self.cluster.run("key", "create", "--organizer", organizer, *scopes, "--json")
+        assert code == 0, err
+        return OnCluster(self, organizer, json.loads(out)["key"], self._stripe.open_account(organizer))
+
+    async def watch_jobs(self) -> None:
+        seen = set[tuple[str, str]]()
+        while self.killer.wants(Moment.JOB):
+            for organizer, job in await claimed_jobs(self.database):
+                if (organizer, job) not in seen:
+                    seen.add((organizer, job))
+                    self.killer.job_runs(self.servers[organizer])
+            await asyncio.sleep(JOB_POLL_S)
+
+
+@asynccontextmanager
+async def open_stage(cluster: Cluster, killer: Killer) -> AsyncIterator[Stage]:
+    """Start the processes, and wait until all partitions have the newest rules."""
+    async with AsyncExitStack() as stack:
+        stripe = StripeAccounts(killer)
+        stack.callback(stripe.close)
+        database = await stack.enter_async_context(cluster.connect())
+        client = await stack.enter_async_context(httpx.AsyncClient(trust_env=False, timeout=DEADLINE_S))
+        await stack.enter_async_context(
+            killer.supervising(VELTRIX_PAYMENTS_STRIPE_URL=stripe.url, **SHORT_MAIL_LEASE)
+        )
+        adopted = "SELECT count(*) FROM ledger.partitions WHERE rules_version = $1"
+        while await database.fetchval(adopted, limits.NEWEST_RULES) < PARTITIONS:  # noqa: ASYNC110 - no signal
+            await asyncio.sleep(POLL_S)
+        stage = Stage(cluster, killer, stripe, database, client)
+        async with asyncio.TaskGroup() as group:
+            group.create_task(stage.watch_jobs())
+            yield stage
+            killer.stop_killing()
+
+
+class OnCluster:
+    """Logs do not say whose request failed, so an error is reported to the story that asks first."""
+
+    can_skip_time = False
+
+    def __init__(self, stage: Stage, organizer: str, api_key: str, stripe: StripeDouble) -> None:
+        self._stage = stage
+        self.organizer, self.api_key, self.stripe = organizer, api_key, stripe
+        self._idle = Backlog((), 0)
+        self._mails_read: set[str] = set()
+
+    async def request(self, method: str, path: str, headers: Mapping[str, str], body: bytes) -> Response:
+        stage, is_new_change = self._stage, method != "GET"
+        async with asyncio.timeout(DEADLINE_S):
+            while True:
+                server = await stage.killer.server()
+                if method != "GET":
+                    stage.servers[self.organizer] = server
+                if is_new_change:
+                    stage.killer.request_begins(server)
+                    is_new_change = False
+                with suppress(httpx.TransportError):
+                    url = server.watch + path
+                    response = await stage.client.request(method, url, headers=headers, content=body)
+                    if response.status_code not in UNDECIDED:
+                        return Response(response.status_code, response.content)
+                await asyncio.sleep(POLL_S)
+
+    async def settle(self) -> None:
+        """The platform is idle when the backlog is empty twice, and nothing was done in between."""
+        began_s, backlog = time.monotonic(), await self._backlog()
+        while (waited_s := time.monotonic() - began_s) < DEADLINE_S:
+            await asyncio.sleep(min(POLL_S + waited_s / 5, BUSY_POLL_MAX_S) if backlog.waiting else QUIET_S)
+            before, backlog = backlog, await self._backlog()
+            if backlog == before and not backlog.waiting:
+                self._idle = backlog
+                return
+        raise TimeoutError(f"the platform does not become idle: {backlog}")
+
+    async def resumes(self, within_s: float) -> bool:
+        deadline_s = time.monotonic() + within_s
+        while await self._backlog() == self._idle:
+            if time.monotonic() >= deadline_s:
+                return False
+            await asyncio.sleep(QUIET_S)
+        return True
+
+    async def new_mails(self) -> list[tuple[str, bytes]]:
+        sent = (
+            "SELECT id FROM notification.notices WHERE organizer = $1 AND status = 'accepted' ORDER BY place"
+        )
+        mails = []
+        for (notice,) in await self._stage.database.fetch(sent, self.organizer):
+            if notice not in self._mails_read:
+                self._mails_read.add(notice)
+                content = (self._stage.cluster.directory / "spool" / f"{notice}.eml").read_bytes()
+                mails.append((parseaddr(email.message_from_bytes(content)["to"])[1], content))
+        return mails
+
+    def new_errors(self) -> list[str]:
+        errors = self._stage.killer.errors[:]
+        self._stage.killer.errors.clear()
+        return errors
+
+    def now(self) -> datetime:
+        return datetime.now(UTC)
+
+    def skip(self, duration: timedelta) -> None:
+        raise NotImplementedError
+
+    async def _backlog(self) -> Backlog:
+        return await read_backlog(self._stage.database, self.organizer)

@@ -1,0 +1,89 @@
+"""Stories about money, played concurrently on a cluster whose processes are killed."""
+
+import asyncio
+from random import Random
+
+import pytest
+
+from tests.support.cluster.killing import VICTIMS, Killer, Moment
+from tests.support.cluster.running import sound
+from tests.support.money_stories.on_cluster import open_stage
+from tests.support.money_stories.steps import Step
+from tests.support.money_stories.story import Story, play
+
+RANDOM_SEEDS = range(101, 121)
+
+
+def step(action, *choices):
+    return Step(action, tuple(map(str, choices)))
+
+
+SCRIPTS = {
+    15: [  # a series: a refund to the card after a rebooking
+        step("order", "Ada", 1, "std, std", "online", False, False),
+        step("pay_online", "Ada, at date 1,", False),
+        step("rebook", False, "Ada, at date 1,", "date 2"),
+        step("cancel", False, "Ada, at date 2,", False, "std"),
+    ],
+    2: [  # an invoice, a ticket transfer, and half of the price in a refund file
+        step("order", "Ada", "std, std", "transfer", True, False),
+        step("pay_by_bank", False, "Ada, at the event,", "all", False, False),
+        step("transfer", False, False, "Ada, at the event,", "one seat", "std", "Bob"),
+        step("cancel", False, "Ada, at the event,"),
+        step("make_refund_file", "the event", True),
+        step("finish_refund_file", "file", False),
+    ],
+    5: [  # two payers, and a refund that fails and is retried
+        step("order", "Ada", "std", "online", False, False),
+        step("pay_online", "Ada, at the event,", False),
+        step("transfer", False, False, "Ada, at the event,", "all tickets", "Bob"),
+        step("buy_parking", "Bob, at the event,"),
+        step("cancel", False, "Bob, at the event,", True),
+        step("fail_refund", "Bob"),
+        step("handle_failed_refund", "Bob", False),
+    ],
+    22: [  # a course: one payment and one cancellation in several partitions
+        step("order", "Ada", "std", "online", False),
+        step("pay_online", "Ada, at date 1,", False),
+        step("cancel", False, "Ada, at date 1,"),
+    ],
+}
+"""Steps by the seed of their setup. They avoid what is checked only after a minute: the invoice of a changed
+booking, and an online payment of which a cancellation refunds nothing."""
+
+
+async def play_all(cluster, killer, scripts, record_property) -> list[Story]:
+    """Play these steps, or random ones, by seed. No law is broken, and the audit passes."""
+
+    async def play_one(seed):
+        return await play(await stage.transport(f"story{seed}"), seed, scripts[seed])
+
+    async with open_stage(cluster, killer) as stage:
+        stories = await asyncio.gather(*map(play_one, scripts))
+    record_property("processes killed in stories", killer.kills.total())
+    broken = [f"{story}\n  {story.steps}" for story in stories if story.violations]
+    assert not broken, "\n\n".join(broken)
+    assert not killer.errors
+    assert {kind for kind, _ in killer.kills} == set(VICTIMS)
+    await sound(cluster, sum(len(story.steps) for story in stories))
+    return stories
+
+
+@pytest.mark.timeout(1200)
+async def test_stories_keep_the_laws_while_processes_are_killed(cluster, record_property):
+    """A rebooking, ticket transfers, and refunds by card and bank are done exactly once."""
+    gaps = {Moment.REQUEST: (3, 7), Moment.JOB: (1, 1), Moment.PROVIDER: (1, 6)}
+    killer = Killer(cluster, Random(), gaps, kills_max={Moment.JOB: 1, Moment.PROVIDER: 1})
+    for story in await play_all(cluster, killer, SCRIPTS, record_property):
+        assert story.steps == SCRIPTS[story.seed], str(story)
+        assert {result for _, result in story.responses} == {"accepted"}, str(story)
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(3600)
+async def test_random_stories_keep_the_laws_while_processes_are_killed(cluster, record_property):
+    """Stories of all kinds do too, with kills at every kind of moment."""
+    gaps = {Moment.REQUEST: (5, 25), Moment.JOB: (1, 3), Moment.PROVIDER: (2, 10)}
+    killer = Killer(cluster, Random(), gaps, kills_max={})
+    await play_all(cluster, killer, dict.fromkeys(RANDOM_SEEDS), record_property)
+    assert {moment for _, moment in killer.kills} == set(Moment)
