@@ -253,6 +253,13 @@ CORRECTED = [
             ("total", 14, 13),
         )
     ),
+    Corrected(
+        "money that the organizer had not decided about was listed as a refund by bank transfer",
+        path=r".*/transfer-refunds\b.*",
+        field=r"items\[\]",
+        before=lambda item: item is not None and item["name"] == "Iris Iban",
+        today=None,
+    ),
     Corrected("mails are in more languages", path="/v1/templates", field=r"variables\[\]\.meaning"),
     Corrected("there are more kinds of mails, which know more", path="/v1/templates", before=None),
 ]

@@ -139,6 +139,16 @@ class RefundAccounts:
         if view.is_fixed and view.account != account:
             raise Problem("refund_in_file")
 
+    async def previous_payer(self, registration: Registration, iban: str) -> str | None:
+        """The order of the previous holder who has paid from this account, unless the present one has too."""
+        if registration.account is UNSET or not registration.account.buyers:
+            return None
+        organizer = (await self._event_cache.find(registration.event)).event.organizer
+        payers = {payment.reference: payment.payer for payment in registration.account.payments}
+        paying = await self._accounts.paying(organizer, payers.keys() - {""})
+        orders = {payers[reference] for reference, account in paying.items() if account.iban == iban}
+        return None if registration.account.order in orders else min(orders, default=None)
+
     async def remember_paying(self, registration: Registration, reference: str, account: BankAccount) -> None:
         """Store the account that the registration's payment with this reference came from."""
         if not is_sepa(account.iban):

@@ -64,6 +64,11 @@ class BankTransferRecorder:
         command = replace(
             command, day=await bank_day(self._clock, self._submitter.rules, entry, registration, day)
         )
+        account = None if payer is None else BankAccount(payer.name, "".join(payer.account.split()).upper())
+        if account is not None and (
+            order := await self._refund_accounts.previous_payer(registration, account.iban)
+        ):
+            command = replace(command, payer=order)
         if await self._allocator.record(key, registration, command, identity):
             updated = await self._queries.registration(registration.id)
         else:
@@ -72,8 +77,7 @@ class BankTransferRecorder:
             if settled.decision.outcome is not Outcome.ACCEPTED:
                 raise self._submitter.refused(request, settled)
             updated = None if settled.own is None else settled.own.fact.registration
-        if payer is not None:
-            account = BankAccount(payer.name, "".join(payer.account.split()).upper())
+        if account is not None:
             await self._refund_accounts.remember_paying(updated or registration, command.reference, account)
         return updated
 

@@ -219,6 +219,18 @@ async def test_a_refund_stays_the_payers_when_all_tickets_are_transferred():
         assert await office.transfers(await office.make()) == [(THIRD, "50.00")]
 
 
+async def test_a_previous_holder_who_pays_again_gets_it_back():
+    """Their account tells who paid, although nothing was due from them."""
+    async with a_house() as house:
+        office = await an_office(house)
+        ada = await office.paid("Ada", IBAN)
+        body = {"contact": person("Bo")["contact"]}
+        await house.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json=body)
+        await enter(house, await link_of(house, ada), OTHER)
+        await office.import_transfer(ada, IBAN, 10)
+        assert await office.owed() == [("Ada", 1000, IBAN, None)]
+
+
 async def test_another_account_is_marked():
     """The list, the console and the history name the account that paid, until the person is erased."""
     async with a_console() as (house, _, browser):

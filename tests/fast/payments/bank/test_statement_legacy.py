@@ -15,6 +15,7 @@ from veltrix.payments.bank.statement_ids import IdAllocator, IdGroup
 from veltrix.payments.bank.statements.reader import ParsedStatement, StatementParseParams, read_bank_file
 from veltrix.payments.bank.unmatched_payments import QuestionIndex, UnmatchedPayment
 from veltrix.ports.documents import Selection
+from veltrix.ports.queries import Filter
 from veltrix.records.store import RecordStore
 
 ADA = "Ada Example,DE89370400440532013000"
@@ -29,7 +30,7 @@ async def treasurer():
 
 
 async def as_left_by_0_7(house):
-    """Remove all that 0.7.0 does not store. The ids are the same: see the first test."""
+    """Store only what 0.7.0 stores, and in its way. The ids are the same: see the first test."""
     for document in await house.documents.documents(Selection("acme", "bank-payment"), 100):
         await house.documents.remove("acme", document.kind, document.id)
     questions = RecordStore(
@@ -40,6 +41,13 @@ async def as_left_by_0_7(house):
     answers = RecordStore(house.documents, house.signer, house.entropy, "payment-answer", bytes)
     for record in await answers.page("acme", 100):
         await answers.change(record, b"")
+    accounts = house.service.base.stores.refund_accounts
+    for event in await house.ledger.event_ids("acme"):
+        for registration in await house.ledger.registrations(Filter(event), -1, 100):
+            references = [payment.reference for payment in registration.account.payments]
+            for reference, account in (await accounts.paying("acme", references)).items():
+                await accounts.save_for_registration("acme", registration, account, 1, entered=False)
+                await house.documents.remove("acme", "paying-account", reference)
 
 
 async def test_ids_are_those_of_0_7(treasurer):
