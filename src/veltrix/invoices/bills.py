@@ -54,10 +54,12 @@ class Bill:
         self.lines = (*own.lines, *self._others.lines)
         self.paid_minor = own.paid_minor + self._others.paid_minor
         self.total_minor = total_of(self.lines)
+        if not has_journal:
+            self.total_minor += bills_legacy.repeated_minor(self.invoice, parts)
 
     @property
     def is_unpaid(self) -> bool:
-        return self.paid_minor < self.total_minor
+        return self.paid_minor < total_of(self.lines)
 
     @property
     def asking_ends_ms(self) -> int:

@@ -82,15 +82,23 @@ def split_off_corrections(order: str, parts: OrderParts) -> Iterator[tuple[Part,
             yield from ((part, invoice) for invoice in issued if invoice.holder == 0)
 
 
+def _corrected_seats(parts: OrderParts) -> set[int]:
+    corrected = (seats for part, seats in _receivers(parts) if len(part.registration.invoices or ()) > 1)
+    return set[int]().union(*corrected)
+
+
+def repeated_minor(invoice: Invoice | None, parts: OrderParts) -> int:
+    """Under old rules, a requested invoice repeats the lines of transferred tickets that are uncorrected."""
+    repeated = set(split_off_seats(parts)) - _corrected_seats(parts)
+    lines = () if invoice is None else invoice.lines
+    return sum(line.price_minor * len(repeated.intersection(line.seats)) for line in lines)
+
+
 def as_requested_under_old_rules(command: IssueInvoice, parts: OrderParts) -> IssueInvoice:
-    """There, a new invoice repeats the lines of transferred tickets, unless they were corrected since."""
-    receivers = list(_receivers(parts))
-    corrected = {
-        seat for part, seats in receivers if len(part.registration.invoices or ()) > 1 for seat in seats
-    }
-    paid_minor = sum(
-        payment_of(part.registration).paid_minor for part, seats in receivers if seats - corrected
-    )
+    """The command with what was paid for the repeated lines."""
+    corrected = _corrected_seats(parts)
+    uncorrected = [part.registration for part, seats in _receivers(parts) if seats - corrected]
+    paid_minor = sum(payment_of(registration).paid_minor for registration in uncorrected)
     return replace(
         command,
         others_paid_minor=(command.others_paid_minor or 0) + paid_minor or UNSET,

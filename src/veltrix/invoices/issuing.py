@@ -68,10 +68,6 @@ class OrderDocument(NamedTuple):
     registration: Registration
     event: Event
 
-    def path(self, link: str, form: str = "pdf") -> str:
-        """Where the order's buyer downloads it with their link, as `pdf` or `xml`."""
-        return f"/v1/registrations/{link}/invoices/{self.invoice.number}/{form}"
-
 
 class InvoiceService:
     def __init__(
@@ -141,11 +137,6 @@ class InvoiceService:
             OrderDocument(invoice, by_number[invoice.number], part.registration, part.entry.event)
             for part, invoice in sorted(stored, key=lambda document: document[1].number)
         ]
-
-    async def documents_for_link(self, subject: RegistrationAccess) -> list[OrderDocument]:
-        """The documents of a link's own order that can still be downloaded; see `OrderDocument.path`."""
-        bills = await self.bills_for(subject, None)
-        return [document for bill in bills for document in await self.documents(bill) if document.texts]
 
     async def write(
         self, subject: RegistrationAccess, bill: Bill | None, buyer: Buyer, language: str, submit: Submit

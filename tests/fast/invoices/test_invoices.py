@@ -374,6 +374,7 @@ async def test_the_buyer_has_the_corrections_of_a_ticket_that_was_passed_on_unde
         )
         await paid(house, takers[0], -10000)
         await invoiced(house, house.signer.link(takers[0], 1), status=403)
+        assert (await house.public.get(f"/v1/registrations/{link}/invoices")).json()["total_minor"] == 23800
         found = (await invoiced(house, link, ADDRESS | {"order": "PO 2"}))["items"]
         assert [each["total_minor"] for each in found] == [35700, 11900, 1900, 23800, 23800]
         base = f"/v1/registrations/{link}/invoices"
