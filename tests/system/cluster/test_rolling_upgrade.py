@@ -1,43 +1,21 @@
 """A cluster is upgraded from a release without a stop, while people register."""
 
 import asyncio
-import compileall
-import io
-import subprocess
-import zipfile
 
 import httpx
 import pytest
 
+from tests.support.cluster.releases import RELEASES, release_environment
 from tests.support.cluster.running import Cluster, open_event, sound
 from tests.support.e2e.running import key_of, person, until
-from tests.support.engines import unavailable
-from tests.support.paths import ROOT
 
-RELEASES = {
-    "0.7.0": "af5e7c82",
-    "0.6.0": "4818f6e2",
-    "0.5.0": "71786f79",
-    "0.4.0": "faa9ed0c",
-    "0.3.0": "8dbccd07",
-    "0.1.0": "c2122e2",
-}
 PEOPLE_AT_ONCE = 3
 
 
 @pytest.fixture(params=RELEASES)
 def released(tmp_path, request):
-    """The source of a release, for PYTHONPATH. It is compiled once here, not by each of its processes."""
-    commit = RELEASES[request.param]
-    done = subprocess.run(
-        ["git", "archive", "--format=zip", commit, "src"], cwd=ROOT, capture_output=True, check=False
-    )
-    if done.returncode:
-        unavailable(f"the upgrade from {commit} needs a checkout with history: git fetch --unshallow")
-    with zipfile.ZipFile(io.BytesIO(done.stdout)) as archive:
-        archive.extractall(tmp_path / "released")
-    assert compileall.compile_dir(tmp_path / "released" / "src", quiet=1)
-    return {"PYTHONPATH": str(tmp_path / "released" / "src")}
+    """The environment in which `veltrix` is a release."""
+    return release_environment(RELEASES[request.param], tmp_path)
 
 
 class Crowd:

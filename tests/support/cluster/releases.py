@@ -1,0 +1,31 @@
+"""Runs earlier releases from the repository's history."""
+
+import compileall
+import io
+import subprocess
+import zipfile
+
+from tests.support.engines import unavailable
+from tests.support.paths import ROOT
+
+RELEASES = {
+    "0.7.0": "af5e7c82",
+    "0.6.0": "4818f6e2",
+    "0.5.0": "71786f79",
+    "0.4.0": "faa9ed0c",
+    "0.3.0": "8dbccd07",
+    "0.1.0": "c2122e2",
+}
+
+
+def release_environment(commit, directory):
+    """A release's source as PYTHONPATH. It is compiled once here, not by each of its processes."""
+    done = subprocess.run(
+        ["git", "archive", "--format=zip", commit, "src"], cwd=ROOT, capture_output=True, check=False
+    )
+    if done.returncode:
+        unavailable(f"the upgrade from {commit} needs a checkout with history: git fetch --unshallow")
+    with zipfile.ZipFile(io.BytesIO(done.stdout)) as archive:
+        archive.extractall(directory / "released")
+    assert compileall.compile_dir(directory / "released" / "src", quiet=1)
+    return {"PYTHONPATH": str(directory / "released" / "src")}

@@ -1,0 +1,267 @@
+"""While people pay, a cluster goes from 0.7.0 to this version with pinned rules, back, and forward again."""
+
+import asyncio
+import json
+import uuid
+from collections import Counter
+from dataclasses import dataclass, field
+from itertools import count
+
+import httpx
+import pytest
+
+from tests.payment_doubles.stripe import KEY, StripeDouble
+from tests.support.cluster.releases import RELEASES, release_environment
+from tests.support.cluster.running import Cluster, open_event, sound
+from tests.support.e2e.running import until
+from veltrix.domain.limits import NEWEST_RULES
+
+PRICE = 2500
+REFUND = PRICE // 2
+BUYERS_AT_ONCE = 3
+KINDS = ("processing", "ticker", "notification", "registration")
+SELLER = {"name": "Society", "street": "1 Road", "postal_code": "10115", "city": "Berlin", "country": "DE"}
+TERMS = {
+    "pools": [{"key": "main", "capacity": 100_000}],
+    "payment": {"online": {}},
+    "refund_steps": [{"hours": 24, "percent": 50}],
+}
+
+
+@dataclass
+class Purchase:
+    """Two tickets, paid by card. `cancelled` of them were cancelled since, for half of their price."""
+
+    id: str
+    link: str
+    seats: list
+    session: str
+    cancelled: int = 0
+    failed: list = field(default_factory=list)
+
+
+class Shop:
+    """People who buy, and cancel tickets that were bought earlier, whichever release was running then."""
+
+    def __init__(self, client, stripe, key):
+        self.client, self.stripe, self.key = client, stripe, key
+        self.url = self.event = ""
+        self.purchases, self.uncancelled = [], []
+        self.numbers, self.closed, self.rules_version = count(), False, 0
+
+    async def request(self, method, path, body=None, *, headers=None, content=None):
+        """Repeat a request with the same key until it is decided."""
+        headers = headers or {"authorization": f"Bearer {self.key}", "idempotency-key": str(uuid.uuid4())}
+        while True:
+            try:
+                response = await self.client.request(
+                    method, self.url + path, json=body, content=content, headers=headers
+                )
+            except httpx.TransportError:  # its process ended; the next attempt asks another
+                response = None
+            if response is not None and response.status_code not in (202, 429, 503):
+                assert response.is_success, f"{method} {path}: {response.text}"
+                return response.json() if response.content.startswith(b"{") else None
+            if response is not None and response.status_code == 202 and path.startswith("/payment-notices"):
+                return None
+            await asyncio.sleep(0.1)
+
+    async def read(self, registration):
+        return (await self.request("GET", f"/v1/registrations/{registration}?consistency=strong"))[
+            "registration"
+        ]
+
+    async def deliver_webhooks(self):
+        while self.stripe.notices:
+            _, headers, body = self.stripe.notices.pop(0)
+            await self.request("POST", "/payment-notices/stripe/acme", headers=headers, content=body)
+
+    async def buy(self):
+        number = next(self.numbers)
+        contact = {"name": f"Person {number}", "email": f"person{number}@example.org"}
+        body = {"contact": contact, "seats": [{"category": "std"}] * 2, "payment": "online"}
+        if number % 4 == 0:
+            body["invoice"] = SELLER | {"name": f"Company {number}"}
+        headers = {"idempotency-key": str(uuid.uuid4())}
+        registered = await self.request(
+            "POST", f"/v1/events/{self.event}/registrations", body, headers=headers
+        )
+        registration, self.rules_version = registered["registration"], registered["decision"]["rules_version"]
+        path, page = f"/v1/registrations/{registration['id']}/online-payments", None
+        while not page:
+            page = (await self.request("POST", path, {}))["url"]
+        session = page.rpartition("/")[2]
+        assert self.stripe.pay(session)
+        await self.deliver_webhooks()
+        while (await self.read(registration["id"]))["status"] != "confirmed":  # noqa: ASYNC110 - another process
+            await asyncio.sleep(0.2)
+        purchase = Purchase(
+            registration["id"],
+            registered["link"],
+            [seat["number"] for seat in registration["seats"]],
+            session,
+        )
+        self.purchases.append(purchase)
+        self.uncancelled += [purchase, purchase]
+
+    async def cancel(self):
+        """The oldest ticket that is left, so that its payment was often recorded by the other release."""
+        purchase = self.uncancelled.pop(0)
+        purchase.cancelled += 1
+        seat = purchase.seats[purchase.cancelled - 1]
+        headers = {"idempotency-key": str(uuid.uuid4())}
+        await self.request(
+            "POST", f"/v1/registrations/{purchase.link}/cancel", {"seat": seat}, headers=headers
+        )
+
+    async def trade(self):
+        while not self.closed:
+            await self.buy()
+            await self.cancel()
+
+    async def goes_on(self):
+        enough = len(self.purchases) + BUYERS_AT_ONCE
+        await until(lambda: len(self.purchases) >= enough, "more purchases")
+
+    async def fail_a_refund(self):
+        """A refund comes back from the bank. Only the organizer may send it again."""
+        await until(self.refunded_purchases, "a refund")
+        purchase = self.refunded_purchases()[0]
+        refund = self.stripe.payments[purchase.session].refunds[0]
+        purchase.failed.append(refund.amount)
+        self.stripe.settle_refund(refund.id, "failed")
+        await self.deliver_webhooks()
+
+    def refunded_purchases(self):
+        return [
+            each for each in self.purchases if self.stripe.payments[each.session].refunds and not each.failed
+        ]
+
+    def wrong_refunds(self):
+        refunded = {each.id: self.stripe.payments[each.session].refunded for each in self.purchases}
+        return [
+            each for each in self.purchases if refunded[each.id] != each.cancelled * REFUND - sum(each.failed)
+        ]
+
+
+async def replace_processes(cluster, shop, processes, environment):
+    """Start the successor of each process before it ends, and return the successors."""
+    successors = []
+    for process in processes:
+        successors += await cluster.start(process.kind, **environment)
+        if process.kind == "registration":
+            shop.url = successors[-1].watch
+        assert await process.end() == 0
+    await shop.goes_on()
+    await shop.fail_a_refund()
+    return successors
+
+
+async def journal_sums(shop):
+    """What the journal says has come in and gone out."""
+    sums, cursor = Counter(), ""
+    while cursor is not None:
+        page = await shop.request(
+            "GET", f"/v1/journal?consistency=strong&limit=500{cursor and '&cursor='}{cursor}"
+        )
+        for row in page["items"]:
+            if row["entry"]:
+                sums[row["entry"]["kind"]] += row["amount_minor"]
+        cursor = page["next_cursor"]
+    return sums
+
+
+async def check_money(shop):
+    await until(lambda: not shop.wrong_refunds(), "each refund, once")
+    failed = await shop.request("GET", f"/v1/events/{shop.event}/online-payment-problems")
+    owed = [
+        refund["amount_minor"]
+        for payment in failed["items"]
+        for refund in payment["refunds"]
+        if refund["owed"]
+    ]
+    assert sum(owed) == sum(sum(purchase.failed) for purchase in shop.purchases)
+    for purchase in shop.purchases:
+        total_minor = 2 * PRICE - purchase.cancelled * REFUND
+        expected = total_minor, total_minor + sum(purchase.failed)
+        for _ in range(100):
+            balance = (await shop.read(purchase.id))["payment"]
+            if (balance["total_minor"], balance["paid_minor"]) == expected:
+                break
+            await asyncio.sleep(0.2)
+        assert (balance["total_minor"], balance["paid_minor"]) == expected
+    sums = await journal_sums(shop)
+    assert sums["payment"] == 2 * PRICE * len(shop.purchases)
+    assert sums["refund"] - sums["refund_failed"] == sum(
+        each.refunded for each in shop.stripe.payments.values()
+    )
+    assert not shop.wrong_refunds()
+
+
+@pytest.fixture
+def stripe():
+    """Stripe, on a local port."""
+    double = StripeDouble()
+    yield double
+    double.close()
+
+
+@pytest.mark.timeout(900)
+async def test_people_pay_during_an_upgrade_and_a_rollback(
+    tmp_path, stripe, kafka_broker, postgres_server, etcd_server
+):
+    """Every payment counts once, every promised refund is sent once, and a failed one is not sent again."""
+    cluster = Cluster(
+        tmp_path, kafka_broker, postgres_server, etcd_server, f"paying_{tmp_path.name[-8:].lower()}"
+    )
+    current = {"VELTRIX_PAYMENTS_STRIPE_URL": stripe.url}
+    released = current | release_environment(RELEASES["0.7.0"], tmp_path)
+    code, _, err = await cluster.run(
+        "cluster", "prepare", VELTRIX_POSTGRES_USER=cluster.superuser, **released
+    )
+    assert code == 0, err
+    assert (await cluster.run("cluster", "settings", "set", "processing.rules_version=10", **released))[
+        0
+    ] == 0
+    try:
+        processes = await cluster.start(*KINDS, **released)
+        _, out, _ = await cluster.run(
+            "key",
+            "create",
+            "--organizer",
+            "acme",
+            "--scope",
+            "admin",
+            "--scope",
+            "write",
+            "--json",
+            **released,
+        )
+        async with httpx.AsyncClient(trust_env=False, timeout=30) as client:
+            shop = Shop(client, stripe, json.loads(out)["key"])
+            shop.url = processes[-1].watch
+            account = {"provider": "stripe", "secret": KEY, "notice_secret": stripe.signing_secret}
+            await shop.request("PUT", "/v1/payment-account", account)
+            await shop.request("PUT", "/v1/invoice-details", SELLER | {"vat_id": "DE123456788"})
+            shop.event = await open_event(shop.url, shop.key, **TERMS)
+            async with asyncio.TaskGroup() as buyers:
+                for _ in range(BUYERS_AT_ONCE):
+                    buyers.create_task(shop.trade())
+                await shop.goes_on()
+                await shop.fail_a_refund()
+                await cluster.prepare()
+                for environment in (current, released, current):
+                    processes = await replace_processes(cluster, shop, processes, environment)
+                assert (
+                    await cluster.run(
+                        "cluster", "settings", "set", f"processing.rules_version={NEWEST_RULES}"
+                    )
+                )[0] == 0
+                await until(lambda: shop.rules_version == NEWEST_RULES, "the new rules")
+                await shop.goes_on()
+                await shop.fail_a_refund()
+                shop.closed = True
+            await check_money(shop)
+        await sound(cluster, 3 * len(shop.purchases))
+    finally:
+        await cluster.close()
