@@ -99,10 +99,10 @@ class PaymentState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Money:
-    """What is left of one payment. `reference` is the bank's, or the provider's id of the payment. `at_ms` is
-    when it was recorded, in log time; it is not known from before rules version 7. `of_giver`: it came with a
-    ticket that was passed on, so whoever has the ticket did not pay it. `taken`: the payments that a refund
-    gives back. `day` is the local date on which it moved, if an organizer said so."""
+    """A part of a payment, or a refund, as rules 6 to 10 stored it. Only they and the bridge read it.
+
+    `of_giver`: a previous holder paid it. `taken`: the parts of payments that a refund returned.
+    """
 
     source: MoneySource
     amount_minor: int
@@ -138,15 +138,14 @@ class OpenedPayment:
 
 @dataclass(frozen=True, slots=True)
 class Payment:
-    """What was paid for a registration so far, less refunds, in minor units.
+    """How a registration is paid, and on which terms. The money itself is in its `Account`.
 
-    `money` says where it came from, the oldest first. What was paid before rules version 6 is not in it.
-    `questions` are payments that may be for this registration and wait for the organizer's decision.
-    `overdue`: its places are still held, although their time is over. `opened` is an online payment.
-    `returned` is what was given back since rules version 7, the oldest first. `promised` says what comes back
-    for tickets that are given back, the earliest time first. `practice`: no money moved, and the tickets open
-    no door. `bought_ms` is when the ticket was bought, in log time, if it was passed on since. `lead_ms`:
-    all times for refunds count from so much earlier: from the start of its course, or of a date given up.
+    `paid_minor` is the sum of that money. `questions` are unmatched payments that may be for it. `overdue`:
+    its seats are still held after their deadline. `opened` is a checkout. `promised` are the refund terms at
+    the purchase, the earliest first. `practice`: no money moved, and the tickets open no door. `bought_ms`
+    is the log time of the purchase, if the ticket was transferred since. `lead_ms`: refund deadlines are so
+    much earlier, because they count from a course's start or from a former occurrence. Only rules 6 to 10
+    write `money` and `returned`.
     """
 
     method: PaymentMethod
@@ -160,32 +159,6 @@ class Payment:
     practice: bool | UnsetType = UNSET
     bought_ms: int | UnsetType = UNSET
     lead_ms: int | UnsetType = UNSET
-
-    def last_cash_minor(self) -> int:
-        """The cash that was recorded at the door last. Only that can be taken back as a mistake: money is
-        taken from the newest, and the rest must keep its way back."""
-        last = self.money[-1] if self.money else None
-        return last.amount_minor if last is not None and last.source is MoneySource.AT_DOOR else 0
-
-    def last_typed_minor(self) -> int:
-        """What an organizer recorded last by hand, if no money went back since: it can be taken back as a
-        mistake. A transfer of a bank's file has a reference."""
-        last = self.money[-1] if self.money else None
-        if last is None or last.at_ms is UNSET or last.source is MoneySource.PROVIDER:
-            return 0
-        if last.source is MoneySource.TRANSFER and last.reference:
-            return 0
-        went_later = any(each.at_ms is UNSET or each.at_ms >= last.at_ms for each in self.returned or ())
-        return 0 if went_later else last.amount_minor
-
-    def goes_to_giver(self) -> bool:
-        """Whether some of its money would come back to whoever paid and passed the ticket on."""
-        return any(map(self.is_for_giver, self.money or ()))
-
-    def is_for_giver(self, money: Money) -> bool:
-        """Whether this money would. A transfer would not: it goes to the account that the ticket's holder
-        names."""
-        return bool(money.of_giver) and not self.returns_by_transfer(money.source)
 
     def returns_by_transfer(self, source: MoneySource) -> bool:
         """Whether such money goes back by bank transfer. Whoever ordered by transfer gets it so, however

@@ -54,36 +54,6 @@ def settle(event: Event, registration: Registration, books: Bookkeeper | None = 
     payment, paid_minor = registration.payment, sum(books.funds.values())
     if payment is not UNSET and payment.paid_minor != paid_minor:
         registration.payment = replace(payment, paid_minor=paid_minor)
-    _temporary_view(registration)
-
-
-def _temporary_view(registration: Registration) -> None:
-    """TEMPORARY: fills `Payment.money` and `Payment.returned` until no reader needs them."""
-    from veltrix.domain.registration import Money
-
-    account, payment = registration.account, registration.payment
-    if account is UNSET or payment is UNSET or not account.payments:
-        return
-    known = {paid.id: paid for paid in account.payments}
-
-    def money(identity: str, minor: int) -> Money:
-        paid = known[identity]
-        giver = paid.payer != account.order or UNSET
-        return Money(paid.source, minor, paid.reference, paid.at_ms or UNSET, giver, day=paid.day or UNSET)
-
-    held = Counter(dict.fromkeys(known, 0))
-    for funds in account.funds:
-        held[funds.payment] += funds.amount_minor
-    returned = tuple(
-        Money(
-            refund.source, refund.amount_minor, refund.reference, refund.at_ms, day=refund.day or UNSET,
-            taken=tuple(money(part.payment, part.amount_minor) for part in refund.parts),
-        )
-        for refund in account.refunds
-        if refund.status is RefundStatus.SENT
-    )  # fmt: skip
-    parts = tuple(money(identity, minor) for identity, minor in held.items() if minor)
-    registration.payment = replace(payment, money=parts or UNSET, returned=returned or UNSET)
 
 
 def is_charged(registration: Registration, seat: Seat) -> bool:
