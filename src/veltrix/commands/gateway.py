@@ -2,7 +2,7 @@
 
 Decisions arrive as best-effort replies from the processing service; if a reply is lost, the decision is read
 from the ledger. The gateway also enforces the two overload limits: waiting requests, and undecided commands
-of a partition.
+of a partition. It appends only what the rules version of the partition can decide.
 """
 
 from __future__ import annotations
@@ -18,10 +18,11 @@ from veltrix.commands.intake import Intake, QueueEntry
 from veltrix.commands.progress import PartitionProgress
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
-from veltrix.domain.commands import Envelope, Register
+from veltrix.domain.commands import Command, Envelope, Register
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.outcomes import Decision, Outcome
-from veltrix.domain.rules.bridge.commands import JOURNAL_RULES, for_old_rules, needs_translation
+from veltrix.domain.rules.bridge.commands import JOURNAL_RULES, for_old_rules
+from veltrix.domain.rules.bridge.versions import oldest_rules_for
 from veltrix.encoding.wire import encode_command
 from veltrix.observability.logging import get_logger
 from veltrix.observability.tracing import Tracer
@@ -41,6 +42,8 @@ SWEEP_S: Final = 0.5
 _CONCURRENT_READ_BACKS_MAX: Final = 64
 _RETRY_AFTER_HALT_S: Final = 30
 _RETRY_AFTER_MAX_S: Final = 30
+_RETRY_AFTER_UPGRADE_S: Final = 60
+_ADOPTION_POLL_S: Final = 0.1
 _NO_WAITERS: Final[DeadlineGroup] = {}
 _DECIDED_BEFORE: Final = frozenset({Outcome.DUPLICATE, Outcome.KEY_REUSED})
 
@@ -126,6 +129,7 @@ class CommandGateway:
         head = await self._queries.head(progress.partition)
         progress.end_offset = max(progress.end_offset, end_offset)
         progress.decided(head.next_offset if head is not None else 0)
+        progress.adopted(head.rules_version if head is not None else 0)
 
     async def append_and_wait(
         self,
@@ -137,13 +141,13 @@ class CommandGateway:
     ) -> DecidedCommand | QueuedCommand:
         """Append a command and wait up to `wait_s` for its decision. Sets the offset of `standing`.
 
-        Raises `Problem`: overloaded or event_busy (nothing was appended), outcome_unknown, key_reused,
-        unavailable.
+        Raises `Problem`: upgrade_in_progress, overloaded or event_busy (nothing was appended),
+        outcome_unknown, key_reused, unavailable.
         """
         progress = self.progress[partition]
+        if progress.rules_version < limits.NEWEST_RULES:
+            envelope = await self._for_rules_of(partition, envelope)
         self.admit(partition, envelope.event, newcomer=type(envelope.body) is Register)
-        if not progress.has_journal and needs_translation(envelope.body):
-            envelope = await self._for_rules_of(progress, envelope)
         record = Record(encode_command(envelope), trace, self._replies.address)
         if len(record.value) > limits.RECORD_MAX_BYTES:  # some short bodies make long commands
             raise Problem("body_too_large", params={"most_bytes": limits.BODY_MAX_BYTES})
@@ -188,16 +192,36 @@ class CommandGateway:
             return await self._resolve_duplicate(envelope, decision, progress, offset)
         return DecidedCommand(decision, reply.own, decision.offset != offset)
 
-    async def has_journal(self, partition: int) -> bool:
-        """Whether the partition has adopted the rules with a journal. Until it has, this reads the ledger."""
+    async def has_rules(self, partition: int, version: int) -> bool:
+        """Whether the partition has adopted at least this version. Until it has, this reads the ledger."""
         progress = self.progress[partition]
-        if not progress.has_journal:
-            head = await self._queries.head(partition)
-            progress.has_journal = head is not None and head.rules_version >= JOURNAL_RULES
-        return progress.has_journal
+        if progress.rules_version < version and (head := await self._queries.head(partition)) is not None:
+            progress.adopted(head.rules_version)
+        return progress.rules_version >= version
 
-    async def _for_rules_of(self, progress: PartitionProgress, envelope: Envelope) -> Envelope:
-        if await self.has_journal(progress.partition):
+    async def has_journal(self, partition: int) -> bool:
+        return await self.has_rules(partition, JOURNAL_RULES)
+
+    async def require_rules(self, partition: int, version: int) -> None:
+        """Raise `Problem` upgrade_in_progress unless the partition adopts this version within seconds."""
+        deadline_s = self._clock.monotonic_s() + limits.RULES_ADOPTION_WAIT_S
+        while not await self.has_rules(partition, version):
+            if self._clock.monotonic_s() >= deadline_s:
+                raise Problem("upgrade_in_progress").retry_after(_RETRY_AFTER_UPGRADE_S)
+            await asyncio.sleep(_ADOPTION_POLL_S)
+
+    async def require_rules_for(self, partition: int, command: Command) -> None:
+        """Raise `Problem` upgrade_in_progress if `append_and_wait` would. For work that begins before its
+        command is appended."""
+        if self.progress[partition].rules_version < oldest_rules_for(command):
+            await self.require_rules(partition, oldest_rules_for(for_old_rules(command)))
+
+    async def _for_rules_of(self, partition: int, envelope: Envelope) -> Envelope:
+        version = oldest_rules_for(envelope.body)
+        if self.progress[partition].rules_version >= version:
+            return envelope
+        await self.require_rules_for(partition, envelope.body)
+        if await self.has_rules(partition, version):
             return envelope
         return replace(envelope, body=for_old_rules(envelope.body))
 
@@ -362,10 +386,10 @@ class CommandGateway:
     def _receive(self, replies: Sequence[Reply]) -> None:
         """Pass replies to the waiting requests. Called by the adapter, must not block."""
         waiters, watchers = self._waiters, self._watchers
-        next_offsets: dict[int, int] = {}
+        last_decisions: dict[int, Decision] = {}
         for reply in replies:
             decision = reply.decision
-            next_offsets[decision.partition] = decision.offset + 1
+            last_decisions[decision.partition] = decision
             if reply.own is not None:
                 self._on_fact(reply.own)
             if buggify("desk.no_reply"):
@@ -377,8 +401,9 @@ class CommandGateway:
             if watchers and (watching := watchers.pop(decision.command, None)) is not None:
                 for reply_future in watching:
                     wake_waiter(reply_future, reply)
-        for partition, next_offset in next_offsets.items():
-            self.advanced(partition, next_offset)
+        for partition, decision in last_decisions.items():
+            self.progress[partition].adopted(decision.rules_version)
+            self.advanced(partition, decision.offset + 1)
 
     async def _resolve_duplicate(
         self, envelope: Envelope, decision: Decision, progress: PartitionProgress, offset: int

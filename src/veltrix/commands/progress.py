@@ -38,7 +38,8 @@ class PartitionProgress:
 
     `next_offset` is the first undecided command and `end_offset` the end of the log. `appending` counts this
     process's appends in flight. `oldest_s` is the age of the oldest undecided command, and `stands_s` how
-    long commands have waited without any decision.
+    long commands have waited without any decision. `rules_version` is the newest that the partition is known
+    to have adopted.
     """
 
     __slots__ = (
@@ -54,11 +55,11 @@ class PartitionProgress:
         "_steady_since",
         "appending",
         "end_offset",
-        "has_journal",
         "next_offset",
         "oldest_s",
         "partition",
         "rate_per_s",
+        "rules_version",
         "stands_s",
     )
 
@@ -67,7 +68,7 @@ class PartitionProgress:
         self.next_offset = 0
         self.end_offset = 0
         self.appending = 0
-        self.has_journal = False
+        self.rules_version = 0
         self.rate_per_s = 0.0
         self.oldest_s = 0.0
         self.stands_s = 0.0
@@ -104,6 +105,9 @@ class PartitionProgress:
             if offsets is None:
                 offsets = self._by_event[newcomer_to] = deque()
             offsets.append(offset)
+
+    def adopted(self, rules_version: int) -> None:
+        self.rules_version = max(self.rules_version, rules_version)
 
     def decided(self, next_offset: int) -> bool:
         """Record that everything before `next_offset` is decided. Returns whether that is new."""

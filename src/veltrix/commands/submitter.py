@@ -15,7 +15,6 @@ from veltrix.commands.event_cache import PUBLIC, REGISTER, CachedEvent
 from veltrix.commands.gateway import CommandGateway, DecidedCommand, QueuedCommand
 from veltrix.commands.intake import QueueEntry
 from veltrix.commands.key_reserve import KeyReserve
-from veltrix.commands.rules_versions import RulesVersions
 from veltrix.domain.commands import (
     Actor,
     Command,
@@ -68,14 +67,12 @@ class RandomBytes:
 
 
 class CommandSubmitter:
-    """Submits commands. Callers use the public attributes to build one: `rules` says whether a partition
-    supports the command, and `reserve` and `random_bytes` provide the key and nonce for personal data.
-    `gateway` appends a command without building a response."""
+    """Submits commands. Callers use the public attributes to build one: `reserve` and `random_bytes` provide
+    the key and nonce for personal data. `gateway` appends a command without building a response."""
 
     def __init__(
         self,
         gateway: CommandGateway,
-        rules: RulesVersions,
         reserve: KeyReserve,
         random_bytes: RandomBytes,
         announcer: Announcer,
@@ -84,7 +81,6 @@ class CommandSubmitter:
         clock: Clock,
     ) -> None:
         self.gateway = gateway
-        self.rules = rules
         self.reserve = reserve
         self.random_bytes = random_bytes
         self.announcer = announcer

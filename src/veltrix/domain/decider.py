@@ -22,7 +22,6 @@ from veltrix.domain.commands import (
     Envelope,
     Register,
     Remind,
-    RemoveAttendee,
 )
 from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import Fact, FactKind
@@ -81,9 +80,6 @@ RULES: dict[int, RuleSet] = {
     for version, rules in {**LEGACY_RULES, NEWEST_RULES: CURRENT_RULES}.items()
 }
 """All rules versions that logs may contain. A released one is never changed or removed."""
-
-ATTENDEES_RULES = min(version for version, rules in RULES.items() if RemoveAttendee in rules.steps)
-"""The first rules version that can erase an attendee without the contact who named them."""
 
 REMINDING_RULES = min(version for version, rules in RULES.items() if Remind in rules.steps)
 """The first rules version with reminders."""

@@ -75,6 +75,7 @@ APPEND_BATCH_MAX: Final = 2_000
 READ_BATCH_MAX: Final = 400
 READ_BATCH_MAX_BYTES: Final = 4 * 1024 * 1024
 READ_WAIT_S: Final = 1.0
+RULES_ADOPTION_WAIT_S: Final = 5.0  # enough for a new partition, but not for an upgrade
 PARTITIONS_MAX: Final = 4_096
 
 # -- the disk ------------------------------------------------------------------------------------

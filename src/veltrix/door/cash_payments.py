@@ -23,7 +23,6 @@ from veltrix.domain.event import Event
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import MoneySource, Registration, RegistrationStatus
-from veltrix.domain.rules_versions import MONEY_SOURCES, VERSION_7
 from veltrix.domain.statement import statement_of
 from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
@@ -114,7 +113,6 @@ class DoorPaymentOperations:
             raise invalid_body(*faults)
         cached_event = await load_own_event(self._event_cache, request)
         event = cached_event.event
-        await self._submitter.rules.require(cached_event.partition, MONEY_SOURCES)
         registration = await self._reads.find(lambda: self._queries.registration(body.registration))
         if registration is None or registration.event != event.id:
             raise Problem("unknown_registration")
@@ -130,8 +128,6 @@ class DoorPaymentOperations:
         payment = command_type(
             registration.id, registration.person, body.amount_minor, source=MoneySource.AT_DOOR
         )
-        if body.undo:
-            await self._submitter.rules.require(cached_event.partition, VERSION_7)
         await self._submitter.announcer.announce(event.organizer, registration, payment)
         identity = self._submitter.request(request, _ROUTE)
         # `offline` is not part of the fingerprint: a phone that lost its network retries the same payment

@@ -18,7 +18,6 @@ from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
 from veltrix.domain.commands import CheckIn
 from veltrix.domain.identifiers import KEY, command_id
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules_versions import CHECK_IN_LISTS
 from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
@@ -114,7 +113,6 @@ class CheckInOperations:
         # A repeated scan may have another time, but must have the same ticket, direction and list.
         content = [_ROUTE, str(claim.seat), str(claim.holder), str(body.undo)]
         if body.list:
-            await self._submitter.rules.require(cached_event.partition, CHECK_IN_LISTS)
             content.append(body.list)
         check_in = CheckIn(
             claim.seat,
@@ -123,7 +121,7 @@ class CheckInOperations:
             scanned_at_ms,
             body.undo,
             body.list or UNSET,
-            await self._device_id(request, cached_event),
+            _device_id(request),
         )
         envelope = self._submitter.envelope(
             identity, cached_event, check_in, fingerprint_content(content), scan_command_id
@@ -136,15 +134,6 @@ class CheckInOperations:
             if problem.code == Refusal.ALREADY_CHECKED_IN:
                 _add_earlier_check_in(problem)
             raise
-
-    async def _device_id(self, request: HttpRequest, cached_event: CachedEvent) -> str | UnsetType:
-        """The id of the device or member that scanned. UNSET for scanners with an API key, which are not
-        distinguished."""
-        actor_id = request.organizer_key.id
-        is_recorded = not actor_id.startswith(KEY) and await self._submitter.rules.adopted(
-            cached_event.partition, CHECK_IN_LISTS
-        )
-        return actor_id if is_recorded else UNSET
 
     async def _verify_ticket(
         self, request: HttpRequest, cached_event: CachedEvent, body: CheckInBody
@@ -206,3 +195,9 @@ def _add_earlier_check_in(problem: Problem) -> None:
     time = format_timestamp(int(match.group(2)))
     problem.members["checked_in"] = EarlierCheckIn(time, match.group(1) or "")
     problem.members["explanation"] = f"checked in at {time}"
+
+
+def _device_id(request: HttpRequest) -> str | UnsetType:
+    """The id of the device or member that scanned. Scanners with an API key are not distinguished."""
+    actor_id = request.organizer_key.id
+    return UNSET if actor_id.startswith(KEY) else actor_id

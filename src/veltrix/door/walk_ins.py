@@ -31,7 +31,6 @@ from veltrix.domain.event import EventSpec
 from veltrix.domain.identifiers import KEY, command_id
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import MoneySource, PaymentMethod, Registration, RegistrationStatus, Source
-from veltrix.domain.rules_versions import CHECK_IN_LISTS, VERSION_7
 from veltrix.domain.statement import statement_of
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.events.operations import load_own_event
@@ -123,13 +122,11 @@ class WalkInOperations:
         body = await request.json(_decoder, self._settings.current.body_max_bytes)
         cached_event = await load_own_event(self._event_cache, request)
         self._validate(body, cached_event)
-        await self._submitter.rules.require(cached_event.partition, CHECK_IN_LISTS)
         terms = cached_event.event.spec.payment
         if body.paid and not body.undo and terms is not None and not terms.cash_at_door:
             raise Problem(Refusal.PAYMENT_REFUSED.value)
         sale = _WalkInSale(self._queries, self._submitter, request, cached_event, body)
         if body.undo:
-            await self._submitter.rules.require(cached_event.partition, VERSION_7)
             return await self._submitter.decided(request, await sale.undo())
         registration = await sale.register()
         due_minor = statement_of(cached_event.event, registration).due_minor
@@ -236,17 +233,18 @@ class _WalkInSale:
         )
         if registration is None:
             raise Problem("unknown_registration")
-        first_decision = await self.check_in(registration, undo=True)
         current = await queries.registration(registration.id) or registration
         cash_minor = sum(
             line.held_minor
             for line in statement_of(self._entry.event, current).payments
             if line.payment.source is MoneySource.AT_DOOR
         )
-        if cash_minor:  # it is not due again, because the tickets are cancelled next
-            reversal = ReversePayment(
-                registration.id, registration.person, cash_minor, MoneySource.AT_DOOR, accept_less=True
-            )
+        reversal = ReversePayment(  # the cash is not due again, because the tickets are cancelled next
+            registration.id, registration.person, cash_minor, MoneySource.AT_DOOR, accept_less=True
+        )
+        await self._submitter.gateway.require_rules_for(self._entry.partition, reversal)
+        first_decision = await self.check_in(registration, undo=True)
+        if cash_minor:
             await self.submit("undo pay", reversal)
         await self.submit("undo register", Cancel(registration.id))
         return first_decision

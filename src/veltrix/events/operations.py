@@ -29,12 +29,10 @@ from veltrix.domain.commands import (
     Envelope,
     OpenEvent,
 )
-from veltrix.domain.event import Event, EventSpec, EventStatus, FullRefund, OfSeries, QuestionKind
+from veltrix.domain.event import Event, EventSpec, EventStatus, FullRefund, OfSeries
 from veltrix.domain.event_validation import check_change, check_spec
 from veltrix.domain.identifiers import EVENT, command_id, is_id, partition_of
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules_versions import CHECK_IN_LISTS, VERSION_7
-from veltrix.domain.rules_versions import MONEY_SOURCES as NEWEST
 from veltrix.encoding.encryption import KeyedHashes
 from veltrix.formatting.name_matching import fold_name
 from veltrix.ports.access import ApiKey, Scope
@@ -44,7 +42,6 @@ from veltrix.ports.system import Clock
 from veltrix.schemas.event_parsing import faults_in_body, parse_event_spec
 from veltrix.schemas.events import EventIn, EventOut, EventPage, Seats, editable_fields, event_out, seats_out
 from veltrix.schemas.plausibility import check_plausible
-from veltrix.schemas.required_rules import needs_ticketing, needs_version_7
 from veltrix.web.authentication import has_scope
 from veltrix.web.authorization import Audience
 from veltrix.web.cursors import encode_cursor, page_size, parse_cursor
@@ -202,7 +199,6 @@ class EventOperations:
             if same_slug is None
             else partition_of(same_slug.event.id)
         )
-        spec = await self._fit_rules_version(partition, spec)
         envelope = Envelope(
             create_id,
             organizer,
@@ -385,12 +381,11 @@ class EventOperations:
         )
         published = event.status is not EventStatus.DRAFT
         if published and not faults and "full_refund_until" not in patch:
-            spec = await self._with_full_refund(cached_event.partition, event, spec)
+            spec = await self._with_full_refund(event, spec)
         faults += faults_in_body(check_change(event.spec, spec, published=published), body)
         faults = faults or check_plausible(spec, self._clock.now_ms(), event.spec)
         if faults:
             raise invalid_body(*faults)
-        spec = await self._fit_rules_version(cached_event.partition, spec)
         envelope = self._submitter.envelope(identity, cached_event, ChangeEvent(spec, event.version), content)
         response = await self._submitter.submit(request, identity, envelope, cached_event.partition)
         if old_series is not None and request.series is None:
@@ -430,8 +425,6 @@ class EventOperations:
         problems=("unknown_event", Refusal.NOT_DELETABLE, "upgrade_in_progress"),
     )
     async def delete(self, request: HttpRequest) -> HttpResponse:
-        cached_event = await load_own_event(self._event_cache, request)
-        await self._submitter.rules.require(cached_event.partition, VERSION_7)
         return await self._submit_action(request, "delete", DeleteEvent())
 
     @Operation(
@@ -477,28 +470,7 @@ class EventOperations:
         url = self._links.event_page(view.event.id)
         return event_out(view.event, url, None if view.code_uses is None else dict(view.code_uses), full=full)
 
-    async def _fit_rules_version(self, partition: int, spec: EventSpec) -> EventSpec:
-        """Fit the specification to the partition's rules version, so that all running processes can read it
-        during an upgrade. Optional new features are dropped; others raise `Problem` upgrade_in_progress."""
-        questions = spec.form.questions
-        if needs_version_7(spec):
-            await self._submitter.rules.require(partition, VERSION_7)
-        if any(question.kind is QuestionKind.PERMISSION for question in questions):
-            await self._submitter.rules.require(partition, NEWEST)
-        if any(question.former for question in questions) and not await self._submitter.rules.adopted(
-            partition, NEWEST
-        ):
-            questions = tuple(replace(question, former=None) for question in questions)
-            spec = replace(spec, form=replace(spec.form, questions=questions))
-        if spec.check_in_lists:
-            await self._submitter.rules.require(partition, CHECK_IN_LISTS)
-        elif needs_ticketing(spec):
-            await self._submitter.rules.require_ticketing(partition)
-        elif spec.codes_by_category and not await self._submitter.rules.ticketing(partition):
-            return replace(spec, codes_by_category=False)
-        return spec
-
-    async def _with_full_refund(self, partition: int, event: Event, spec: EventSpec) -> EventSpec:
+    async def _with_full_refund(self, event: Event, spec: EventSpec) -> EventSpec:
         """Add a period for full refunds if a paid event that has registrations changes its start or venue."""
         old_spec = event.spec
         if spec.payment is None or check_change(old_spec, spec, published=True):
@@ -506,7 +478,7 @@ class EventOperations:
         now_ms = self._clock.now_ms()
         until_ms = min(now_ms + limits.FULL_REFUND_DAYS * limits.DAY_MS, spec.starts_ms())
         moved = spec.starts_ms() != old_spec.starts_ms() or spec.venue != old_spec.venue
-        if not moved or until_ms <= now_ms or not await self._submitter.rules.adopted(partition, VERSION_7):
+        if not moved or until_ms <= now_ms:
             return spec
         if not await self._queries.registrations(Filter(event.id), -1, 1):
             return spec

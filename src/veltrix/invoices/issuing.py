@@ -24,7 +24,6 @@ from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import Invoice, InvoiceWish, PaymentMethod, Registration, RegistrationStatus
-from veltrix.domain.rules_versions import VERSION_7
 from veltrix.domain.statement import order_statement
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_content
 from veltrix.formatting.email_addresses import same_email
@@ -154,7 +153,6 @@ class InvoiceService:
         _validate_buyer(bill, buyer, details, language)
         if details.receipts and bill.is_unpaid:
             raise Problem("receipt_unpaid")
-        await self._submitter.rules.require(bill.entry.partition, VERSION_7)
         person = await self._buyer_in(bill.registration, bill)
         if person is None:
             raise Problem("person_erased")

@@ -15,7 +15,7 @@ from typing import Final
 import msgspec
 from msgspec import UNSET
 
-from veltrix.commands.rules_versions import RulesVersions
+from veltrix.commands.gateway import CommandGateway
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.facts import INVOICE_ISSUED, NumberedFact
@@ -24,7 +24,7 @@ from veltrix.domain.money.invoicing import box_of, is_rebooked, passed_seats
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import Registration
 from veltrix.domain.rules.billing import wished_order
-from veltrix.domain.rules_versions import VERSION_9
+from veltrix.domain.rules.bridge.versions import ORDER_INVOICE_RULES
 from veltrix.invoices.bills import Bill, Bills, orders_of
 from veltrix.invoices.number_prefixes import InvoicePrefixOperations
 from veltrix.jobs.system_commands import SystemCommands
@@ -54,13 +54,13 @@ class InvoiceReconciler:
         self,
         ports: Ports,
         signer: Signer,
-        rules: RulesVersions,
+        gateway: CommandGateway,
         system_commands: SystemCommands,
         bills: Bills,
         prefixes: InvoicePrefixOperations,
     ) -> None:
         self._ports = ports
-        self._rules = rules
+        self._gateway = gateway
         self._commands = system_commands
         self.bills = bills
         self._prefixes = prefixes
@@ -175,7 +175,7 @@ class InvoiceReconciler:
             command = bill.command(wish.prefix, wish.language, wish.box)
         else:
             return self._ports.clock.now_ms() >= bill.asking_ends_ms and not bill.documents
-        await self._rules.require(bill.entry.partition, VERSION_9)
+        await self._gateway.require_rules(bill.entry.partition, ORDER_INVOICE_RULES)
         versions = _versions(bill)
         if _versions(await self._load(check)) != versions:  # the parts were read one after the other
             return False

@@ -138,7 +138,7 @@ class MessageOperations:
         etag=True,
         body=(BodySchema(MessageIn, example=_EXAMPLE),),
         answers={201: _MESSAGE_RESPONSE},
-        problems=("unknown_event", "too_many_messages", "upgrade_in_progress"),
+        problems=("unknown_event", "too_many_messages"),
     )
     async def create(self, request: HttpRequest) -> HttpResponse:
         """Save a message, and schedule it if it has a time."""
@@ -222,7 +222,7 @@ class MessageOperations:
         if_match=True,
         body=(BodySchema(MessageIn, example=_EXAMPLE),),
         answers={200: _MESSAGE_RESPONSE},
-        problems=("unknown_event", "unknown_message", "message_sent", "upgrade_in_progress"),
+        problems=("unknown_event", "unknown_message", "message_sent"),
     )
     async def change(self, request: HttpRequest) -> HttpResponse:
         """Replace a draft or a scheduled message."""
@@ -381,8 +381,6 @@ class MessageOperations:
         body, now_ms = message.body, self._ports.clock.now_ms()
         self._validate(entry.event, body.texts, body.to, *validate_send_time(body.send, entry.event, now_ms))
         await self._sender.past_attendees.load_events(request.organizer_key, entry.event, body.earlier or ())
-        if body.send is not None:
-            await self._submitter.rules.require_ticketing(entry.partition)
         status = MessageStatus.DRAFT if body.send is None else MessageStatus.SCHEDULED
         cancelled = entry.event.status is EventStatus.CANCELLED
         message = msgspec.structs.replace(

@@ -10,7 +10,6 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.commands.event_cache import CachedEvent
-from veltrix.commands.rules_versions import RulesVersions
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
 from veltrix.domain import limits
@@ -18,7 +17,6 @@ from veltrix.domain.commands import RecordPayment, RecordRefund, ReturnMoney, Re
 from veltrix.domain.money.refunds import bought_ms
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import MoneySource, Registration
-from veltrix.domain.rules_versions import MONEY_SOURCES, VERSION_7, VERSION_8
 from veltrix.domain.statement import statement_of
 from veltrix.formatting.formats import local_day
 from veltrix.ports.access import Scope
@@ -86,14 +84,11 @@ def earlier_day(clock: Clock, subject: RegistrationAccess, day: str) -> str:
     return "" if day == today else day
 
 
-async def bank_day(
-    clock: Clock, rules: RulesVersions, entry: CachedEvent, registration: Registration, day: str
-) -> str | UnsetType:
+def bank_day(clock: Clock, entry: CachedEvent, registration: Registration, day: str) -> str | UnsetType:
     """The day on which a bank booked a payment, if that was before today. One before the order is not
-    believed, because spreadsheets mix up days and months. Raises `Problem` upgrade_in_progress."""
+    believed, because spreadsheets mix up days and months."""
     if not _day_at(entry, bought_ms(registration)) <= day < _day_at(entry, clock.now_ms()):
         return UNSET
-    await rules.require(entry.partition, VERSION_8)
     return day
 
 
@@ -164,15 +159,9 @@ class ManualPaymentOperations:
     async def record(self, request: HttpRequest) -> HttpResponse:
         body = await read_payment(request, self._settings.current.body_max_bytes)
         subject = await self._registrations.resolve(request)
-        if body.accept_less:
-            await self._submitter.rules.require(subject.entry.partition, MONEY_SOURCES)
-        await self._submitter.rules.require_ticketing(subject.entry.partition)
         day = "" if body.day is None else earlier_day(self._clock, subject, body.day)
-        if body.day is not None:
-            await self._submitter.rules.require(subject.entry.partition, VERSION_8)
         command = _command_for(subject.registration, body, day)
         if isinstance(command, ReversePayment):
-            await self._submitter.rules.require(subject.entry.partition, VERSION_7)
             await self._check_reversible(request, subject, command, body)
         return await self._registrations.submit_action(request, "payments", subject, command, body)
 
@@ -211,6 +200,5 @@ class ManualPaymentOperations:
     async def decide_refund(self, request: HttpRequest) -> HttpResponse:
         body = await request.json(_return, self._settings.current.body_max_bytes, empty=b"{}")
         subject = await self._registrations.resolve(request)
-        await self._submitter.rules.require(subject.entry.partition, VERSION_7)
         command = ReturnMoney(subject.registration.id, body.percent or UNSET, body.keep or UNSET)
         return await self._registrations.submit_action(request, "money-returns", subject, command, body)

@@ -15,7 +15,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, Command, EndEvent, Envelope, ExpireHold, Remind
 from veltrix.domain.decider import NEWEST_RULES, REMINDING_RULES
 from veltrix.domain.identifiers import command_id
-from veltrix.domain.rules_versions import HOLDS_END_WITH_EVENT
+from veltrix.domain.rules.bridge.versions import HOLDS_END_WITH_EVENT_RULES
 from veltrix.encoding.wire import encode_command
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.logging import get_logger
@@ -134,7 +134,7 @@ class Ticker:
             now_ms,
             limits.DUE_PER_TICK,
             reminders=rules >= REMINDING_RULES,
-            outlasting=rules >= HOLDS_END_WITH_EVENT,
+            outlasting=rules >= HOLDS_END_WITH_EVENT_RULES,
         )
         if not found:  # avoids reading the log when nothing is due
             return 0

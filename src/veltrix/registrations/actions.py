@@ -44,7 +44,7 @@ from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.refunds import may_return_moved
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import ACTIVE, FormerHolder, Registration, RegistrationStatus
-from veltrix.domain.rules_versions import MONEY_SOURCES, VERSION_7
+from veltrix.domain.rules.bridge.versions import HELD_TRANSFER_RULES, TICKETING_RULES
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.formatting.email_addresses import canonical_email, cleaned_email
 from veltrix.ports.access import ApiKey, Scope
@@ -401,7 +401,6 @@ class RegistrationOperations:
     async def choose_addon(self, request: HttpRequest) -> HttpResponse:
         body = await request.json(_addon_decoder, self._settings.current.body_max_bytes)
         subject = await self.resolve(request)
-        await self._submitter.rules.require_ticketing(subject.entry.partition)
         command = ChooseAddOn(subject.registration.id, body.seat, body.category)
         return await self.submit_action(request, "addons", subject, command, body)
 
@@ -420,7 +419,6 @@ class RegistrationOperations:
     async def add_ticket(self, request: HttpRequest) -> HttpResponse:
         body = await request.json(_ticket_decoder, self._settings.current.body_max_bytes)
         subject = await self.resolve(request)
-        await self._submitter.rules.require(subject.entry.partition, VERSION_7)
         command = AddTicket(subject.registration.id, body.category)
         return await self.submit_action(request, "seats", subject, command, body)
 
@@ -493,9 +491,9 @@ class RegistrationOperations:
     async def transfer_splits_off(self, registration: Registration, partition: int) -> bool:
         """Whether a ticket transferred from this registration becomes a registration of its own."""
         if registration.status is RegistrationStatus.HELD:
-            return await self._submitter.rules.adopted(partition, MONEY_SOURCES)
+            return await self._submitter.gateway.has_rules(partition, HELD_TRANSFER_RULES)
         confirmed = registration.status is RegistrationStatus.CONFIRMED
-        return confirmed and await self._submitter.rules.ticketing(partition)
+        return confirmed and await self._submitter.gateway.has_rules(partition, TICKETING_RULES)
 
     @_change_operation(
         "extend",

@@ -24,7 +24,7 @@ from veltrix.domain.event import Form, QuestionScope
 from veltrix.domain.languages import tag_of
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import EncryptedPayload, Registration
-from veltrix.domain.rules_versions import VERSION_7, VERSION_8, VERSION_9
+from veltrix.domain.rules.bridge.versions import GUEST_ADDRESS_RULES, TICKET_CLAIM_RULES
 from veltrix.encoding.encryption import NONCE_BYTES, Attendee, Person, encrypt_person
 from veltrix.encoding.encryption import Answer as FormAnswer
 from veltrix.formatting.email_addresses import canonical_email, cleaned_email, same_email
@@ -233,9 +233,6 @@ class CorrectionOperations:
             and not occurrence.is_active
             and any(map(_has_open_balance, await self._bookings.occurrences_of(subject.registration)))
         )
-        await self._submitter.rules.require(
-            subject.entry.partition, VERSION_9 if in_any_status else VERSION_7
-        )
         person.listed = occurrence.is_event_cancelled  # it gets the new link, and no confirmation
         return Transfer(
             subject.registration.id,
@@ -303,7 +300,7 @@ class CorrectionOperations:
         form, contact = cached_event.event.spec.form, body.contact or ContactChange()
         faults: list[FieldFault] = []
         if old_person is None:
-            await self._submitter.rules.require(cached_event.partition, VERSION_7)
+            await self._submitter.gateway.require_rules(cached_event.partition, TICKET_CLAIM_RULES)
             old_person = Person("", cleaned_email(contact.email or ""), cached_event.event.spec.title.default)
             faults += check_email(
                 "/contact/email", contact.email or "", self._settings.current.private_domains
@@ -355,7 +352,7 @@ class CorrectionOperations:
             raise invalid_body(*faults)
         if same_email(email, old_person.email):
             raise invalid_body(FieldFault("/email", "email_same"))
-        await self._submitter.rules.require(cached_event.partition, VERSION_8)
+        await self._submitter.gateway.require_rules(cached_event.partition, GUEST_ADDRESS_RULES)
         new_person = msgspec.structs.replace(old_person, email=cleaned_email(email))
         version = cached_event.event.spec.form.version
         box = await self._encrypt(new_person, version, subject, request)

@@ -23,7 +23,7 @@ from veltrix.domain.commands import ChosenAddOn, Envelope, Guest, Register
 from veltrix.domain.event import Event, Form
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import InvoiceWish, PaymentMethod, Source
-from veltrix.domain.rules_versions import CHOSEN_PRICES, INVOICES
+from veltrix.domain.rules.bridge.versions import TICKETING_RULES
 from veltrix.encoding.encryption import (
     NONCE_BYTES,
     DateBefore,
@@ -286,7 +286,6 @@ class RegisterHandler:
             register.guests = guests
         await self._add_choices(cached_event, body, register)
         if body.invoice and self._wish is not None:
-            await self._submitter.rules.require(cached_event.partition, INVOICES)
             register.invoice = await self._wish(
                 cached_event, command_id, body, register, locale, dates, instead_of is not None
             )
@@ -330,17 +329,14 @@ class RegisterHandler:
 
     async def _add_choices(self, cached_event: CachedEvent, body: RegisterBody, register: Register) -> None:
         """Copy the buyer's payment method, add-ons and chosen prices to the command."""
-        rules = self._submitter.rules
         if body.payment:
             register.payment = body.payment
         addons = tuple(
             ChosenAddOn(index, key) for index, seat in enumerate(body.seats) for key in seat.addons or ()
         )
         if addons:
-            await rules.require_ticketing(cached_event.partition)
             register.addons = addons
         if any(seat.price_minor is not UNSET for seat in body.seats):
-            await rules.require(cached_event.partition, CHOSEN_PRICES)
             register.prices = tuple(
                 None if seat.price_minor is UNSET else seat.price_minor for seat in body.seats
             )
@@ -365,7 +361,7 @@ class RegisterHandler:
         event_id = cached_event.event.id
         if not any(seat.attendee is not None and seat.attendee.email for seat in body.seats):
             return None
-        if not await self._submitter.rules.ticketing(cached_event.partition):
+        if not await self._submitter.gateway.has_rules(cached_event.partition, TICKETING_RULES):
             return None
         guests: list[Guest | None] = []
         for index, seat in enumerate(body.seats):

@@ -133,7 +133,6 @@ class TransferOfferOperations:
     async def build_offer(self, subject: RegistrationAccess, number: int) -> OfferMade:
         """Sign an offer for the ticket with this number. Raises `Problem` if it cannot be transferred."""
         registration = subject.registration
-        await self._submitter.rules.require_ticketing(subject.entry.partition)
         if subject.link is not None and not subject.entry.event.spec.passing_on:
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
         seat = transferable_seat(registration, number)

@@ -25,7 +25,6 @@ from veltrix.domain import limits
 from veltrix.domain.commands import ReturnMoney
 from veltrix.domain.event import EventSpec, EventStatus, OfSeries, Told
 from veltrix.domain.registration import ACTIVE, Registration
-from veltrix.domain.rules_versions import VERSION_9
 from veltrix.events.copies import shift_event
 from veltrix.jobs.runner import Job, JobContext, JobKind, JobRunner
 from veltrix.ports.access import ApiKey
@@ -361,9 +360,7 @@ class SeriesUpdates:
             return False
         progress.previous_starts = progress.previous_starts or {}
         progress.previous_starts.setdefault(occurrence.event, view.event.spec.starts_local)
-        of_series = OfSeries(
-            params.series, await self._cancellation_kind(occurrence.event, params) if cancels else Told.CHANGE
-        )
+        of_series = OfSeries(params.series, _cancellation_kind(params) if cancels else Told.CHANGE)
         offset = datetime.fromisoformat(occurrence.at) - datetime.fromisoformat(progress.source_at)
         patch = {} if cancels else shifted_fields(progress.source_fields, params.fields, offset)
         if params.full_refund is False:  # by default the API offers a full refund when an event moves
@@ -396,13 +393,6 @@ class SeriesUpdates:
                 context.organizer, params.series, occurrence.number, changed
             )
         return True
-
-    async def _cancellation_kind(self, event: str, params: SeriesUpdateParams) -> Told:
-        """What the combined mail announces: the cancellation, and also refunds if the event's rules version
-        supports that."""
-        partition = (await self._event_cache.find(event)).partition
-        refunds = params.refund and await self._submitter.rules.adopted(partition, VERSION_9)
-        return Told.REFUNDS if refunds else Told.CANCELLATION
 
     async def _cancel(self, context: _Context, occurrence: Occurrence, *, cancelled: bool) -> None:
         """Cancel an occurrence unless it is already `cancelled`, and refund it if requested. Raises
@@ -493,3 +483,8 @@ def _truncate_recurrence(calendar: Recurrence, at: str) -> Recurrence:
     return calendar._replace(
         rule=rule + until, further=tuple(start for start in calendar.further if start < at)
     )
+
+
+def _cancellation_kind(params: SeriesUpdateParams) -> Told:
+    """What the combined mail announces."""
+    return Told.REFUNDS if params.refund else Told.CANCELLATION

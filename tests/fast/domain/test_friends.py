@@ -8,9 +8,9 @@ from msgspec import UNSET
 
 from tests.support.domain.conference import by_contact, by_ticket, conference, of_decision
 from tests.support.domain.partition import sealed, under_rules
+from tests.support.rules_versions import VERSION_7, VERSION_8, VERSION_9
 from veltrix.domain import commands as ask
 from veltrix.domain.notices import NoticeKind, addressees
-from veltrix.domain.rules_versions import VERSION_7, VERSION_8, VERSION_9
 
 
 @pytest.mark.parametrize(

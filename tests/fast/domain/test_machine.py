@@ -16,6 +16,7 @@ from tests.support.domain.asking import CODE_NAMES, CODES, Asker, Intent, any_in
 from tests.support.domain.naive import Claim, Happening, Naive
 from tests.support.domain.naive_ticketing import NaiveTicketing, used, waiters
 from tests.support.domain.partition import under_rules
+from tests.support.rules_versions import TICKETING
 from veltrix.domain import limits
 from veltrix.domain.codes import times_used
 from veltrix.domain.commands import CreateEvent, Envelope, OpenEvent
@@ -24,7 +25,6 @@ from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import Registration, RegistrationStatus
 from veltrix.domain.rules.legacy import limits as legacy_limits
-from veltrix.domain.rules_versions import TICKETING
 from veltrix.domain.state import EventState, PartitionState, evolve
 from veltrix.domain.waitlist import addon_key
 

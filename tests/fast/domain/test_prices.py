@@ -8,12 +8,12 @@ import pytest
 
 from tests.support.domain.conference import of_decision
 from tests.support.domain.partition import Partition, category, event_spec, under_rules
+from tests.support.rules_versions import CHOSEN_PRICES
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.event import AccessCode, Discount, DiscountKind, EventSpec, PaymentTerms
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules_versions import CHOSEN_PRICES
 
 HALF = AccessCode("half", discount=Discount(DiscountKind.PERCENT, 5_000), locks=False)
 STAFF = AccessCode("staff", categories=("crew",), locks=False)

@@ -26,6 +26,7 @@ from tests.support.domain.partition import (
     under_rules,
     with_capacity,
 )
+from tests.support.rules_versions import TICKETING
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import Judgement
@@ -51,7 +52,6 @@ from veltrix.domain.registration import (
     RegistrationStatus,
     Seat,
 )
-from veltrix.domain.rules_versions import TICKETING
 
 
 @pytest.fixture

@@ -398,7 +398,7 @@ async def test_a_ticket_that_older_rules_charged_twice_is_corrected_after_the_up
         base, now_ms = house.service.base, house.clock.now_ms
         adopt = Envelope("cmd_" + "9" * 32, "", "", AdoptRules(9), Actor.SYSTEM, now_ms(), "")
         await base.submitter.gateway.append_and_wait(adopt, 0, limits.WAIT_MAX_S, "")
-        await base.submitter.rules.require(0, 9)
+        await base.submitter.gateway.require_rules(0, 9)
 
         async def totals():
             found = (await house.organizer.get(f"/v1/registrations/{registration}/invoices")).json()["items"]

@@ -7,9 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from tests.support.messaging.office import NOW, WORDS, Office, an_office
-from veltrix.commands import rules_versions
 from veltrix.domain import limits
-from veltrix.domain.rules_versions import TICKETING
 from veltrix.jobs.runner import JobRunner
 from veltrix.ports.errors import Unavailable
 
@@ -239,22 +237,6 @@ async def test_a_repeated_request_writes_one_message():
         assert other.json()["type"].endswith("key_reused")
         await office.ended(made[0].json()["message"]["id"])
         assert office.told().keys() == {"ada"}
-
-
-async def test_nothing_is_sent_while_older_processes_run(monkeypatch):
-    """Notification of the last release cannot read messages. A draft can be saved all the same."""
-    async with an_office(sending=False) as office:
-        rules = office.house.service.base.submitter.rules
-
-        async def older(partition):
-            rules._versions[partition] = TICKETING - 1
-
-        monkeypatch.setattr(rules, "_versions", {})
-        monkeypatch.setattr(rules, "_read", older)
-        monkeypatch.setattr(rules_versions, "_FIRST_START_S", 0)
-        assert (await office.write(503, send=NOW))["type"].endswith("upgrade_in_progress")
-        await office.write()
-        assert await office.house.notification_settings.actions(0, 10) == []
 
 
 async def test_a_message_goes_on_where_it_was(monkeypatch):

@@ -11,6 +11,7 @@ import pytest
 
 from tests.support.notification.mails import ParsedMail, opened
 from tests.support.notification.stage import ORGANIZER, SIGNER, Stage, address_of, event_spec, person_of, text
+from tests.support.rules_versions import TICKETING, VERSION_7, VERSION_8
 from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain.account import RefundStatus
 from veltrix.domain.codes import find_code
@@ -50,7 +51,6 @@ from veltrix.domain.event import (
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.money.payment_reference import payment_reference, transfer_code
 from veltrix.domain.registration import MoneySource, PaymentMethod, Registration
-from veltrix.domain.rules_versions import TICKETING, VERSION_7, VERSION_8
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.qr_codes import qr_code
 from veltrix.notification.admin_actions import AdminActionRunner

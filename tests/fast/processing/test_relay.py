@@ -13,11 +13,11 @@ from hypothesis import strategies as st
 
 from tests.support.domain.partition import event_spec
 from tests.support.processing.bench import Bench
+from tests.support.rules_versions import TICKETING
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.registration import EncryptedPayload
-from veltrix.domain.rules_versions import TICKETING
 from veltrix.ports.errors import Fenced, OutcomeUnknown, Unavailable
 from veltrix.ports.ledger import Term
 from veltrix.processing.processor import Processor

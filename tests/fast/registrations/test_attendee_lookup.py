@@ -14,15 +14,14 @@ import pytest
 
 from tests.support.house import House, a_house, person, strong_key
 from tests.support.registrations.erasure import erase, readable
-from veltrix.domain.decider import ATTENDEES_RULES
-from veltrix.domain.rules_versions import TICKETING
+from tests.support.rules_versions import TICKETING
 from veltrix.ops.audit import audit
 
 GINA = {"name": "Gina Guest", "email": "gina@example.org"}
 HUGO = {"name": "Hugo Guest", "email": "hugo@example.org"}
 
 
-@pytest.fixture(params=[ATTENDEES_RULES, TICKETING])
+@pytest.fixture(params=[TICKETING - 1, TICKETING])
 async def house(request: pytest.FixtureRequest) -> AsyncIterator[House]:
     """A house in which guests are part of the contact's data, and one in which they have their own."""
     async with a_house(rules_version=request.param) as opened:

@@ -20,6 +20,8 @@ from tests.support.released.rules_replay import (
 )
 from veltrix.domain.commands import KIND_OF
 from veltrix.domain.decider import NEWEST_RULES, RULES
+from veltrix.domain.rules.bridge.versions import oldest_rules_for
+from veltrix.encoding.wire import decode_command
 
 NEWEST_RELEASED_RULES = 10
 RELEASED_RULES = range(1, NEWEST_RELEASED_RULES + 1)
@@ -66,6 +68,21 @@ def test_every_command_of_a_version_is_accepted_in_its_recording(recording: Reco
         if decision["outcome"] == "accepted" and decision["rules_version"] == recording.rules_version
     }
     assert accepted_kinds == {KIND_OF[command] for command in RULES[recording.rules_version].steps}
+
+
+def test_no_simulated_command_needs_newer_rules_than_accepted_it(recording: Recording):
+    """The gateway would append them all. Other logs deliberately give old rules fields that they ignore."""
+    accepted = [
+        (decode_command(step.record.encode("latin-1")), step.result.decision["rules_version"])
+        for log in recording.logs
+        if log.source.startswith("simulator")
+        for step in log.steps
+        if step.result.decision["outcome"] == "accepted"
+    ]
+    assert accepted
+    assert {
+        envelope.kind for envelope, version in accepted if oldest_rules_for(envelope.body) > version
+    } == set()
 
 
 def test_a_different_decision_is_reported(short_log: RecordedLog):

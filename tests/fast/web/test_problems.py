@@ -13,7 +13,6 @@ import pytest
 from tests.support.house import EVENT, House, a_house, person, quick, strong_key
 from tests.support.payments.refund_files import IBAN, Office
 from tests.support.payments.transfers import TERMS, begin_bank_refund
-from veltrix.commands import rules_versions
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
@@ -242,15 +241,11 @@ async def address_link_over(house):
 
 
 async def upgrade_in_progress(house):
-    rules = house.service.base.submitter.rules
-
-    async def older(partition):
-        rules._versions[partition] = 3
-
-    rules._read, rules._versions = older, {}
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(rules_versions, "_FIRST_START_S", 0)
-        return await post(house.organizer, "/v1/events", **EVENT, payment={"at_door": True})
+    async with a_house(rules_version=3) as pinned:
+        pinned.organizer.headers["accept-language"] = house.organizer.headers["accept-language"]
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
+            return await post(pinned.organizer, "/v1/events", **EVENT, payment={"at_door": True})
 
 
 async def already_registered(house):

@@ -8,6 +8,7 @@ from typing import Any
 from tests.support.conformance.adapters import WholeLedger
 from tests.support.conformance.batches import CommandGateway, gateway
 from tests.support.domain.partition import category, event_spec, sealed
+from tests.support.rules_versions import TICKETING
 from veltrix.domain.commands import (
     AdoptRules,
     ChosenAddOn,
@@ -16,7 +17,6 @@ from veltrix.domain.commands import (
 )
 from veltrix.domain.event import EventSpec, PoolSpec, Waitlist
 from veltrix.domain.registration import Registration
-from veltrix.domain.rules_versions import TICKETING
 
 
 def conference(**changes: Any) -> EventSpec:

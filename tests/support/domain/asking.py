@@ -15,6 +15,7 @@ from typing import Any
 from msgspec import UNSET, UnsetType
 
 from tests.support.domain.partition import NOW_MS, Partition, category, event_spec, sealed, text
+from tests.support.rules_versions import CHOSEN_PRICES, TICKETING
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor, Command, Envelope
 from veltrix.domain.event import (
@@ -33,7 +34,6 @@ from veltrix.domain.event import (
     Window,
 )
 from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
-from veltrix.domain.rules_versions import CHOSEN_PRICES, TICKETING
 
 CATEGORIES: dict[str, tuple[str, ...]] = {
     "std": ("main",),

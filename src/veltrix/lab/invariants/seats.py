@@ -17,7 +17,7 @@ from msgspec import UNSET
 from veltrix.domain.event import Event, EventStatus, WaitlistMode
 from veltrix.domain.facts import LATE_PAYMENT, Fact, FactKind, NumberedFact
 from veltrix.domain.registration import ACTIVE, SEATED, AddOnStatus, Registration, RegistrationStatus, Seat
-from veltrix.domain.rules_versions import TICKETING
+from veltrix.domain.rules.bridge.versions import TICKETING_RULES
 from veltrix.lab.invariants.tickets import CodeUses, wrong_tickets
 
 _WAITS: Final = RegistrationStatus.WAITLISTED
@@ -347,7 +347,7 @@ def _overtaken(model: _EventModel, need: _Need) -> str | None:
     """Return who waits and should have these places before a newcomer, if anybody."""
     strict = _is_strict(model)
     for other in model.waiting.values():
-        if model.rules < TICKETING:
+        if model.rules < TICKETING_RULES:
             if _overlap(other.need, need) if strict else model.fits(other.need):
                 return other.registration
         elif _overlap(other.need, need) and (
@@ -404,12 +404,12 @@ def _is_strict(model: _EventModel) -> bool:
 
 def _is_behind(model: _EventModel, waiter: _Waiter) -> bool:
     """Return whether somebody who came earlier has a claim to one of the same pools, in a strict event. Since
-    `TICKETING` only to pools that are short for them."""
+    `TICKETING_RULES` only to pools that are short for them."""
     return _is_strict(model) and any(
         other.arrival < waiter.arrival
         and (
             _overlap(other.need, waiter.need)
-            if model.rules < TICKETING
+            if model.rules < TICKETING_RULES
             else _is_short(model, other.need, waiter.need)
         )
         for other in model.waiting.values()

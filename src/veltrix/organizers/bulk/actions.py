@@ -17,14 +17,14 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.commands.event_cache import CachedEvent, EventCache
-from veltrix.commands.rules_versions import RulesVersions
+from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
+from veltrix.domain.commands import ReturnMoney
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
-from veltrix.domain.rules_versions import VERSION_7
 from veltrix.domain.statement import granted_refund_minor, statement_of
 from veltrix.events.operations import load_own_event
 from veltrix.jobs.api_requests import JobApiClient
@@ -177,7 +177,7 @@ class BulkActionOperations:
         settings: LiveSettings,
         signer: Signer,
         event_cache: EventCache,
-        rules: RulesVersions,
+        gateway: CommandGateway,
         notification: NotificationPorts | None,
         jobs: JobRunner,
         job_kind: JobKind[ActionParams, ActionProgress],
@@ -185,7 +185,7 @@ class BulkActionOperations:
         self._settings = settings
         self._signer = signer
         self._event_cache = event_cache
-        self._rules = rules
+        self._gateway = gateway
         self._notification = notification
         self._jobs = jobs
         self._job_kind = job_kind
@@ -223,9 +223,7 @@ class BulkActionOperations:
         if body.action is Action.RETURN_PART and body.percent is None:
             raise invalid_body(FieldFault("/percent", "missing"))
         if body.action in _REFUND_ACTIONS:
-            await self._rules.require(entry.partition, VERSION_7)
-        if body.action is Action.SEND_TICKETS:
-            await self._rules.require_ticketing(entry.partition)
+            await self._gateway.require_rules_for(entry.partition, ReturnMoney(registration=""))
         started = await self._jobs.start(
             key, self._job_kind, ActionParams(**msgspec.structs.asdict(body)),
             event=entry.event.id, once=request.idempotency_key() or "", language=request.language,

@@ -30,7 +30,6 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, Form, QuestionKind
 from veltrix.domain.outcomes import KEY_SEPARATOR
 from veltrix.domain.registration import EncryptedPayload, Registration
-from veltrix.domain.rules_versions import VERSION_7
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.encoding.wire import WireError, decode_command
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
@@ -146,7 +145,6 @@ class AnswerRetention:
         due_ms = answers_expire_ms(entry.event)
         if due_ms is None or due_ms > self._ports.clock.now_ms():
             return None  # the organizer has changed the event meanwhile
-        await self._submitter.rules.require(entry.partition, VERSION_7)
         queries = self._ports.queries
         page = await queries.registrations(Filter(context.event), progress.last_arrival, limits.JOB_CHUNK)
         if page:

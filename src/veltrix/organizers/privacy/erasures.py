@@ -31,7 +31,6 @@ from veltrix.domain.commands import (
     RemoveAttendee,
 )
 from veltrix.domain.credentials import Signer
-from veltrix.domain.decider import ATTENDEES_RULES
 from veltrix.domain.event import Event
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import REGISTRATION, is_id
@@ -273,7 +272,6 @@ class ErasureOperations:
             first = end
             if not search.keys_to_attribute:
                 return search.person
-            await self._check_rules(entry.partition)
             await self._commands.wait_until_decided(entry.partition, end)
             # A lagging replica would show no registration for a key, and the contact's data would be lost.
             await self._ports.queries.barrier()
@@ -287,11 +285,6 @@ class ErasureOperations:
                 if await self._commands.submit_all(entry, commands, trace):
                     return search.person
         raise Problem("unavailable").retry_after(1)  # the data kept changing
-
-    async def _check_rules(self, partition: int) -> None:
-        head = await self._ports.queries.head(partition)
-        if head is None or head.rules_version < ATTENDEES_RULES:  # during an upgrade
-            raise Problem("unavailable").retry_after(60)
 
     async def _scan_log(self, entry: CachedEvent, first: int, end: int, search: _KeySearch) -> None:
         """Search the event's commands between two log offsets for the person's data."""

@@ -171,7 +171,7 @@ class StatementImporter:
             return
         report.result = "recorded"
         if updated is not None:
-            event = (await self._recorder.require_rules(updated.event)).event
+            event = await self._recorder.find_event(updated.event)
             report.status = updated.status.value
             report.balance = balance_out(updated, statement_of(event, updated))
 

@@ -11,10 +11,10 @@ from veltrix.commands.gateway import CommandGateway, DecidedCommand, QueuedComma
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Command, Envelope, QuestionPayment, RecordPayment
+from veltrix.domain.event import Event
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import MoneySource, Registration
-from veltrix.domain.rules_versions import MONEY_SOURCES
 from veltrix.payments.bank.booking_payments import BookingTransferAllocator
 from veltrix.payments.bank.refund_accounts import RefundAccounts
 from veltrix.payments.bank.unmatched_payments import BankPayerDetails, Part
@@ -43,11 +43,13 @@ class BankTransferRecorder:
         self._allocator = allocator
         self._refund_accounts = refund_accounts
 
-    async def require_rules(self, event: str) -> CachedEvent:
-        """The event, if bank transfers can be recorded for it. Raises `Problem` upgrade_in_progress."""
-        entry = await self._event_cache.find(event)
-        await self._submitter.rules.require(entry.partition, MONEY_SOURCES)
-        return entry
+    async def require_rules(self, event: str) -> None:
+        """Raise `Problem` upgrade_in_progress unless bank statements can be imported for the event."""
+        partition = (await self._event_cache.find(event)).partition
+        await self._submitter.gateway.require_rules_for(partition, QuestionPayment("", ""))
+
+    async def find_event(self, event: str) -> Event:
+        return (await self._event_cache.find(event)).event
 
     async def record(
         self,
@@ -60,10 +62,8 @@ class BankTransferRecorder:
     ) -> Registration | None:
         """Record a payment under the command id `identity`, and remember the payer's account for refunds.
         Returns the registration afterwards. Raises `Problem`, also if the payment is refused."""
-        key, entry = request.organizer_key, await self.require_rules(registration.event)
-        command = replace(
-            command, day=await bank_day(self._clock, self._submitter.rules, entry, registration, day)
-        )
+        key, entry = request.organizer_key, await self._event_cache.find(registration.event)
+        command = replace(command, day=bank_day(self._clock, entry, registration, day))
         account = None if payer is None else BankAccount(payer.name, "".join(payer.account.split()).upper())
         if account is not None and (
             order := await self._refund_accounts.previous_payer(registration, account.iban)
@@ -89,7 +89,7 @@ class BankTransferRecorder:
         for part in parts:
             if (registration := await self._queries.registration(part.registration)) is None:
                 continue
-            entry = await self.require_rules(registration.event)
+            entry = await self._event_cache.find(registration.event)
             identity = command_id(
                 (
                     entry.event.organizer,

@@ -324,7 +324,7 @@ class UnmatchedPaymentOperations:
             current = await self._current(scope, registration_id) if in_scope else None
             if current is None or current.id in parts:
                 raise invalid_body(FieldFault(f"/parts/{index}/registration", "no_registration"))
-            currency = currency_of((await self._recorder.require_rules(current.event)).event)
+            currency = currency_of(await self._recorder.find_event(current.event))
             if currency != question.currency:
                 raise invalid_body(FieldFault(f"/parts/{index}/registration", "no_registration"))
             parts[current.id] = Part(current.id, amount_minor)

@@ -43,7 +43,6 @@ from veltrix.domain.money.course_fees import never_paid_minor
 from veltrix.domain.money.orders import payment_id
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import MoneySource, Registration, RegistrationStatus
-from veltrix.domain.rules_versions import VERSION_10
 from veltrix.jobs.runner import Job, JobContext, JobKind, JobRunner, JobStatus
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.queries import Queries
@@ -337,7 +336,6 @@ class BookingActions:
         step is retried."""
         job, params = context.job, context.params
         entry = await self._event_cache.latest(registration.event)
-        await self._submitter.rules.require(entry.partition, VERSION_10)
         by_registrant = _is_by_registrant(params)
         actor = Actor.REGISTRANT if by_registrant else Actor.ORGANIZER
         request = RequestIdentity(_ROUTE, job.by, f"{context.id}/{name}", generated_key=False, actor=actor)

@@ -27,7 +27,6 @@ from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import Registration, RegistrationStatus
 from veltrix.domain.rules.billing import open_invoice
 from veltrix.domain.rules.events import has_passed
-from veltrix.domain.rules_versions import VERSION_9
 from veltrix.domain.statement import order_statement
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.formatting.email_addresses import canonical_email, same_email
@@ -220,7 +219,6 @@ class EmailSync:
         changed meanwhile or the command is not decided yet, so that the step is retried."""
         registration, by_registrant = buyer.registration, context.params.by_registrant
         entry = await self._event_cache.latest(registration.event)
-        await self._submitter.rules.require(entry.partition, VERSION_9)
         name = f"{context.id}/{registration.id}/{registration.version}"
         actor = Actor.REGISTRANT if by_registrant else Actor.ORGANIZER
         request = RequestIdentity(_ROUTE, context.job.by, name, generated_key=False, actor=actor)

@@ -20,7 +20,6 @@ from veltrix.domain.commands import Envelope, Register
 from veltrix.domain.event import EventSpec
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.registration import PaymentMethod, RegistrationStatus, Source
-from veltrix.domain.rules_versions import BOOKINGS, COURSE_BY_TRANSFER, VERSION_8
 from veltrix.formatting.formats import format_local_datetime
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
@@ -172,6 +171,8 @@ class BookingOperations:
                 for index, entry in enumerate(entries)
             ]
             await self._set_refund_lead_times(entries, envelopes)
+            for entry, envelope in zip(entries, envelopes, strict=True):
+                await self._submitter.gateway.require_rules_for(entry.partition, envelope.body)
             record = await self._coordinator.start(organizer, booking_id, envelopes)
         else:
             record = await self._coordinator.advance(existing)
@@ -191,7 +192,6 @@ class BookingOperations:
                 if not await self._series_reader.is_sold_individually(entry.event):
                     first_ms[spec.series.id] = spec.starts_ms()
                 continue
-            await self._submitter.rules.require(entry.partition, VERSION_8)
             assert isinstance(envelope.body, Register)
             envelope.body.lead_ms = spec.starts_ms() - first_ms[spec.series.id]
 
@@ -282,10 +282,8 @@ class BookingOperations:
             dates=len(body.dates),
         )
         assert isinstance(envelope.body, Register)
-        await self._submitter.rules.require(entry.partition, BOOKINGS)
         envelope.body.booking = booking_id
         if is_course and method is PaymentMethod.TRANSFER and request.key is None:
-            await self._submitter.rules.require(entry.partition, COURSE_BY_TRANSFER)
             envelope.body.course = True
         envelope.fingerprint = entry.hashes.request(canonical_json(register_body) + booking_id.encode())
         return envelope

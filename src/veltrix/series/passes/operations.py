@@ -25,7 +25,6 @@ from veltrix.domain.passes import (
     withdrawal_ends_ms,
 )
 from veltrix.domain.registration import Registration, RegistrationStatus
-from veltrix.domain.rules_versions import CARDS, VERSION_8
 from veltrix.ports.access import Scope
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
@@ -232,7 +231,6 @@ class PassOperations:
         until_ms = None if body.valid_until is None else parse_instant(body.valid_until)
         if body.valid_until is not None and until_ms is None:
             raise invalid_body(FieldFault("/valid_until", "no_time"))
-        await self._submitter.rules.require(subject.entry.partition, CARDS)
         command = CorrectCard(subject.registration.id, body.more, until_ms)
         return await self._registrations.submit_action(request, "card", subject, command, body)
 
@@ -266,7 +264,6 @@ class PassOperations:
     async def build_withdrawal(self, subject: RegistrationAccess) -> Withdraw:
         """Build the command that withdraws from the purchase of a pass. Raises `Problem`."""
         checked_in = await self.visits.checked_in_early(subject.entry.event.organizer, subject.registration)
-        await self._submitter.rules.require(subject.entry.partition, VERSION_8)
         return Withdraw(subject.registration.id, checked_in or UNSET)
 
     async def pass_out(self, subject: RegistrationAccess) -> CardOut:

@@ -30,7 +30,6 @@ from veltrix.domain.identifiers import REGISTRATION, command_id, received_id
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.domain.passes import cards_of, has_visit, pass_ids, state_of
 from veltrix.domain.registration import ACTIVE, CardVisit, Registration, RegistrationStatus, Source
-from veltrix.domain.rules_versions import CARDS
 from veltrix.encoding.encryption import Answer, Person
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.observability.logging import get_logger
@@ -174,9 +173,8 @@ class PassVisits:
         existing = await self.records.get(organizer, visit_id)
         if existing is not None:
             return await self.advance(existing) if existing.value.stage is VisitStage.TAKING else existing
-        for entry in (sale, occurrence):
-            await self._submitter.rules.require(entry.partition, CARDS)
         envelope = await self._build_envelope(request, visit_pass, sale, occurrence, person, visit_id)
+        await self._submitter.gateway.require_rules_for(occurrence.partition, envelope.body)
         visit = Visit(
             visit_pass.id, sale.event.id, occurrence.event.id, occurrence.event.spec.starts_ms(), envelope.id
         )

@@ -27,8 +27,8 @@ from veltrix.domain.registration import (
     RegistrationStatus,
     Source,
 )
+from veltrix.domain.rules.bridge.versions import REBOOKING_RULES
 from veltrix.domain.rules.lookup import addon_seats
-from veltrix.domain.rules_versions import VERSION_10
 from veltrix.domain.statement import if_rebooked, statement_of
 from veltrix.encoding.encryption import DateBefore, EntryBefore, Person
 from veltrix.jobs.runner import AnyJobContext
@@ -156,7 +156,7 @@ class Replacements:
         person = decrypted.person
         if person is None:
             raise Problem("person_erased")
-        await self._submitter.rules.require(target.partition, VERSION_10)
+        await self._submitter.gateway.require_rules(target.partition, REBOOKING_RULES)
         old_event = (await self._event_cache.latest(old.event)).event
         body = _request_body(old, decrypted, person, old_event.spec)
         if buyer is not None:

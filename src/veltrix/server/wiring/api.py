@@ -417,7 +417,7 @@ def _jobs(base: Foundation, features: Features) -> list[object]:
             base.settings,
             base.signer,
             base.event_cache,
-            base.submitter.rules,
+            base.submitter.gateway,
             base.notification,
             jobs.runner,
             bulk.actions.job_kind,

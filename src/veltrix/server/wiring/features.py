@@ -355,12 +355,7 @@ class BulkParts:
         notification, runner = base.notification, jobs.runner
         send_tickets = None
         if notification is not None:
-            send_tickets = partial(
-                queue_ticket_resend,
-                base.ports.clock,
-                base.submitter.rules,
-                notification.notification_settings,
-            )
+            send_tickets = partial(queue_ticket_resend, base.ports.clock, notification.notification_settings)
         self.reports = JobReports(base.ports, base.signer, runner, base.isolation)
         self.actions = BulkActions(
             base.ports,

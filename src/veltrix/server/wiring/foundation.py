@@ -15,7 +15,6 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.intake import DemandEstimator
 from veltrix.commands.key_reserve import KeyReserve
-from veltrix.commands.rules_versions import RulesVersions
 from veltrix.commands.service_state import ServiceState
 from veltrix.commands.settings import LiveSettings, Settings
 from veltrix.commands.submitter import CommandSubmitter, RandomBytes
@@ -121,7 +120,7 @@ class Billing:
         self.prefixes = InvoicePrefixOperations(ports, settings, signer, event_cache)
         self.bills = Bills(OrderFinder(ports, signer, event_cache), submitter.gateway)
         self.reconciler = InvoiceReconciler(
-            ports, signer, submitter.rules, system_commands, self.bills, self.prefixes
+            ports, signer, submitter.gateway, system_commands, self.bills, self.prefixes
         )
         self.cancelled_events = CancelledEvents(
             ports, signer, event_cache, submitter.gateway, system_commands, self.reconciler
@@ -221,7 +220,6 @@ class Foundation:
         )
         return CommandSubmitter(
             gateway,
-            RulesVersions(ports.queries, ports.clock),
             reserve,
             RandomBytes(ports.entropy),
             Announcer(RefundChecks(self.stores.payments, ports.clock), self.stores.visits),

@@ -170,7 +170,6 @@ def _registration_pages(
             base.ports.clock,
             base.settings,
             base.signer,
-            base.submitter.rules,
             pages,
             actions,
             payments,
@@ -292,7 +291,7 @@ def preference_pages(base: Foundation, features: Features, pages: Pages) -> list
         return []
     actions, hashes = features.registrations.actions, AddressHashes.from_secret(base.signer.secret)
     resending = ResendTicketsOperations(
-        base.ports.clock, base.settings, base.event_cache, base.submitter.rules, notification, pages, actions
+        base.ports.clock, base.settings, base.event_cache, notification, pages, actions
     )
     return [
         MailPreferencePages(

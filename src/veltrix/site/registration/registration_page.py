@@ -15,7 +15,6 @@ from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import BookingLookup
 from veltrix.commands.feature_interfaces import OnlineSales
-from veltrix.commands.rules_versions import RulesVersions
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.waitlist_positions import WaitlistPositions
 from veltrix.domain.commands import Cancel, ChooseAddOn, Command, ConfirmHold
@@ -237,7 +236,6 @@ class RegistrationPages:
         clock: Clock,
         settings: LiveSettings,
         signer: Signer,
-        rules: RulesVersions,
         pages: Pages,
         registrations: RegistrationOperations,
         payments: OnlinePayments,
@@ -245,7 +243,6 @@ class RegistrationPages:
     ) -> None:
         self._clock = clock
         self._settings = settings
-        self._rules = rules
         self._pages = pages
         self._registrations = registrations
         self._recent_cookie = RecentRegistrationCookie(signer)
@@ -321,8 +318,6 @@ class RegistrationPages:
     ) -> HttpResponse:
         """Submit a form's command and redirect, or show the page with the problem."""
         try:
-            if isinstance(command, ChooseAddOn):
-                await self._rules.require_ticketing(subject.entry.partition)
             content = str(parse_seat_number(values))
             if isinstance(command, ChooseAddOn):
                 content += f" {command.category}"

@@ -14,7 +14,6 @@ from veltrix.domain.commands import ReturnMoney
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import EventStatus
 from veltrix.domain.registration import ACTIVE
-from veltrix.domain.rules_versions import VERSION_7
 from veltrix.domain.statement import if_decided, statement_of
 from veltrix.formatting.formats import amount, format_local_datetime, format_short_weekday_instant
 from veltrix.jobs.system_commands import SystemCommands
@@ -173,7 +172,6 @@ class RebookingPages:
         registration, done = subject.registration, ""
         if await self._part.claim_minor(subject):
             command, name = ReturnMoney(registration.id), f"{registration.id}/{registration.version}"
-            await self._submitter.rules.require(subject.entry.partition, VERSION_7)
             await self._submitter.announcer.announce(subject.entry.event.organizer, registration, command)
             if await self._system_commands.submit_named(subject.entry, command, "money back", name) is None:
                 done = "&done=pending"

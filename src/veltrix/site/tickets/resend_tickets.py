@@ -12,7 +12,6 @@ from typing import Final
 import msgspec
 
 from veltrix.commands.event_cache import CachedEvent, EventCache
-from veltrix.commands.rules_versions import RulesVersions
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.event import EventStatus
@@ -44,14 +43,10 @@ TICKETS_DECODER: Final = msgspec.json.Decoder(TicketsBody)
 
 
 async def queue_ticket_resend(
-    clock: Clock, rules: RulesVersions, store: AdminActions, entry: CachedEvent, requests: Mapping[str, str]
+    clock: Clock, store: AdminActions, entry: CachedEvent, requests: Mapping[str, str]
 ) -> None:
     """Queue admin actions that resend tickets. `requests` maps each person (a keyed hash) to an idempotency
-    key; repeating a key does nothing.
-
-    Raises `Problem` upgrade_in_progress: processes of an earlier release cannot read this admin action.
-    """
-    await rules.require_ticketing(entry.partition)
+    key; repeating a key does nothing."""
     event, now_ms = entry.event, clock.now_ms()
     notice_filter = Wanted(event=event.id)
     await store.add_actions(
@@ -71,7 +66,6 @@ class ResendTicketsOperations:
         clock: Clock,
         settings: LiveSettings,
         event_cache: EventCache,
-        rules: RulesVersions,
         notification_ports: NotificationPorts,
         pages: Pages,
         registrations: RegistrationOperations,
@@ -79,7 +73,6 @@ class ResendTicketsOperations:
         self._clock = clock
         self._settings = settings
         self._event_cache = event_cache
-        self._rules = rules
         self._registrations = registrations
         self._settings_store = notification_ports.notification_settings
         self._pages = pages
@@ -102,9 +95,7 @@ class ResendTicketsOperations:
             sent=lenient_query(request.scope).get("done") == "sent",
         )
 
-    @html_page(
-        "POST", "/tickets/{event}", "ticketsForm", Audience.EVERYBODY, "unknown_event", "upgrade_in_progress"
-    )
+    @html_page("POST", "/tickets/{event}", "ticketsForm", Audience.EVERYBODY, "unknown_event")
     async def send_from_page(self, request: HttpRequest) -> HttpResponse:
         require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
         values = read_form(await request.body(self._settings.current.body_max_bytes))
@@ -128,7 +119,7 @@ class ResendTicketsOperations:
         open_to=Audience.EVERYBODY,
         body=(BodySchema(TicketsBody, example={"email": "ada@example.org"}),),
         answers={204: None},
-        problems=("unknown_event", "too_many_requests", "upgrade_in_progress"),
+        problems=("unknown_event", "too_many_requests"),
     )
     async def send(self, request: HttpRequest) -> HttpResponse:
         body = await request.json(TICKETS_DECODER, self._settings.current.body_max_bytes)
@@ -145,7 +136,7 @@ class ResendTicketsOperations:
         scope=Scope.WRITE,
         keyed=True,
         answers={204: None},
-        problems=(*BY_REF, "organizers_only", "upgrade_in_progress"),
+        problems=(*BY_REF, "organizers_only"),
     )
     async def send_for_registration(self, request: HttpRequest) -> HttpResponse:
         """Resend the tickets of a registration's contact, once for each Idempotency-Key."""
@@ -156,9 +147,7 @@ class ResendTicketsOperations:
             f"tickets {subject.registration.id} {request_identity.credential} {request_identity.key}"
         )
         person = subject.registration.person
-        await queue_ticket_resend(
-            self._clock, self._rules, self._settings_store, subject.entry, {person: idempotency_key}
-        )
+        await queue_ticket_resend(self._clock, self._settings_store, subject.entry, {person: idempotency_key})
         return HttpResponse(204)
 
     async def _load_event(self, request: HttpRequest) -> CachedEvent:
@@ -183,9 +172,7 @@ class ResendTicketsOperations:
         of the address."""
         period = self._clock.now_ms() // 1000 // limits.TICKETS_AGAIN_S
         idempotency_key = f"tickets {entry.event.id} {person} {period}"
-        await queue_ticket_resend(
-            self._clock, self._rules, self._settings_store, entry, {person: idempotency_key}
-        )
+        await queue_ticket_resend(self._clock, self._settings_store, entry, {person: idempotency_key})
 
     def _render(
         self,

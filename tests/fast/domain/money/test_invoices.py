@@ -16,6 +16,7 @@ from msgspec import UNSET
 from tests.support.domain.asking import Asker, any_intent, any_spec
 from tests.support.domain.conference import TRANSFER, by_contact
 from tests.support.domain.partition import Partition, category, event_spec, sealed, text, under_rules
+from tests.support.rules_versions import VERSION_7, VERSION_8, VERSION_9
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
@@ -43,7 +44,6 @@ from veltrix.domain.registration import (
     RegistrationStatus,
 )
 from veltrix.domain.rules.billing import invoiced_orders, invoices_of, open_invoice
-from veltrix.domain.rules_versions import VERSION_7, VERSION_8, VERSION_9
 from veltrix.domain.statement import statement_of
 from veltrix.invoices.content import title_of
 

@@ -20,6 +20,7 @@ from tests.support.domain.conference import (
 )
 from tests.support.domain.partition import Partition, kinds, sealed, under_rules
 from tests.support.domain.refunds import held_money
+from tests.support.rules_versions import MONEY_SOURCES
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import NEWEST_RULES, Judgement
@@ -34,7 +35,6 @@ from veltrix.domain.registration import (
     Registration,
     RegistrationStatus,
 )
-from veltrix.domain.rules_versions import MONEY_SOURCES
 
 CONFIRMED, HELD, EXPIRED = (
     RegistrationStatus.CONFIRMED,

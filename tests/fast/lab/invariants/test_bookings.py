@@ -3,10 +3,10 @@
 from dataclasses import replace
 
 from tests.support.domain.partition import event_spec, under_rules
+from tests.support.rules_versions import BOOKINGS
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.rules_versions import BOOKINGS
 from veltrix.lab.invariants.bookings import check_bookings
 
 

@@ -4,12 +4,12 @@ from dataclasses import replace
 
 from tests.support.domain.conference import of_decision
 from tests.support.domain.partition import category, event_spec, under_rules
+from tests.support.rules_versions import CARDS
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
 from veltrix.domain.event import CardTerms
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.registration import CardVisit
-from veltrix.domain.rules_versions import CARDS
 from veltrix.lab.invariants.cards import check_cards
 
 

@@ -8,10 +8,10 @@ import pytest
 
 from tests.support.domain.partition import sealed
 from tests.support.invariants.books import Books
+from tests.support.rules_versions import VERSION_7
 from veltrix.domain import commands as ask
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.registration import OTHER_DATES, Invoice, Registration
-from veltrix.domain.rules_versions import VERSION_7
 from veltrix.lab.invariants.invoices import check_invoices, check_shared_invoices
 
 

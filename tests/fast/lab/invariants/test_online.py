@@ -8,11 +8,11 @@ from msgspec import UNSET
 from tests.support.domain.conference import by_contact, conference, of_decision
 from tests.support.domain.online_payments import TRY, opened, paid
 from tests.support.domain.partition import under_rules
+from tests.support.rules_versions import VERSION_7
 from veltrix.domain import commands as ask
 from veltrix.domain.event import OnlinePayment, PaymentTerms
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.registration import Money, MoneySource, RegistrationStatus
-from veltrix.domain.rules_versions import VERSION_7
 from veltrix.lab.invariants.online import AtProvider, check_online, late_payments
 
 PRICE_MINOR = 30_000

@@ -10,12 +10,12 @@ import pytest
 from msgspec import UNSET
 
 from tests.support.domain.partition import Partition, category, event_spec, sealed, under_rules
+from tests.support.rules_versions import TICKETING
 from veltrix.domain import commands as ask
 from veltrix.domain.decider import Judgement
 from veltrix.domain.event import AccessCode, BankTransfer, EventSpec, PaymentTerms, PoolSpec, Waitlist
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.registration import Registration, RegistrationStatus
-from veltrix.domain.rules_versions import TICKETING
 from veltrix.lab.invariants.seats import check_seats
 
 Change = Callable[[Fact], Fact]

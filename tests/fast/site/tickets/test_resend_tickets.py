@@ -5,9 +5,7 @@ from __future__ import annotations
 import re
 
 from tests.support.house import a_house, person
-from veltrix.commands import rules_versions
 from veltrix.domain import limits
-from veltrix.domain.rules_versions import TICKETING
 from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.notification.notices import Wanted
 
@@ -68,22 +66,3 @@ async def test_nobody_asks_for_a_whole_list_of_addresses(monkeypatch):
         assert int(answers[-1].headers["retry-after"]) > 0
         for where, email in ((event, "a1@example.org"), (await house.open_event(), "a10@example.org")):
             assert (await house.public.post(f"/tickets/{where}", data={"email": email})).status_code == 303
-
-
-async def test_nothing_is_asked_of_processes_of_the_last_release(monkeypatch):
-    """Until its partition has the new rules, an event's tickets are not sent again: notification may run an
-    earlier release, which cannot read the request."""
-    async with a_house() as house:
-        event = await house.open_event()
-        rules = house.service.base.submitter.rules
-
-        async def older(partition):
-            rules._versions[partition] = TICKETING - 1
-
-        monkeypatch.setattr(rules, "_versions", {})
-        monkeypatch.setattr(rules, "_read", older)
-        monkeypatch.setattr(rules_versions, "_FIRST_START_S", 0)
-        answer = await house.public.post(f"/v1/events/{event}/tickets", json=ADA)
-        assert (answer.status_code, answer.json()["type"].rpartition(":")[2]) == (503, "upgrade_in_progress")
-        assert (await house.public.post(f"/tickets/{event}", data=ADA)).status_code == 503
-        assert await house.notification_settings.actions(0, 10) == []

@@ -11,6 +11,7 @@ from tests.support.conformance.adapters import HandClock, Subject, WholeLedger
 from tests.support.conformance.batches import LOG, TERM, CommandGateway, by_hand, gateway, rows
 from tests.support.conformance.ledger_examples import decision
 from tests.support.domain.partition import ORGANIZER, category, event_spec, sealed, with_capacity
+from tests.support.rules_versions import VERSION_7
 from veltrix.domain.commands import (
     Actor,
     AdoptRules,
@@ -37,7 +38,6 @@ from veltrix.domain.facts import FactKind
 from veltrix.domain.identifiers import first_offset, split_arrival
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import RegistrationStatus
-from veltrix.domain.rules_versions import VERSION_7
 from veltrix.domain.state import Needs, Person
 from veltrix.ports.errors import Fenced, Mismatch, Rejected, Unavailable
 from veltrix.ports.ledger import Due, PoolRow, Term

@@ -2,4 +2,5 @@
 
 `accounts` derives an account from a registration as those rules stored it. `commands` translates the commands
 about money in both directions. `invoices` has the lines that those rules put on an invoice.
+`versions` says which version a command needs.
 """

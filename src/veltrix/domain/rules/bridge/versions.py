@@ -1,0 +1,141 @@
+"""Which rules version a command needs. The command gateway enforces it."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec import UNSET
+
+from veltrix.domain.commands import (
+    AdoptRules,
+    Cancel,
+    ChangeEvent,
+    CheckIn,
+    Command,
+    CorrectTime,
+    CreateEvent,
+    RecordPayment,
+    Register,
+    RemoveAttendee,
+    ReturnMoney,
+    Transfer,
+    Withdraw,
+)
+from veltrix.domain.event import EventSpec, QuestionKind
+from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.rules.bridge.commands import JOURNAL_RULES, needs_translation
+from veltrix.domain.rules.legacy.table import LEGACY_RULES
+
+# Changes that no command shows: they depend on the state, or on how personal data is encrypted.
+HOLDS_END_WITH_EVENT_RULES: Final = 3
+TICKETING_RULES: Final = 4
+"""Guests have their own encrypted data, a transferred ticket becomes a registration of its own, and people
+wait only for the pools that are short."""
+HELD_TRANSFER_RULES: Final = 6
+"""A ticket that is transferred from a hold becomes a registration of its own too."""
+TICKET_CLAIM_RULES: Final = 7
+GUEST_ADDRESS_RULES: Final = 8
+ORDER_INVOICE_RULES: Final = 9
+"""The decider no longer corrects an invoice for several occurrences on its own."""
+REBOOKING_RULES: Final = 10
+
+_KIND_VERSIONS: Final[dict[type[Command], int]] = {
+    AdoptRules: 1,
+    CorrectTime: 3,
+    **{
+        kind: version
+        for version in sorted(LEGACY_RULES, reverse=True)
+        for kind in LEGACY_RULES[version].steps
+    },
+}
+"""The first version of each kind. Only the current rules know the others."""
+_FIELD_VERSIONS: Final[dict[type[Command], dict[str, int]]] = {
+    Register: {
+        "addons": 4, "guests": 4, "prices": 7, "invoice": 7, "booking": 7, "visit": 7, "lead_ms": 8,
+        "course": 9,
+    },
+    Cancel: {"moved": 7, "fee_minor": 10},
+    Transfer: {"corrects": 7, "follows": 9, "order": 11},
+    CheckIn: {"list_key": 5},
+    RemoveAttendee: {"seat": 7, "order": 11},
+    RecordPayment: {
+        "accept_less": 6, "question": 6, "mistaken": 7, "moved": 7, "practice": 7, "refund_failed": 7,
+        "day": 8, "of_giver": 8,
+    },
+    ReturnMoney: {"told": 10},
+    Withdraw: {"admitted": 8},
+}  # fmt: skip
+"""Fields that are newer than their command. Those that older rules can safely ignore, such as the device of a
+check-in, are not listed."""
+_FIRST_QUESTION_KINDS: Final = (QuestionKind.TEXT, QuestionKind.CHOICE, QuestionKind.BOOLEAN)
+
+
+def oldest_rules_for(command: Command) -> int:
+    """The oldest rules version that can decide the command as it is."""
+    if isinstance(command, CreateEvent | ChangeEvent):
+        return _oldest_rules_for_event(command.spec)
+    oldest = JOURNAL_RULES if needs_translation(command) else 1
+    for name, version in _FIELD_VERSIONS.get(type(command), {}).items():
+        if version > oldest and getattr(command, name) is not UNSET:
+            oldest = version
+    return max(oldest, _KIND_VERSIONS.get(type(command), NEWEST_RULES))
+
+
+def _oldest_rules_for_event(spec: EventSpec) -> int:
+    if _uses_version_7(spec):
+        return 7
+    if any(question.kind is QuestionKind.PERMISSION for question in spec.form.questions):
+        return 6
+    if spec.check_in_lists:
+        return 5
+    return 4 if _uses_version_4(spec) else 1
+
+
+def _uses_version_4(spec: EventSpec) -> bool:
+    return (
+        spec.payment is not None
+        or spec.codes_by_category
+        or bool(spec.code_batches)
+        or not (spec.passing_on and spec.returning)
+        or any(code.discount or code.valid or not code.locks for code in spec.access_codes)
+        or any(
+            question.kind not in _FIRST_QUESTION_KINDS or question.asked_with
+            for question in spec.form.questions
+        )
+        or any(
+            category.addon_to is not None
+            or category.summary
+            or category.hidden
+            or category.after
+            or category.tax_bp
+            for category in spec.categories
+        )
+    )
+
+
+def _uses_version_7(spec: EventSpec) -> bool:
+    payment = spec.payment
+    return (
+        bool(spec.programme or spec.metadata)
+        or spec.archived
+        or spec.returning_until is not None
+        or bool(spec.refund_steps)
+        or spec.full_refund is not None
+        or spec.series is not None
+        or any(
+            category.minimum_minor is not None
+            or category.needs_code
+            or category.tax_parts
+            or category.worth_minor is not None
+            or category.card is not None
+            for category in spec.categories
+        )
+        or (
+            payment is not None
+            and (
+                payment.online is not None
+                or not payment.cash_at_door
+                or (payment.transfer is not None and payment.transfer.ends_days > 0)
+            )
+        )
+    )

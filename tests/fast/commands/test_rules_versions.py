@@ -1,0 +1,62 @@
+"""The gateway appends only what the rules version of a partition can decide."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from tests.support.house import EVENT, a_house
+from veltrix.domain import limits
+from veltrix.domain.commands import Actor, Envelope, LeaveOccurrence, RecordPayment
+from veltrix.encoding.wire import decode_command
+from veltrix.web.problems import Problem
+
+REGISTRATION = "reg_" + "1" * 32
+SHARED_PAYMENT = RecordPayment(REGISTRATION, "person", 100, payment="pay_1")
+
+
+async def append(house, command):
+    """Append a command to the first partition, and return it as the log has it."""
+    envelope = Envelope("cmd_" + "1" * 32, "acme", "evt_" + "1" * 32, command, Actor.ORGANIZER, None, "")
+    queued = await house.service.base.submitter.gateway.append_and_wait(envelope, 0, 0, "")
+    [record] = await house.log.read(0, queued.offset, 1, 0)
+    return decode_command(record.value).body
+
+
+async def test_a_command_that_the_pinned_rules_cannot_decide_is_not_appended(monkeypatch):
+    """It is refused with `upgrade_in_progress`."""
+    monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
+    async with a_house(rules_version=10) as house:
+        await house.adopted()
+        before = await house.appended()
+        with pytest.raises(Problem) as raised:
+            await append(house, LeaveOccurrence(REGISTRATION, "person", "reg_" + "2" * 32, (1,)))
+        assert raised.value.code == "upgrade_in_progress"
+        assert await house.appended() == before
+
+
+async def test_a_command_is_translated_for_the_pinned_rules():
+    """Rules 10 get a payment without its id."""
+    async with a_house(rules_version=10) as house:
+        await house.adopted()
+        assert await append(house, SHARED_PAYMENT) == RecordPayment(REGISTRATION, "person", 100)
+
+
+async def test_a_command_that_waited_for_the_newest_rules_is_not_translated(monkeypatch):
+    """A new partition goes from version 1 to the newest while the request waits."""
+    monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 60)
+    async with a_house(rules_version=1) as house:
+        waiting = asyncio.create_task(append(house, SHARED_PAYMENT))
+        await house.adopt_newest_rules()
+        assert await waiting == SHARED_PAYMENT
+
+
+async def test_commands_are_not_examined_under_the_newest_rules(monkeypatch):
+    """The gateway learns the version from decisions, even if no command needs it."""
+    async with a_house() as house:
+        await house.adopted()
+        await house.open_event()
+        monkeypatch.delattr("veltrix.commands.gateway.oldest_rules_for")
+        response = await house.organizer.post("/v1/events", json=EVENT | {"slug": "second"})
+        assert response.status_code == 201
