@@ -164,15 +164,16 @@ class PassVisits:
         occurrence: CachedEvent,
         person: Person,
     ) -> Record[Visit]:
-        """Book an occurrence for the holder of a pass. Idempotent. Raises `Problem`."""
+        """Book an occurrence for the holder of a pass. A repeated request goes on where the first one
+        stopped. Raises `Problem`."""
         organizer, now_ms = sale.event.organizer, self._clock.now_ms()
         identity = command_id(
             (organizer, ROUTE, visit_pass.id, occurrence.event.id, request.credential, request.key)
         )
         visit_id = VISIT + identity.partition("_")[2]
         existing = await self.records.get(organizer, visit_id)
-        if existing is not None:
-            return await self.advance(existing) if existing.value.stage is VisitStage.TAKING else existing
+        if existing is not None and existing.value.stage is not VisitStage.TAKING:
+            return existing
         envelope = await self._build_envelope(request, visit_pass, sale, occurrence, person, visit_id)
         await self._submitter.gateway.require_rules_for(occurrence.partition, envelope.body)
         visit = Visit(
@@ -189,7 +190,9 @@ class PassVisits:
         )
         (added,) = await self.records.add(record)
         if not added:
-            return await self.records.get(organizer, visit_id) or record
+            record = await self.records.get(organizer, visit_id) or record
+        if record.value.stage is not VisitStage.TAKING:
+            return record
         deduction = await self._deduct_visit(record)
         if deduction is not None and deduction.outcome is Outcome.ACCEPTED:
             await self._request_seat(envelope, occurrence.partition)

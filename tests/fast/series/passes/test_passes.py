@@ -156,6 +156,30 @@ async def test_a_crash_costs_no_visit():
         assert (await house.public.get(f"/v1/events/{date}/seats")).json()["pools"][0]["taken"] == 0
 
 
+@pytest.mark.parametrize("step", ["_deduct_visit", "_request_seat"])
+async def test_a_repeated_request_finishes_a_visit(step, monkeypatch):
+    """The process died before this step, and the client repeats its request with the same key."""
+    async with a_house(partitions=4) as house:
+        series, sale = await a_sale(house)
+        occurrence = (await dates_of(house, series))[0]["event"]
+        link, key = await a_card(house, sale), strong_key()
+
+        class Killed(BaseException):
+            pass
+
+        async def die(*_):
+            raise Killed
+
+        monkeypatch.setattr(house.service.features.passes.visits, step, die)
+        with pytest.raises(Killed):
+            await book(house, link, occurrence, key)
+        monkeypatch.undo()
+        repeated = await book(house, link, occurrence, key)
+        assert repeated.status_code == 200, repeated.text
+        assert await left(house, link) == 2
+        assert (await house.public.get(f"/v1/events/{occurrence}/seats")).json()["pools"][0]["taken"] == 1
+
+
 async def test_people_withdraw_from_a_card():
     """Dates to come are free again, and everything goes back. One mail says both."""
     async with a_house(partitions=4) as house:
