@@ -16,6 +16,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, TopicCollectio
 from confluent_kafka.admin import (
     AdminClient,
     AlterConfigOpType,
+    ClusterMetadata,
     ConfigEntry,
     ConfigResource,
     NewPartitions,
@@ -186,7 +187,7 @@ class Admin:
             admin = _admins[settings] = Admin(settings)
         return admin
 
-    async def _see_controller(self) -> None:
+    async def _see_controller(self) -> ClusterMetadata:
         """Find the broker that answers everything except offsets, and check that it is reachable.
 
         The metadata calls it the controller. With KRaft it is any living broker, which asks the controller.
@@ -218,13 +219,19 @@ class Admin:
                 f"Kafka names it for questions about topics: {error}; check that it can be reached from here"
             ) from None
         writer.close()
+        return found
 
     async def cluster(self) -> tuple[str, tuple[Broker, ...]]:
-        """(cluster id, brokers)."""
-        await self._see_controller()
-        found = await self._answer("the cluster", self._admin.describe_cluster(request_timeout=_ASK_S))
-        brokers = [Broker(node.id, node.host, node.port) for node in found.nodes]
-        return found.cluster_id, tuple(sorted(brokers, key=lambda broker: broker.id))
+        """(cluster id, brokers).
+
+        The library's `describe_cluster` aborts the process (an assertion in rdkafka_admin.c) when the
+        response lists no broker, as while all are fenced after missed heartbeats.
+        """
+        metadata: Any = await self._see_controller()  # the library types `cluster_id` as None
+        if metadata.cluster_id is None:
+            raise Unavailable(f"Kafka does not name its cluster at the moment; {START}")
+        brokers = [Broker(node.id, node.host, node.port) for node in metadata.brokers.values()]
+        return metadata.cluster_id, tuple(sorted(brokers, key=lambda broker: broker.id))
 
     async def answering(self, brokers: Iterable[Broker]) -> int:
         """How many of these brokers answer. A refusal is an answer."""

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import socket
 from types import SimpleNamespace
 
 import pytest
 
 from tests.support.engines import free_port
 from veltrix.adapters.kafka import KafkaSettings
-from veltrix.adapters.kafka.topics import Admin
+from veltrix.adapters.kafka.topics import Admin, Broker
 from veltrix.ports.errors import Unavailable
 
 
@@ -17,7 +18,9 @@ class _Client:
 
     def __init__(self, port: int, controller: int) -> None:
         self.metadata = SimpleNamespace(
-            controller_id=controller, brokers={3: SimpleNamespace(id=3, host="127.0.0.1", port=port)}
+            cluster_id="ours",
+            controller_id=controller,
+            brokers={3: SimpleNamespace(id=3, host="127.0.0.1", port=port)},
         )
 
     def poll(self, timeout: float) -> int:
@@ -35,3 +38,12 @@ async def test_a_controller_that_is_gone_is_not_asked(controller: int, said: str
     for question in (admin.cluster(), admin.shape("veltrix.commands")):
         with pytest.raises(Unavailable, match=said):
             await question
+
+
+async def test_the_cluster_is_known_from_its_metadata() -> None:
+    """The library's `describe_cluster` is not called, because it can abort the process."""
+    with socket.create_server(("127.0.0.1", 0)) as broker:
+        port = broker.getsockname()[1]
+        admin = Admin(KafkaSettings(("127.0.0.1:1",)))
+        admin._admin = _Client(port, 3)  # type: ignore[assignment]  # it answers what is asked here
+        assert await admin.cluster() == ("ours", (Broker(3, "127.0.0.1", port),))
