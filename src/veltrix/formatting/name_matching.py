@@ -66,6 +66,12 @@ def name_key(name: str) -> str:
     return " ".join(sorted(phonetic_key(name).split()))
 
 
+def contains_name(text: str, name: str) -> bool:
+    """Whether the text has all words of the name, in any order and spelling."""
+    words = set(phonetic_key(name).split())
+    return bool(words) and words <= set(phonetic_key(text).split())
+
+
 def fold_with_umlauts(text: str) -> str:
     """Like `fold_name`, with umlauts as two letters, for sorting and addresses: `Müller` is `mueller`."""
     return fold_name(unicodedata.normalize("NFC", text).lower().translate(_UMLAUTS))

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Container
 from dataclasses import replace
 from functools import partial
+from itertools import chain
 
 from msgspec import UNSET
 from msgspec.structs import replace as replace_fields
@@ -92,14 +93,16 @@ def _received(context: Context, body: RecordPayment, registration: Registration)
 
 
 def _payer(registration: Registration, source: MoneySource, reference: str) -> str:
-    """Whoever began the checkout, or stands at the door. Other money is the buyer's who was asked for it."""
+    """Whoever began the checkout, or stands at the door. Other money is the buyer's who is asked for it, or
+    if nothing is due, whose payment it most likely repeats."""
     books, checkout = bookkeeper_of(registration), payment_of(registration).opened
     if source is MoneySource.PROVIDER and checkout is not UNSET and checkout.id == reference:
         return checkout.payer or books.order
     if source in (MoneySource.PROVIDER, MoneySource.AT_DOOR):
         return books.order
     unpaid = (claim.order for claim, minor in books.charges.items() if books.paid_minor(claim) < minor)
-    return next(unpaid, books.order)
+    paid = (payment.payer for payment in reversed(books.payments.values()))
+    return next(chain(unpaid, paid), books.order)
 
 
 def _credit(

@@ -23,6 +23,7 @@ from veltrix.domain.registration import Registration
 from veltrix.domain.statement import PaymentLine, statement_of
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.email_addresses import same_email
+from veltrix.formatting.name_matching import contains_name
 from veltrix.payments.bank.refund_file_records import PendingEntry, RefundFileStore
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
@@ -139,15 +140,27 @@ class RefundAccounts:
         if view.is_fixed and view.account != account:
             raise Problem("refund_in_file")
 
-    async def previous_payer(self, registration: Registration, iban: str) -> str | None:
-        """The order of the previous holder who has paid from this account, unless the present one has too."""
+    async def owner_of(self, registration: Registration, account: BankAccount) -> str | None:
+        """The order of the present or previous holder whose account this is: they have paid from it, or else
+        it is in their name. None if it is nobody's, or if the tickets have had only one holder.
+
+        Of several such people the earliest counts, because a new holder can take any name.
+        """
         if registration.account is UNSET or not registration.account.buyers:
             return None
+        orders = [*(buyer.order for buyer in registration.account.buyers), registration.account.order]
         organizer = (await self._event_cache.find(registration.event)).event.organizer
         payers = {payment.reference: payment.payer for payment in registration.account.payments}
         paying = await self._accounts.paying(organizer, payers.keys() - {""})
-        orders = {payers[reference] for reference, account in paying.items() if account.iban == iban}
-        return None if registration.account.order in orders else min(orders, default=None)
+        owners = {payers[reference] for reference, other in paying.items() if other.iban == account.iban}
+        if not owners:
+            contacts = [await find_buyer(self._queries, registration, order) for order in orders]
+            owners = {
+                payer.contact.order
+                for payer in await self._payers(organizer, [contact for contact in contacts if contact])
+                if payer.person is not None and contains_name(account.holder, payer.person.name)
+            }
+        return next((order for order in orders if order in owners), None)
 
     async def remember_paying(self, registration: Registration, reference: str, account: BankAccount) -> None:
         """Store the account that the registration's payment with this reference came from."""

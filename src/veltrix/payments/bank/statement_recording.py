@@ -65,9 +65,7 @@ class BankTransferRecorder:
         key, entry = request.organizer_key, await self._event_cache.find(registration.event)
         command = replace(command, day=bank_day(self._clock, entry, registration, day))
         account = None if payer is None else BankAccount(payer.name, "".join(payer.account.split()).upper())
-        if account is not None and (
-            order := await self._refund_accounts.previous_payer(registration, account.iban)
-        ):
+        if account is not None and (order := await self._refund_accounts.owner_of(registration, account)):
             command = replace(command, payer=order)
         if await self._allocator.record(key, registration, command, identity):
             updated = await self._queries.registration(registration.id)

@@ -219,16 +219,41 @@ async def test_a_refund_stays_the_payers_when_all_tickets_are_transferred():
         assert await office.transfers(await office.make()) == [(THIRD, "50.00")]
 
 
-async def test_a_previous_holder_who_pays_again_gets_it_back():
-    """Their account tells who paid, although nothing was due from them."""
+@pytest.mark.parametrize(
+    ("iban", "account_holder", "payer"),
+    [
+        (IBAN, "A. L.", "Ada"),
+        (THIRD, "Kim und Ada", "Ada"),
+        (THIRD, "Example Engines Ltd", "Ada"),
+        (OTHER, "BO", "Bo"),
+    ],
+)
+async def test_a_transfer_that_is_not_due_is_refunded_to_its_sender(iban, account_holder, payer):
+    """Its account or name tells which holder sent it. Without either, it is from the one who has paid."""
     async with a_house() as house:
         office = await an_office(house)
         ada = await office.paid("Ada", IBAN)
         body = {"contact": person("Bo")["contact"]}
         await house.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json=body)
+        bo = await link_of(house, ada)
+        await enter(house, bo, OTHER)
+        await office.import_transfer(ada, iban, 10, account_holder)
+        assert await office.owed() == [(payer, 1000, iban, None)]
+        assert (f"… {iban[-4:]}" in (await house.public.get(f"/r/{bo}")).text) == (payer == "Bo")
+
+
+@pytest.mark.parametrize("new_holder", ["Bo", "Ada Bo"])
+async def test_a_first_transfer_that_arrives_after_passing_on_is_the_buyers(new_holder):
+    """Although the unpaid ticket has become the new holder's order, and whatever name they take."""
+    async with a_house() as house:
+        office = await an_office(house)
+        ada = await paid_by_transfer(house, office.event, "Ada")
+        contact = person("Bo")["contact"] | {"name": new_holder}
+        await house.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json={"contact": contact})
+        await office.import_transfer(ada, IBAN, 25, "Ada Bo")
+        await office.refund(ada)
         await enter(house, await link_of(house, ada), OTHER)
-        await office.import_transfer(ada, IBAN, 10)
-        assert await office.owed() == [("Ada", 1000, IBAN, None)]
+        assert await office.owed() == [("Ada", 2500, IBAN, None)]
 
 
 async def test_another_account_is_marked():
