@@ -145,12 +145,14 @@ class OnlinePayments:
         `at_door`: the payer may not see the registration. `on_page`: they return to a page in `language`. On
         their own page, buyers pay for all occurrences of their booking.
         """
-        owed_with = partial(self.purchases.owed_with, organizer, all_dates=on_page and not at_door)
+        owed_with = partial(self.purchases.owed_with, all_dates=on_page and not at_door)
         requested, together = registration, await owed_with(registration)
         opened = opened_of(together[0])
         known = None if opened is None else await self.records.get(organizer, opened.id)
         if known is not None:
             known = await self._soon(known)
+            if known.value.url and not known.value.is_of_holder(together[0]):
+                raise Problem("unavailable").retry_after(limits.PROVIDER_RETRY_S)  # not closed yet
             if known.value.stage is not Stage.CLOSED:
                 return known
             together = await owed_with(await self._ports.queries.registration(requested.id) or requested)
@@ -182,12 +184,12 @@ class OnlinePayments:
         return await self.advance(record)
 
     async def opened(self, organizer: str, registration: Registration) -> Record[PaymentRecord] | None:
-        """The registration's open checkout."""
+        """The open checkout of the registration's present holder."""
         opened = opened_of(registration)
         record = None if opened is None else await self.records.get(organizer, opened.id)
         if record is not None and record.value.stage is not Stage.WAITING:
             self._throttle(organizer).left(record.id)
-        return record
+        return record if record is not None and record.value.is_of_holder(registration) else None
 
     def wait_s(self, record: Record[PaymentRecord]) -> float:
         """How long it takes until the provider opens this payment."""
@@ -504,7 +506,9 @@ class OnlinePayments:
         return all([await self._is_wanted(record, registration) for registration in bought])
 
     async def _is_wanted(self, record: Record[PaymentRecord], registration: Registration) -> bool:
-        """Whether the checkout is still for the amount due, and in time."""
+        """Whether the checkout is still the holder's, for the amount due, and in time."""
+        if not record.value.is_of_holder(registration):
+            return False
         opened, ends_ms = opened_of(registration), registration.hold_deadline_ms
         if opened is None or opened.id != record.id or registration.status not in SEATED:
             return False

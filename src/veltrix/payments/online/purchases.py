@@ -70,9 +70,7 @@ class Purchases:
         self.dates = booked_occurrences
         self._mails = mails
 
-    async def owed_with(
-        self, organizer: str, registration: Registration, *, all_dates: bool
-    ) -> list[Registration]:
+    async def owed_with(self, registration: Registration, *, all_dates: bool) -> list[Registration]:
         """The registrations that are paid together: this one, or all of its booking that await payment.
         `all_dates`: also those that are already confirmed, because they were to be paid at the door."""
         if not is_incomplete(registration):
@@ -82,10 +80,8 @@ class Purchases:
                 else []
             )
             return unpaid or [registration]
-        assert registration.booking is not UNSET, "it was booked with others"
-        booking = await self._bookings.get(organizer, registration.booking)
-        dates = [] if booking is None else [booked.registration for booked in booking.value.registrations()]
-        unpaid = [booked for booked in await self._load(dates) if awaits_payment(booked)]
+        occurrences = await self.dates.occurrences_of(registration)
+        unpaid = [booked for booked, _ in occurrences if awaits_payment(booked)]
         return await without_cancelled_events(self._event_cache, unpaid) or [registration]
 
     async def unpaid(self, own: Registration, dates: Sequence[BookedOccurrence]) -> list[Registration]:

@@ -15,6 +15,7 @@ from veltrix.domain.commands import Command
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
 from veltrix.domain.identifiers import command_id
+from veltrix.domain.money.orders import order_of
 from veltrix.domain.registration import EncryptedPayload, Registration
 from veltrix.jobs.system_commands import named_command_id
 from veltrix.payments.online.practice_provider import PRACTICE
@@ -132,6 +133,12 @@ class PaymentRecord(msgspec.Struct):
     def practice(self) -> bool | UnsetType:
         """Whether it is in practice mode, in the form that commands use."""
         return True if self.provider == PRACTICE else UNSET
+
+    def is_of_holder(self, registration: Registration) -> bool:
+        """False if the registration was transferred after the checkout began. The provider's page has the
+        previous holder's address and link, and what is paid there counts as theirs."""
+        order = order_of(registration)
+        return self.orders.get(registration.id, order) == order
 
     def decided(self, command: DecidedCommand) -> Registration | None:
         """Remember the registration's version after a command of ours, and return the registration."""

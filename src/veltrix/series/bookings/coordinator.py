@@ -170,13 +170,14 @@ class BookingCoordinator:
                 occurrence.refusal = (decision.refusal or Refusal.QUARANTINED).value
 
     async def _check_payment(self, booking: Booking, now_ms: int) -> int:
-        """Confirm the booking once it is paid, or release it if a hold has expired. Cancelled occurrences are
-        ignored unless all are cancelled."""
+        """Confirm the booking once it is paid, or release it if a hold has expired. Occurrences that are
+        cancelled or transferred are ignored, unless all are."""
         loaded = [
             await self._ports.queries.registration(occurrence.registration) for occurrence in booking.dates
         ]
         registrations = [registration for registration in loaded if registration is not None]
-        registrations = await without_cancelled_events(self._event_cache, registrations) or registrations
+        own = [registration for registration in registrations if not registration.is_passed_on]
+        registrations = await without_cancelled_events(self._event_cache, own) or registrations
         unpaid = [registration for registration in registrations if awaits_payment(registration)]
         if any(registration.status is RegistrationStatus.EXPIRED for registration in registrations):
             booking.stage = BookingStage.RELEASING
@@ -209,6 +210,8 @@ class BookingCoordinator:
     ) -> bool:
         registration = await self._ports.queries.registration(occurrence.registration)
         if registration is None or registration.status is not RegistrationStatus.HELD:
+            return True
+        if registration.is_passed_on and awaits_payment(registration):  # its new holder pays it separately
             return True
         entry = await self._event_cache.latest(occurrence.event)
         name = f"{record.id}/{command.__name__}"

@@ -59,7 +59,7 @@ class PayPages:
         organizer, payments = subject.entry.event.organizer, self._payments
         if record := await payments.opened(organizer, subject.registration):
             return record
-        unpaid = await payments.purchases.owed_with(organizer, subject.registration, all_dates=True)
+        unpaid = await payments.purchases.owed_with(subject.registration, all_dates=True)
         return await payments.opened(organizer, unpaid[0])
 
     async def begin(

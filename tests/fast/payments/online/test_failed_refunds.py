@@ -278,6 +278,18 @@ async def test_a_closed_checkout_that_is_paid_after_a_transfer_keeps_its_payer()
         assert [paid.payer for paid in account.payments] == [account.buyers[0].order]
 
 
+async def test_a_new_holder_does_not_continue_the_previous_holders_checkout():
+    """It has the other's address, and their payment would count as the other's."""
+    async with a_shop() as (house, provider, event):
+        registration, link = await bought(house, event)
+        adas = await begun(house, link)
+        assert (await house.organizer.post(f"/v1/registrations/{registration}/transfer", json=BO)).is_success
+        link = house.signer.link(registration, 2)
+        assert adas["url"] not in (await house.public.get(f"/r/{link}/pay")).text
+        assert (await begun(house, link))["id"] != adas["id"]
+        assert not provider.pay(adas["id"])
+
+
 async def test_an_old_failure_enters_the_account_after_the_update():
     """Promptly, without a mail, and only with what is still owed. A transferred ticket leaves it behind."""
     async with a_purchase(10) as ada:

@@ -6,8 +6,8 @@ import re
 import pytest
 
 from tests.support.console.browsing import mails
-from tests.support.house import EVENT, a_house, strong_key
-from tests.support.payments.shop import a_shop, begun, eventually, noticed
+from tests.support.house import EVENT, a_house, person, strong_key
+from tests.support.payments.shop import a_shop, begun, came, eventually, noticed, status
 from tests.support.payments.transfers import TERMS as BY_TRANSFER
 from tests.support.series.bookings import FREE, book, booking, open_dates, paid_dates
 from tests.support.series.series import a_series
@@ -136,6 +136,32 @@ async def test_one_payment_confirms_all_dates():
             return [page.refunded_minor for page in provider.pages.values()] == [2500]
 
         await eventually(returned)
+
+
+@pytest.mark.parametrize("page_is_open", [False, True])
+async def test_a_date_that_is_transferred_unpaid_is_paid_separately(page_is_open):
+    """The buyer's dates are confirmed without it, and its new holder never gets the buyer's checkout."""
+    async with a_shop() as (house, provider, _):
+        made = (await book(house, booking(await paid_dates(house, [3, 3, 3])))).json()
+        links = [date["link"] for date in made["dates"]]
+        if page_is_open:
+            await begun(house, links[0])
+        transferred = house.signer.read_link(links[1]).registration
+        body = {"contact": person("Bo")["contact"]}
+        assert (await house.organizer.post(f"/v1/registrations/{transferred}/transfer", json=body)).is_success
+        bos, adas = await begun(house, house.signer.link(transferred, 2)), await begun(house, links[0])
+        assert (bos["amount_minor"], adas["amount_minor"]) == (2500, 5000)
+        assert provider.pay(adas["id"])
+        await noticed(house, adas["id"])
+
+        async def confirmation():
+            return [to for to, mail in mails(house) if "2 dates" in mail["subject"]]
+
+        assert await eventually(confirmation) == ["ada@example.org"]
+        assert await status(house, transferred) == "held"
+        assert provider.pay(bos["id"])
+        await noticed(house, bos["id"])
+        await came(house, transferred, "confirmed")
 
 
 async def test_whoever_gives_up_a_date_pays_less():
