@@ -10,8 +10,8 @@ from msgspec import UNSET
 from veltrix.domain.account import Account, Pot, RefundStatus
 from veltrix.domain.event import EventStatus
 from veltrix.domain.journal import charges_between, entries_between
-from veltrix.domain.money.allocation import settle
-from veltrix.domain.rules.bridge.accounts import _derived_account, account_of
+from veltrix.domain.money.allocation import rates_of, settle
+from veltrix.domain.rules.bridge.accounts import _full_account, account_of
 
 BEYOND = (Pot.OUTSIDE, Pot.TRANSIT)
 
@@ -36,7 +36,7 @@ def check_account(event, registration):
     if account.due_minor():
         assert account.spendable_minor() == account.funds_minor(Pot.PRICE, Pot.FEE), "own money pays first"
     if registration.account is UNSET:
-        derived = _derived_account(event.spec, registration)
+        derived = _full_account(registration, lambda seat: rates_of(event.spec.category(seat.category)))
         assert (account.charges, set(account.funds), account.payments, account.refunds) == (
             derived.charges, set(derived.funds), derived.payments, derived.refunds,
         ), "the shortcut gives the same account"  # fmt: skip

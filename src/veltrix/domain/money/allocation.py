@@ -48,6 +48,8 @@ def settle(event: Event, registration: Registration, books: Bookkeeper | None = 
         _pay_charges(books, registration)
         _assign_rest(books, registration)
         _refund_online_first(books)
+    if event.status is EventStatus.CANCELLED:
+        _waive_unpaid_fees(books, registration)
     if books.payments:
         _charge_undecided(books, registration)
     registration.account = books.account()
@@ -73,6 +75,16 @@ def retainable_minor(registration: Registration, seat: Seat) -> int:
     """The most that the organizer can still decide to retain of a seat."""
     cancelled_minor = seat.price_minor - (seat.promised_minor or 0) if is_undecided(registration, seat) else 0
     return cancelled_minor + (seat.downgrade_minor or 0)
+
+
+def with_lower_fee(seat: Seat, waived_minor: int) -> Seat:
+    """The cancellation fee is waived first, and then that for a cheaper ticket."""
+    of_downgrade_minor = max(0, waived_minor - (seat.kept_minor or 0))
+    return replace(
+        seat,
+        kept_minor=seat.kept_minor and seat.kept_minor - (waived_minor - of_downgrade_minor),
+        downgrade_fee_minor=(seat.downgrade_fee_minor or 0) - of_downgrade_minor or UNSET,
+    )
 
 
 def rates_of(category: Category | None) -> Rates:
@@ -200,6 +212,16 @@ def _usable(books: Bookkeeper, claim: Claim) -> list[tuple[Position, int]]:
     positions = [position for position in books.funds if position.pot in pots and may_pay(position)]
     positions.sort(key=lambda position: (pots.index(position.pot), position.seat != claim.seat))
     return [(position, books.funds[position]) for position in positions]
+
+
+def _waive_unpaid_fees(books: Bookkeeper, registration: Registration) -> None:
+    unpaid = Counter[int]()
+    for claim, charged_minor in list(books.charges.items()):
+        if claim.pot is Pot.FEE and (unpaid_minor := charged_minor - books.paid_minor(claim)):
+            books.charge(claim, -unpaid_minor)
+            unpaid[claim.seat] += unpaid_minor
+    if unpaid:
+        registration.seats = tuple(with_lower_fee(seat, unpaid[seat.number]) for seat in registration.seats)
 
 
 def _assign_rest(books: Bookkeeper, registration: Registration) -> None:

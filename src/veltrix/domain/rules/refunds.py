@@ -29,7 +29,7 @@ from veltrix.domain.facts import (
     REFUND_PROGRESS,
     FactKind,
 )
-from veltrix.domain.money.allocation import bookkeeper_of, is_charged, settle
+from veltrix.domain.money.allocation import bookkeeper_of, is_charged, settle, with_lower_fee
 from veltrix.domain.money.bookkeeper import Bookkeeper, Position, position_of
 from veltrix.domain.money.fees import discount, retain_undecided, waive_undecided
 from veltrix.domain.money.orders import refund_id
@@ -257,12 +257,7 @@ def _lower_fees(after: Registration, parts: Sequence[Funds]) -> None:
     for index, seat in enumerate(seats):
         if waived_minor := min(refunded[seat.number], shortfall_minor):
             shortfall_minor -= waived_minor
-            of_downgrade_minor = max(0, waived_minor - (seat.kept_minor or 0))
-            seats[index] = replace(
-                seat,
-                kept_minor=seat.kept_minor and seat.kept_minor - (waived_minor - of_downgrade_minor),
-                downgrade_fee_minor=(seat.downgrade_fee_minor or 0) - of_downgrade_minor or UNSET,
-            )
+            seats[index] = with_lower_fee(seat, waived_minor)
     after.seats = tuple(seats)
 
 

@@ -246,6 +246,22 @@ def test_money_for_a_cancelled_event_invites_nobody(partition: Partition):
     assert [each.kind for each in addressees(told.facts[0])] == [NoticeKind.PAYMENT_RECORDED]
 
 
+def test_an_unpaid_fee_ends_with_its_event(partition: Partition):
+    """The journal takes it back, and money that arrives later is refunded."""
+    event = paid_conference(partition)
+    registration = bought(partition, event)
+    days_before(partition, event, 10)
+    by_contact(partition, registration, ask.Cancel(registration.id))
+    mistake = ask.ReversePayment(registration.id, registration.person, 30_000, MoneySource.BY_HAND)
+    partition.ask(mistake, event)
+    assert statement(partition, registration).due_minor == 15_000
+    partition.ask(ask.CancelEvent(), event)
+    facts = partition.ask(ask.SettleAccount(registration.id), event).facts
+    assert [charge.amount_minor for fact in facts for charge in fact.charges] == [-15_000]
+    recorded(partition, registration, 1_000, LATER)
+    assert statement(partition, registration).owed_minor == 1_000
+
+
 def test_what_was_promised_cannot_be_kept():
     """After the event was moved, the organizer cancels the ticket and wants to keep the money. Whoever gave
     theirs back before the move was promised nothing."""
