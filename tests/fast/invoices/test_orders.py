@@ -167,6 +167,18 @@ async def test_a_new_holder_who_rebooks_leaves_the_invoice_with_its_buyer(monkey
         assert texts.names[line.seats[0]] == "Ada"
 
 
+async def test_a_corrected_address_reaches_the_registration_that_issues_the_invoices():
+    """After a rebooking that is the one that was left, and corrections are mailed to its contact."""
+    async with occurrences() as (house, events):
+        registration = await ordered(house, events[0])
+        new = await rebooked(house, registration, events[1])
+        await house.organizer.patch(f"/v1/registrations/{new}", json={"contact": {"email": "a@example.com"}})
+        left = (await house.organizer.get(f"/v1/registrations/{registration}")).json()
+        assert left["contact"]["email"] == "a@example.com"
+        for ref in (registration, new):
+            assert await invoices(house, await link_of(house, ref))
+
+
 async def test_a_date_of_a_booking_that_is_transferred_and_rebooked_stays_invoiced(monkeypatch):
     """Without waiting for the booking's quiet time. It is unpaid, and still does not become the holder's."""
     async with occurrences(partitions=3) as (house, events):
