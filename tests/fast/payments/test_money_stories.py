@@ -6,10 +6,11 @@ import pytest
 
 from tests.support.money_stories.in_process import run_in_process
 from tests.support.money_stories.laws import Law
+from tests.support.money_stories.mutants import MUTANTS
 from tests.support.money_stories.shrinking import shrink
 from tests.support.money_stories.story import play
 
-SEEDS = (16, 20, 26, 29, 33, 34, 40, 49)
+SEEDS = range(1, 26)
 
 
 class Faulty:
@@ -40,6 +41,18 @@ def test_stories_keep_the_laws(seed):
     """No law is broken, from the first order until everything is settled."""
     story = run_in_process(seed, lambda transport: play(transport, seed))
     assert not story.violations, str(story)
+
+
+@pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name)
+def test_a_planted_bug_breaks_its_law(mutant):
+    """If the stories have changed, `mutants.py` says how to find a new seed."""
+    story = mutant.story(mutant.seed)
+    assert mutant.is_found_in(story), str(story)
+
+
+def test_each_law_has_a_planted_bug():
+    """Failing requests are planted in the transport below."""
+    assert {mutant.law for mutant in MUTANTS} == set(Law) - {Law.NO_ERRORS}
 
 
 def test_a_story_can_be_replayed():

@@ -7,13 +7,15 @@ and after a certain step, which calls them.
 from __future__ import annotations
 
 import re
-from collections.abc import AsyncIterator, Iterator
+from collections import Counter
+from collections.abc import AsyncIterator, Iterable, Iterator
 from dataclasses import dataclass
 from datetime import timedelta
 from enum import StrEnum
 
 from tests.support.money_stories.player import (
     LINK,
+    ORDER_LINK,
     PASS_PRICE,
     PASS_VISITS,
     REFUND_HOURS,
@@ -21,8 +23,8 @@ from tests.support.money_stories.player import (
     Player,
     Sighting,
 )
-from tests.support.money_stories.snapshot import Json, Registration, Snapshot
-from tests.support.money_stories.world import Person, Purchase, euros
+from tests.support.money_stories.snapshot import Json, Registration, Snapshot, pot_balance, signed_total
+from tests.support.money_stories.world import Person, Purchase, World, euros
 
 TICKET_CODE = re.compile(r"T1[A-Z2-7]{20,}")
 
@@ -32,7 +34,7 @@ class Law(StrEnum):
     CLOSED_MONTH = "a closed month does not change"
     PAYERS = "no payer gets back more than they paid, and nobody else gets it"
     INVOICES = "invoices less credit notes equal the charges"
-    ACCOUNTS = "provider and bank agree with the product"
+    ACCOUNTS = "provider and bank agree with the journal"
     PRIVACY = "nobody sees another person's link, name or invoice"
     NEUTRAL = "passing on and rebooking change no sum, decision, payer or recipient"
     DECISIONS = "only what was promised or decided is refunded"
@@ -76,6 +78,11 @@ def payers_get_their_own_money(player: Player) -> Violations:
         if named not in (payer, None):
             detail = f"{payer} paid, but the organizer is told to send it to {named}"
             yield Violation(Law.PAYERS, "a failed refund is owed to somebody else", detail)
+    for refund in snapshot.bank_refunds:
+        payer, account = world.buyers[refund["order"]], refund["account"]
+        if account and (owner := world.account_owner(account["iban"])) not in (payer, None):
+            detail = f"it is listed as {payer}'s, with {owner}'s account"
+            yield Violation(Law.PAYERS, "a refund is listed for another person's account", detail)
     if any(recipient is None for recipient, _ in to_send):
         yield Violation(Law.PAYERS, "a refund is listed for a stranger's account", "")
     for person in world.people:
@@ -98,42 +105,138 @@ def _named_recipient(snapshot: Snapshot, failed_refund: Json) -> Person | None:
 
 
 def invoices_equal_charges(player: Player) -> Violations:
-    for purchase in player.world.purchases:
-        by_recipient = player.snapshot.invoiced(purchase)
-        if not by_recipient:
-            continue
-        invoiced, (least, most) = sum(by_recipient.values()), charges(player.snapshot, purchase)
-        detail = f"{purchase}: invoiced {by_recipient}, charged between {least} and {most}"
-        if invoiced > most:
-            yield Violation(Law.INVOICES, "more is invoiced than charged", detail)
-        elif invoiced < least or min(by_recipient.values()) < 0:
-            yield Violation(Law.INVOICES, "less is invoiced than charged", detail)
+    snapshot, totals = player.snapshot, Counter[str]()
+    for number, document in snapshot.invoices.items():
+        totals[document["order"]] += signed_total(document)
+        buyer, recipient = player.world.buyers[document["order"]], snapshot.recipient(document)
+        if recipient is not buyer:
+            detail = f"{number} of {buyer}'s order is addressed to {recipient}"
+            yield Violation(Law.INVOICES, "an invoice is not addressed to the buyer", detail)
+    for order, invoiced in totals.items():
+        if invoiced != (charged := snapshot.charged(order, "price", "fee", "undecided")):
+            symptom = f"{'more' if invoiced > charged else 'less'} is invoiced than charged"
+            detail = (
+                f"{player.world.buyers[order]}'s order: {euros(invoiced)} invoiced, {euros(charged)} charged"
+            )
+            yield Violation(Law.INVOICES, symptom, detail)
 
 
-def charges(snapshot: Snapshot, purchase: Purchase) -> tuple[int, int]:
-    """The least and the most that a purchase's invoices may add up to, as far as balances tell.
+def journal_agrees_with_the_world(player: Player) -> Violations:
+    """Cards are compared by person, and other money by purchase: nobody knows whose cash it is."""
+    world, snapshot = player.world, player.snapshot
+    for person in world.people:
+        entries = snapshot.entries(person)
+        online = [entry for entry in entries if entry["source"] == "provider"]
+        by_bank = _received(entry for entry in entries if entry["source"] == "transfer")
+        yield from _compare("card payments", person, _received(online), world.paid_by_card(person))
+        yield from _compare(
+            "card refunds", person, _refunded(online) + _sending(online), world.refunded_to_card(person)
+        )
+        if by_bank + _waiting(snapshot, person) < world.paid_by_bank(person):
+            detail = f"{person} transferred {euros(world.paid_by_bank(person))}, and has {euros(by_bank)}"
+            yield Violation(Law.ACCOUNTS, "a bank transfer is not recorded as its payer's", detail)
+    for purchase in world.purchases:
+        people = purchase.people
+        offline = [entry for entry in snapshot.entries(*people) if entry["source"] != "provider"]
+        received, refunded = (
+            _received(offline) + _waiting(snapshot, *people),
+            _refunded(offline) + _executed(world, purchase),
+        )
+        yield from _compare(
+            "other payments", purchase, received, world.paid_by(*people) - world.paid_by_card(*people)
+        )
+        yield from _compare(
+            "other refunds",
+            purchase,
+            refunded,
+            world.refunded_for(purchase) - world.refunded_to_card(*people),
+        )
+    offline = [entry for entry in snapshot.entries(*world.people) if entry["source"] != "provider"]
+    in_files = sum(file.amount_minor for file in world.refund_files)
+    yield from _compare("open refund files", "the organizer", _sending(offline), in_files)
 
-    Both are the same unless money waits to be refunded, which may stay on the invoice meanwhile, or a new
-    holder may have an order without an invoice.
-    """
-    least = most = 0
-    for registration in snapshot.of(purchase):
-        total, paid = registration.amount("total"), registration.amount("paid")
-        least += min(total, paid) if registration.event.cancelled else total
-        most += paid if registration.event.cancelled else max(total, paid)
-    return least if purchase.one_order else 0, most
+
+def _received(entries: Iterable[Json]) -> int:
+    return -pot_balance((entry for entry in entries if entry["kind"] in ("payment", "reversal")), "outside")
 
 
-def accounts_agree(player: Player) -> Violations:
+def _refunded(entries: Iterable[Json]) -> int:
+    return pot_balance(
+        (entry for entry in entries if entry["kind"] in ("refund", "refund_failed")), "outside"
+    )
+
+
+def _sending(entries: list[Json]) -> int:
+    return pot_balance(entries, "sending")
+
+
+def _waiting(snapshot: Snapshot, *people: Person) -> int:
+    """Their bank transfers that wait for the organizer's decision."""
+    return sum(
+        question["amount_minor"]
+        for question in snapshot.questions.values()
+        if snapshot.world.account_owner(question["account"]) in people
+    )
+
+
+def _executed(world: World, purchase: Purchase) -> int:
+    """What the bank has refunded by files that the organizer has not marked as sent yet."""
+    return sum(
+        minor
+        for file in world.refund_files
+        for account, minor in file.transfers
+        if world.account_owner(account) in purchase.people
+    )
+
+
+def _compare(what: str, whose: object, in_journal: int, real: int) -> Violations:
+    if in_journal != real:
+        detail = f"{whose}: {euros(real)} in fact, {euros(in_journal)} in the journal"
+        yield Violation(Law.ACCOUNTS, f"{what} differ from the journal", detail)
+
+
+def journal_agrees_with_orders(player: Player) -> Violations:
+    """The rows add up to the sums of each order and of each registration, and leave nothing in between."""
+    world, snapshot = player.world, player.snapshot
+    entries = snapshot.entries(*world.people)
+    for payment in dict.fromkeys(entry["payment"] for entry in entries):
+        own = [entry for entry in entries if entry["payment"] == payment]
+        if stuck := pot_balance(own, "transit", "unassigned"):
+            yield Violation(Law.ACCOUNTS, "money stays in transit", euros(stuck))
+        if len({entry["payer"] for entry in own}) > 1:
+            yield Violation(Law.PAYERS, "a payment changes its payer", payment)
+    for order, sums in snapshot.orders.items():
+        charged = snapshot.charged(order, "price", "fee")
+        covered = pot_balance((entry for entry in entries if entry["order"] == order), "price", "fee")
+        paid_by_buyer = [entry for entry in entries if entry["payer"] == order]
+        in_journal = {"total": charged, "due": charged - covered, "refunded": _refunded(paid_by_buyer)}
+        in_journal |= {pot: pot_balance(paid_by_buyer, pot) for pot in ("undecided", "owed", "sending")}
+        for name, minor in in_journal.items():
+            yield from _compare(f"orders' {name} amounts", world.buyers[order], minor, sums[f"{name}_minor"])
+    for registration in snapshot.registrations:
+        charges = [
+            row for row in snapshot.journal if row["registration"] == registration.id and row["charge"]
+        ]
+        charged = sum(row["amount_minor"] for row in charges if row["charge"]["pot"] != "undecided")
+        yield from _compare(
+            "registrations' totals", registration.holder, charged, registration.amount("total")
+        )
+
+
+def rows_never_change(player: Player) -> Violations:
+    rows = {row["id"]: row for row in player.snapshot.journal}
+    for row_id, row in player.journal_rows.items():
+        if rows.get(row_id) != row:
+            yield Violation(
+                Law.CLOSED_MONTH, "a row of the journal changed", f"{row} became {rows.get(row_id)}"
+            )
+
+
+def balances_agree_with_the_world(player: Player) -> Violations:
     world, snapshot = player.world, player.snapshot
     for purchase in world.purchases:
-        recorded, real = recorded_money(snapshot, purchase), world.kept_for(purchase)
-        sending = sum(
-            minor
-            for file in world.refund_files
-            for account, minor in file.transfers
-            if world.account_owner(account) in purchase.people
-        )
+        recorded = snapshot.amount(purchase, "paid") + _waiting(snapshot, *purchase.people)
+        real, sending = world.kept_for(purchase), _executed(world, purchase)
         if recorded - sending != real:
             symptom = (
                 "money is recorded that is gone" if recorded - sending > real else "money is not recorded"
@@ -149,16 +252,6 @@ def accounts_agree(player: Player) -> Violations:
         yield Violation(Law.ACCOUNTS, "the online books differ from Stripe's", detail)
 
 
-def recorded_money(snapshot: Snapshot, purchase: Purchase) -> int:
-    """What the product says that the organizer has, including bank transfers that wait for a decision."""
-    waiting = sum(
-        question["amount_minor"]
-        for question in snapshot.questions.values()
-        if snapshot.world.account_owner(question["account"]) in purchase.people
-    )
-    return snapshot.amount(purchase, "paid") + waiting
-
-
 def nobody_sees_others(player: Player) -> Violations:
     for sighting in player.sightings:
         for secret, owner in _secrets(player, sighting):
@@ -167,6 +260,8 @@ def nobody_sees_others(player: Player) -> Violations:
                 yield Violation(Law.PRIVACY, f"another person's {secret} is shown", detail)
         if sighting.address in player.world.mistyped and LINK.search(sighting.text):
             yield Violation(Law.PRIVACY, "a link is mailed to a mistyped address", sighting.where)
+    if any(link.startswith(ORDER_LINK) for link in player.views):
+        yield Violation(Law.PRIVACY, "an order link opens the registration", "")
 
 
 def _secrets(player: Player, sighting: Sighting) -> Iterator[tuple[str, Person]]:
@@ -232,7 +327,10 @@ STANDING_LAWS = (
     no_errors,
     payers_get_their_own_money,
     invoices_equal_charges,
-    accounts_agree,
+    journal_agrees_with_the_world,
+    journal_agrees_with_orders,
+    balances_agree_with_the_world,
+    rows_never_change,
     nobody_sees_others,
     visits_are_conserved,
 )

@@ -79,7 +79,6 @@ async def buy_parking(player: Player, choose: Chooser):
     purchase, payer = actor.purchase, actor.person
     require(purchase.parking_payer is None and not player.world.paid_by(payer))
     require(all(registration.amount("due") == 0 for registration in player.snapshot.of(purchase)))
-    purchase.one_order = False
     player.say(f"{actor} adds a parking space, and pays online.")
     addon = {"seat": actor.registration.tickets[0]["number"], "category": "parking"}
     if (await player.act(payer, f"{actor.path}/addons", addon)).ok and (
@@ -157,11 +156,13 @@ async def pay_by_bank(player: Player, choose: Chooser):
     amount_minor = earlier[-1] if earlier and choose.chance(2) else _amount(choose, due_minor)
     shared = choose.chance(3 if earlier else 8)
     name = f"Kim and {payer.name}" if shared else payer.name
-    text = f"{registration.data['payment']['reference']} {'our' if shared else 'my'} tickets"
+    reference = registration.data["payment"]["reference"]
+    text = f"{reference} {'our' if shared else 'my'} tickets"
     row = BankTransfer(payer, name, payer.accounts[shared], player.transport.now().date(), amount_minor, text)
     # A row that is like an earlier one in everything is a new transfer only if the statement has both.
     overlapping = choose.chance(4) or row in bank.incoming
     bank.incoming.append(row)
+    player.world.paid_for[reference] = registration.id
     account = "a shared" if shared else "their own"
     player.say(
         f"{actor} transfers {euros(amount_minor)} from {account} account{' (full statement)' * overlapping}."
@@ -184,8 +185,8 @@ async def _record_question(player: Player, question: Json) -> None:
     payer, body = player.world.account_owner(question["account"]), {}
     suggested = [player.snapshot.registration(part["registration"]) for part in question["suggestion"]]
     if not suggested or any(entry.holder.purchase is not payer.purchase for entry in suggested):
-        registration = player.snapshot.of(payer.purchase)[0]
-        body = {"parts": [{"registration": registration.id, "amount_minor": question["amount_minor"]}]}
+        registration = player.world.paid_for[question["text"].rsplit(maxsplit=2)[0]]
+        body = {"parts": [{"registration": registration, "amount_minor": question["amount_minor"]}]}
     player.say(f"The organizer records {payer}'s unclear transfer of {euros(question['amount_minor'])}.")
     await player.act(
         None, f"/v1/events/{question['event'].id}/payment-questions/{question['id']}/record", body
@@ -197,7 +198,7 @@ async def enter_account(player: Player, choose: Chooser):
         player.snapshot.registration(refund["registration"]).holder.purchase
         for refund in player.snapshot.bank_refunds
     }
-    actor = choose(actor for actor in player.holders() if actor.purchase in owed)
+    actor = choose(actor for actor in (*player.holders(), *player.former_holders) if actor.purchase in owed)
     player.say(f"{actor} enters their account for refunds.")
     account = {"account_holder": actor.person.name, "iban": actor.person.accounts[0]}
     await player.act(actor.person, f"{actor.path}/refund-account", account, "PUT")
@@ -365,7 +366,8 @@ async def claim_refund(player: Player, choose: Chooser):
 
 async def ask_for_invoice(player: Player, choose: Chooser):
     anybody = choose.chance(10)
-    actor = choose(actor for actor in player.holders() if anybody or actor.registration.amount("total"))
+    holders = [actor for actor in player.holders() if anybody or actor.registration.amount("total")]
+    actor = choose([*holders, *player.former_holders])
     person, for_company = actor.person, not choose.chance(3)
     actor.purchase.invoice_requested = True
 

@@ -33,6 +33,7 @@ SELLER = {
     "vat_id": "DE123456788",
 }
 LINK = re.compile(r'(?:/r/|"link":")([a-z0-9]{30,})')
+ORDER_LINK = "c1"
 JOB_WAITS_MAX = 10
 
 
@@ -79,6 +80,25 @@ class Actor:
 
 
 @dataclass
+class FormerHolder:
+    """Acts by the order link that they got for passing on all tickets."""
+
+    person: Person
+    ref: str
+
+    def __str__(self) -> str:
+        return f"{self.person}, by an order link,"
+
+    @property
+    def purchase(self) -> Purchase:
+        return self.person.purchase
+
+    @property
+    def path(self) -> str:
+        return f"/v1/registrations/{self.ref}"
+
+
+@dataclass
 class Sighting:
     """Something that a person was shown. `address` is set for a mail."""
 
@@ -91,7 +111,8 @@ class Sighting:
 class Player:
     """`sightings` and `introduced`, the two people of a ticket transfer, concern the present step only.
     `link_owners` has who was shown a link first, and `views` what each working link opens in the API.
-    `paid_seats` are seats with their price that a registration had while nothing was due."""
+    `paid_seats` are seats with their price that a registration had while nothing was due. `journal_rows` has
+    every row as it was first read, by id."""
 
     def __init__(self, transport: Transport, setup: Setup, seed: int) -> None:
         self.transport, self.setup = transport, setup
@@ -105,7 +126,9 @@ class Player:
         self.link_owners: dict[str, Person] = {}
         self.ticket_owners: dict[str, Person] = {}
         self.views: dict[str, Registration] = {}
+        self.former_holders: list[FormerHolder] = []
         self.paid_seats: set[tuple[str, int, int]] = set()
+        self.journal_rows: dict[str, Json] = {}
         self.closed_months: dict[str, Books] = {}
         self.lines: list[str] = []
         self.responses = Counter[str]()
@@ -188,6 +211,7 @@ class Player:
         while self.snapshot is before or await self.transport.resumes(0):
             await self.settle()
             self.snapshot = await read_snapshot(self.read, self.world, self.events)
+        self.journal_rows = {row["id"]: row for row in self.snapshot.journal} | self.journal_rows
         paid_before = {registration.id: registration.amount("paid") for registration in before.registrations}
         for registration in self.snapshot.registrations:
             if registration.amount("paid") < paid_before.get(registration.id, 0):
@@ -200,6 +224,7 @@ class Player:
         """Everybody opens all their links in the API. Where a purchase has several people, who could be
         mixed up, they also read what else the links lead to."""
         events = {event.id: event for event in self.events}
+        self.former_holders = []
         for person in self.world.people:
             for link in person.links:  # grows if a response has another link
                 response = await self.request(person, "GET", f"/v1/registrations/{link}?consistency=strong")
@@ -211,14 +236,19 @@ class Player:
                     await self._browse(person, link)
 
     async def _browse(self, person: Person, link: str) -> None:
-        await self.request(person, "GET", f"/r/{link}?lang=en")
+        page = await self.request(person, "GET", f"/r/{link}?lang=en")
+        is_order_link = page.ok and link.startswith(ORDER_LINK)
+        if is_order_link:
+            self.former_holders.append(FormerHolder(person, link))
         lists = {
             "invoices": person.purchase.invoice_requested,
             "dates": self.setup.kind != "event",
             "other-dates": self.setup.kind != "event",
             "visits": self.setup.kind == "pass",
         }
-        for name in (name for name, relevant in lists.items() if relevant and link in self.views):
+        for name in (
+            name for name, relevant in lists.items() if relevant and (is_order_link or link in self.views)
+        ):
             await self.request(person, "GET", f"/v1/registrations/{link}/{name}")
 
     def holders(self) -> list[Actor]:

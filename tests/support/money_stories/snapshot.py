@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import io
 from collections import Counter
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field
-from operator import itemgetter
 from typing import Any
 
 from python_calamine import CalamineWorkbook
@@ -15,6 +14,7 @@ from tests.support.money_stories.world import Person, Purchase, World
 
 Json = dict[str, Any]
 ACTIVE = ("held", "confirmed")
+PAGE_ROWS = 500
 
 
 @dataclass(eq=False)
@@ -75,7 +75,7 @@ class Registration:
 class Snapshot:
     """`invoices` has invoices and credit notes by number, `questions` the unclear bank transfers by id.
     Questions, failed refunds and bank refunds also have the `event` that lists them. `online` has the sums
-    of all events' online payments."""
+    of all events' online payments. `journal` has all rows, and `orders` each order that they name, by id."""
 
     world: World
     registrations: list[Registration] = field(default_factory=list)
@@ -84,6 +84,8 @@ class Snapshot:
     failed_refunds: dict[str, Json] = field(default_factory=dict)
     bank_refunds: list[Json] = field(default_factory=list)
     online: Counter[str] = field(default_factory=Counter)
+    journal: list[Json] = field(default_factory=list)
+    orders: dict[str, Json] = field(default_factory=dict)
 
     def of(self, purchase: Purchase) -> list[Registration]:
         return [entry for entry in self.registrations if entry.holder.purchase is purchase]
@@ -102,13 +104,34 @@ class Snapshot:
         totals = dict[str, int]()
         for invoice in self.invoices.values():
             if (recipient := self.recipient(invoice)).purchase is purchase:
-                signed = abs(invoice["total_minor"]) * (-1 if invoice["cancels"] else 1)
-                totals[str(recipient)] = totals.get(str(recipient), 0) + signed
+                totals[str(recipient)] = totals.get(str(recipient), 0) + signed_total(invoice)
         return totals
+
+    def charged(self, order: str, *pots: str) -> int:
+        """The sum of an order's charge rows of these kinds."""
+        rows = (row for row in self.journal if row["order"] == order and row["charge"])
+        return sum(row["amount_minor"] for row in rows if row["charge"]["pot"] in pots)
+
+    def entries(self, *payers: Person) -> list[Json]:
+        """The journal's entries about these people's payments, each with its `order` and amount."""
+        rows = (row | row["entry"] for row in self.journal if row["entry"])
+        return [row for row in rows if self.world.buyers[row["payer"]] in payers]
 
     def decided_refunds(self, purchase: Purchase) -> int:
         """What is owed and decided, and not recorded as sent."""
         return sum(max(0, entry.refundable - entry.undecided) for entry in self.of(purchase))
+
+
+def signed_total(document: Json) -> int:
+    """Negative for a credit note."""
+    return abs(document["total_minor"]) * (-1 if document["cancels"] else 1)
+
+
+def pot_balance(entries: Iterable[Json], *pots: str) -> int:
+    """How much these entries have brought into these pots."""
+    return sum(
+        entry["amount_minor"] * ((entry["to_pot"] in pots) - (entry["from_pot"] in pots)) for entry in entries
+    )
 
 
 async def read_snapshot(
@@ -131,12 +154,20 @@ async def read_snapshot(
             refunds = (await read(f"{path}/transfer-refunds"))["items"]
             snapshot.bank_refunds += [refund | {"event": event} for refund in refunds]
     for registration in snapshot.registrations:
+        world.buyers.setdefault(registration.data["order"], registration.holder)
         if registration.holder.purchase.invoice_requested:
-            for invoice in (await read(f"/v1/registrations/{registration.id}/invoices"))["items"]:
-                # A transferred ticket's registration may list its own share under the invoice's number.
-                known = snapshot.invoices.get(invoice["number"], invoice)
-                snapshot.invoices[invoice["number"]] = max(known, invoice, key=itemgetter("total_minor"))
+            documents = (await read(f"/v1/registrations/{registration.id}/invoices"))["items"]
+            snapshot.invoices |= {document["number"]: document for document in documents}
+    await _read_journal(read, snapshot)
     return snapshot
+
+
+async def _read_journal(read: Callable[[str], Awaitable[Json]], snapshot: Snapshot) -> None:
+    page = await read(f"/v1/journal?limit={PAGE_ROWS}&consistency=strong")
+    assert page["next_cursor"] is None, "a story's rows fit on one page"
+    snapshot.journal = page["items"]
+    for order in dict.fromkeys(row["order"] for row in snapshot.journal):
+        snapshot.orders[order] = await read(f"/v1/orders/{order}")
 
 
 async def _read_online_payments(

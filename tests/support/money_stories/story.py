@@ -28,6 +28,7 @@ WEIGHTS: dict[Action, float] = {
     ticket_steps.withdraw: 1.5,
     ticket_steps.change_address: 0.3,
     ticket_steps.correct_address: 0.7,
+    ticket_steps.correct_former_address: 1.5,
     ticket_steps.stranger_cancels: 1,
     money_steps.pay_online: 10,
     money_steps.pay_open_page: 4,
@@ -57,6 +58,7 @@ THEMES = {
     "holders": ("transfer", "rebook", "buy_parking", "cancel_parking", "ask_for_invoice"),
     "refunds": ("pay_online", "cancel", "fail_refund", "handle_failed_refund", "rebook", "decide"),
     "bank": ("pay_by_bank", "cancel", "make_refund_file", "enter_account", "rebook", "stranger_cancels"),
+    "payers": ("pay_by_bank", "transfer", "enter_account", "cancel", "make_refund_file"),
     "months": ("end_month", "record_payment", "add_meal", "transfer", "undo_mistake"),
     "passes": ("pay_online", "book_visit", "transfer", "withdraw", "wait"),
 }

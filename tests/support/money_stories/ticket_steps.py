@@ -12,7 +12,7 @@ from tests.support.money_stories.player import (
     Player,
     seat_key,
 )
-from tests.support.money_stories.snapshot import Json
+from tests.support.money_stories.snapshot import Json, Registration
 from tests.support.money_stories.steps import Chooser, require
 from tests.support.money_stories.world import STRANGER_IBAN, Person, euros
 
@@ -70,16 +70,10 @@ def _seat(choose: Chooser, seats: list[Json]) -> Json:
     return choose(seats, lambda seat: seat["category"])
 
 
-def _note_addition(actor: Actor) -> None:
-    """What a new holder adds is their own order."""
-    actor.purchase.one_order &= actor.registration.holder is actor.purchase.people[0]
-
-
 async def add_meal(player: Player, choose: Chooser):
     require(player.setup.kind != "pass")
     actor = _with_tickets(player, choose)
     ticket = _seat(choose, actor.registration.tickets)
-    _note_addition(actor)
     player.say(f"{actor} adds a meal to a {ticket['category']} ticket.")
     await player.act(actor.person, f"{actor.path}/addons", {"seat": ticket["number"], "category": "meal"})
 
@@ -87,7 +81,6 @@ async def add_meal(player: Player, choose: Chooser):
 async def add_ticket(player: Player, choose: Chooser):
     require(player.setup.kind != "pass")
     actor = choose(actor for actor in player.organizer() if actor.registration.tickets)
-    _note_addition(actor)
     player.say(f"{actor} adds a kid ticket.")
     await player.act(None, f"{actor.path}/seats", {"category": "kid"})
 
@@ -97,7 +90,6 @@ async def change_ticket(player: Player, choose: Chooser):
     actor = _with_tickets(player, choose)
     ticket = _seat(choose, actor.registration.tickets)
     category = choose(key for key in TICKETS if key != ticket["category"])
-    _note_addition(actor)
     released = _released(player, actor)
     player.say(f"{actor} changes a {ticket['category']} ticket to {category}.")
     await player.act(actor.person, f"{actor.path}/move", {"seat": ticket["number"], "category": category})
@@ -176,7 +168,6 @@ async def transfer(player: Player, choose: Chooser):
     name = choose(player.world.unused_names())
     registration, purchase = actor.registration, actor.purchase
     before = money_position(player.snapshot, purchase)
-    purchase.one_order &= any(player.snapshot.invoiced(purchase).values())
     seats = [
         seat
         for seat in registration.seats
@@ -189,8 +180,9 @@ async def transfer(player: Player, choose: Chooser):
     what = f"a {ticket['category']} ticket ({way})" if ticket else way
     player.say(f"{actor} passes {what} on to {new_holder}.")
     body = {"contact": new_holder.contact}
+    links = set(registration.holder.links)
     if way != "an offer":
-        await player.act(
+        response = await player.act(
             actor.person, f"{actor.path}/transfer", body | ({"seat": ticket["number"]} if ticket else {})
         )
     elif (offer := await player.act(actor.person, f"{actor.path}/offers", {"seat": ticket["number"]})).ok:
@@ -198,6 +190,12 @@ async def transfer(player: Player, choose: Chooser):
 
     snapshot = await player.observe()
     violations = list(position_is_unchanged("passing on", before, money_position(snapshot, purchase)))
+    is_charged = any(row["registration"] == registration.id for row in snapshot.journal)
+    if way == "all tickets" and response.ok and is_charged:
+        await player.open_links()
+        working = {former.ref for former in player.former_holders if former.person is registration.holder}
+        if not working - links:
+            violations.append(Violation(Law.NEUTRAL, "the buyer gets no link to their order", ""))
     if was_paid and (
         due := sum(entry.payable for entry in snapshot.of(purchase) if entry.holder is new_holder)
     ):
@@ -266,15 +264,27 @@ def _with_first_address(player: Player) -> list[Actor]:
 
 async def correct_address(player: Player, choose: Chooser):
     """A person's address turns out to be that of a stranger, who has all their links."""
-    return await _correct_address(player, choose(_with_first_address(player)))
+    actor = choose(_with_first_address(player))
+    return await _correct_address(player, actor.person, actor.registration)
+
+
+async def correct_former_address(player: Player, choose: Chooser):
+    """The same for somebody who has passed on all tickets, and has only an order link there."""
+    person = choose(former.person for former in player.former_holders if len(former.person.addresses) == 1)
+    orders = [
+        (registration, former["order"])
+        for registration in player.snapshot.of(person.purchase)
+        for former in (await player.read(f"/v1/registrations/{registration.id}")).get("former_holders", ())
+        if former["name"] == person.name
+    ]
+    return await _correct_address(player, person, *choose(orders, lambda option: option[0].event))
 
 
 async def stranger_cancels(player: Player, choose: Chooser):
     """The owner of a mistyped address tries to get the refund of a bank transfer, and the buyer complains."""
     actor = choose(_with_first_address(player))
     person, registration, world = actor.person, actor.registration, player.world
-    paid_by_bank = sum(row.amount_minor for row in world.bank.incoming if row.payer is person)
-    require(paid_by_bank == world.paid_by(*person.purchase.people))
+    require(world.paid_by_bank(person) == world.paid_by(*person.purchase.people))
     require(
         registration.amount("paid") and not registration.amount("due") and not registration.event.cancelled
     )
@@ -283,26 +293,25 @@ async def stranger_cancels(player: Player, choose: Chooser):
     account = {"account_holder": person.name, "iban": STRANGER_IBAN}
     await player.act(person, f"{actor.path}/refund-account", account, "PUT")
     await player.settle()
-    return await _correct_address(player, actor)
+    return await _correct_address(player, person, registration)
 
 
-async def _correct_address(player: Player, actor: Actor) -> list[Violation] | None:
-    person, registration, world = actor.person, actor.registration, player.world
-    links, address = list(person.links), _next_address(person)
+async def _correct_address(
+    player: Player, person: Person, registration: Registration, former_order: str = ""
+) -> list[Violation] | None:
+    world, links, address = player.world, list(person.links), _next_address(person)
     player.say(f"The organizer corrects {person}'s mistyped address at {registration.event}.")
-    if not (
-        await player.act(
-            None, f"/v1/registrations/{registration.id}", {"contact": {"email": address}}, "PATCH"
-        )
-    ).ok:
+    body = {"contact": {"email": address}}
+    if former_order:
+        body = {"former_holder": {"order": former_order, "email": address}}
+    if not (await player.act(None, f"/v1/registrations/{registration.id}", body, "PATCH")).ok:
         return None
     player.sightings.clear()  # those mails were sent before anybody knew
     world.mistyped.add(person.addresses[-1])
     person.addresses.append(address)
     await player.settle()
-    working = [
-        link for link in links if (await player.request(person, "GET", f"/v1/registrations/{link}")).ok
-    ]
+    await player.open_links()
+    working = {actor.ref for actor in (*player.holders(), *player.former_holders)} & set(links)
     detail = f"{len(working)} of {len(links)}"
     return [Violation(Law.PRIVACY, "a stranger's link survives the correction", detail)] if working else None
 

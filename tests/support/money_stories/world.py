@@ -41,12 +41,11 @@ def euros(amount_minor: int) -> str:
 class Purchase:
     """What one buyer ordered, and all that became of it through transfers and rebookings.
 
-    `one_order` is false once a new holder may have an order of their own. `handed_back_minor` are refunds by
-    hand, whose recipient the API does not name. `parking_payer` added and paid the only parking space.
+    `handed_back_minor` are refunds by hand, whose recipient the API does not name. `parking_payer` added and
+    paid the only parking space.
     """
 
     people: list[Person] = field(default_factory=list)
-    one_order: bool = True
     invoice_requested: bool = False
     handed_back_minor: int = 0
     parking_payer: Person | None = None
@@ -155,7 +154,8 @@ class CashPayment:
 class World:
     """`cards` has the payer of each completed Stripe session, and `open_pages` who has one before them.
     `compensations` are failed refunds that the organizer paid out in another way. `mistyped` are addresses
-    that turned out to be a stranger's."""
+    that turned out to be a stranger's. `buyers` has, for each order, the first holder who was seen with it.
+    `paid_for` has the registration that each reference on a bank transfer was meant for."""
 
     stripe: StripeDouble
     domain: str
@@ -167,6 +167,8 @@ class World:
     open_pages: dict[str, Person] = field(default_factory=dict)
     compensations: list[tuple[Person, int]] = field(default_factory=list)
     mistyped: set[str] = field(default_factory=set)
+    buyers: dict[str, Person] = field(default_factory=dict)
+    paid_for: dict[str, str] = field(default_factory=dict)
 
     @property
     def people(self) -> list[Person]:
@@ -210,11 +212,13 @@ class World:
     def refunded_to_card(self, *people: Person) -> int:
         return sum(payment.refunded for payment in self.card_payments(*people))
 
+    def paid_by_bank(self, *people: Person) -> int:
+        return sum(row.amount_minor for row in self.bank.incoming if row.payer in people)
+
     def paid_by(self, *people: Person) -> int:
         """Includes all cash that may have been theirs."""
-        by_bank = sum(row.amount_minor for row in self.bank.incoming if row.payer in people)
         in_cash = sum(payment.amount_minor for payment in self.cash if set(payment.payers) & set(people))
-        return self.paid_by_card(*people) + by_bank + in_cash
+        return self.paid_by_card(*people) + self.paid_by_bank(*people) + in_cash
 
     def refunded_to(self, *people: Person) -> int:
         """Without refunds by hand."""

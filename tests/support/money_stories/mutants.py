@@ -1,0 +1,178 @@
+"""A bug against each law, with a seed whose story finds it by that law.
+
+A change of the steps or their weights changes all stories. Then this prints new seeds:
+`python -m tests.support.money_stories.mutants`.
+"""
+
+from __future__ import annotations
+
+import ast
+import importlib
+import inspect
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from functools import reduce
+from itertools import chain
+from types import CodeType
+
+from tests.support.money_stories.in_process import run_in_process
+from tests.support.money_stories.laws import Law
+from tests.support.money_stories.story import Story, play
+from tests.support.simulator.mutants.planting import Patch
+
+SEEDS_SEARCHED = range(1, 501)
+
+
+@dataclass(frozen=True)
+class MoneyMutant:
+    name: str
+    law: Law
+    seed: int
+    patch: Patch
+
+    def story(self, seed: int) -> Story:
+        with planted(self.patch):
+            return run_in_process(seed, lambda transport: play(transport, seed))
+
+    def is_found_in(self, story: Story) -> bool:
+        return any(violation.law is self.law for violation in story.violations)
+
+
+MUTANTS = (
+    MoneyMutant(
+        "making the books does not close the month",
+        Law.CLOSED_MONTH,
+        308,
+        Patch("veltrix.invoices.accounting_reader", "closes = closing is None and", "closes = False and"),
+    ),
+    MoneyMutant(
+        "a bank refund belongs to the present holder",
+        Law.PAYERS,
+        250,
+        Patch(
+            "veltrix.payments.bank.refund_accounts",
+            'return contact or await self._buyer(registration, "")',
+            'return await self._buyer(registration, "")',
+        ),
+    ),
+    MoneyMutant(
+        "a lower price leaves the invoice as it is",
+        Law.INVOICES,
+        308,
+        Patch(
+            "veltrix.domain.money.invoicing",
+            "line.category] += line.price_minor",
+            "line.category] = 1",
+        ),
+    ),
+    MoneyMutant(
+        "a refund that fails after it was sent stays sent",
+        Law.ACCOUNTS,
+        242,
+        Patch(
+            "veltrix.domain.rules.refunds",
+            "if body.status is refund.status or",
+            "if refund.status is not RefundStatus.SENDING or",
+        ),
+    ),
+    MoneyMutant(
+        "money never leaves transit in the journal",
+        Law.ACCOUNTS,
+        240,
+        Patch(
+            "veltrix.domain.journal",
+            "sides[_TRANSIT] -= sides.total()",
+            "sides[_TRANSIT] -= min(0, sides.total())",
+        ),
+    ),
+    MoneyMutant(
+        "a new holder's link lists the buyer's invoices",
+        Law.PRIVACY,
+        244,
+        Patch(
+            "veltrix.invoices.issuing",
+            "self.bills.load(registration, subject.order)",
+            "self.bills.load(registration, min(orders_of(registration), key=subject.order.__eq__))",
+        ),
+    ),
+    MoneyMutant(
+        "a rebooking waives earlier fees",
+        Law.NEUTRAL,
+        240,
+        Patch(
+            "veltrix.domain.rules.rebooking",
+            "if seat.number in numbers and seat.price_minor else seat",
+            "if seat.price_minor else seat",
+        ),
+    ),
+    MoneyMutant(
+        "a cheaper ticket is refunded in full",
+        Law.DECISIONS,
+        373,
+        Patch(
+            "veltrix.domain.money.fees", "if difference_minor <= 0 or not is_firm(before, old):", "if True:"
+        ),
+    ),
+    MoneyMutant(
+        "refunded money stays a sale",
+        Law.SALES,
+        242,
+        Patch(
+            "veltrix.invoices.uninvoiced_sales",
+            "if entry.from_seat:",
+            "if entry.from_seat and entry.to_seat:",
+        ),
+    ),
+    MoneyMutant(
+        "a transferred pass forgets its used visits",
+        Law.VISITS,
+        359,
+        Patch(
+            "veltrix.domain.rules.transfers",
+            "    contact_tickets = {",
+            "    after.card = UNSET\n    contact_tickets = {",
+        ),
+    ),
+)
+
+
+@contextmanager
+def planted(patch: Patch) -> Iterator[None]:
+    """Give the one function that the patch changes its changed code, so that no new process is needed."""
+    module = importlib.import_module(patch.module)
+    source = inspect.getsource(module)
+    mutated = patch.planted_in(source)
+    (name,) = {name for name, _ in _functions(mutated) - _functions(source)}
+    function = reduce(getattr, name.split("."), module)
+    original, function.__code__ = function.__code__, _code_of(name, compile(mutated, module.__file__, "exec"))
+    try:
+        yield
+    finally:
+        function.__code__ = original
+
+
+def _functions(source: str) -> set[tuple[str, str]]:
+    """The qualified name and the syntax tree of each function and method."""
+    module = ast.parse(source)
+    scopes = {"": module} | {f"{node.name}.": node for node in module.body if isinstance(node, ast.ClassDef)}
+    return {
+        (prefix + node.name, ast.dump(node))
+        for prefix, scope in scopes.items()
+        for node in scope.body
+        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
+    }
+
+
+def _code_of(qualified_name: str, code: CodeType) -> CodeType:
+    for name in qualified_name.split("."):
+        code = next(inner for inner in code.co_consts if getattr(inner, "co_name", None) == name)
+    return code
+
+
+if __name__ == "__main__":
+    for mutant in MUTANTS:
+        seeds = chain([mutant.seed], SEEDS_SEARCHED)
+        seed = next((seed for seed in seeds if mutant.is_found_in(mutant.story(seed))), None)
+        sys.stdout.write(f"{mutant.name}: {seed}\n")
