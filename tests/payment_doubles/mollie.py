@@ -76,11 +76,14 @@ class MollieDouble(Double):
                 found.state = "canceled"
                 return self._payment(found)
             case "POST", "payments", payment, "refunds":
-                return _refund(self._refund(self._found(payment), asked.sent))
+                page = self._found(payment)
+                return _refund(page, self._refund(page, asked.sent))
             case "GET", "payments", payment, "refunds":
-                return {"_embedded": {"refunds": [_refund(each) for each in self._found(payment).refunds]}}
+                page = self._found(payment)
+                return {"_embedded": {"refunds": [_refund(page, made) for made in page.refunds]}}
             case "GET", "payments", payment, "refunds", refund:
-                return next(_refund(each) for each in self._found(payment).refunds if each.id == refund)
+                page = self._found(payment)
+                return next(_refund(page, made) for made in page.refunds if made.id == refund)
             case "GET", "profiles", "me":
                 return {"name": "Acme"}
         raise Refused(404, {"title": "Not Found"})
@@ -158,5 +161,6 @@ def _money(value, currency):
     return {"currency": currency, "value": f"{value:.{DIGITS[currency]}f}"}
 
 
-def _refund(found):
-    return {"id": found.id, "status": found.state, "metadata": found.metadata}
+def _refund(page, refund):
+    amount = _money(refund.amount, page.sent["amount"]["currency"])
+    return {"id": refund.id, "amount": amount, "status": refund.state, "metadata": refund.metadata}

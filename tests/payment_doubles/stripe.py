@@ -245,6 +245,7 @@ def _refund(found):
     return {
         "id": found.id,
         "object": "refund",
+        "amount": found.amount,
         "status": found.state,
         "failure_reason": reason,
         "metadata": found.metadata,

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Protocol
 
-from veltrix.ports.errors import Unavailable
+from veltrix.ports.errors import Rejected, Unavailable
 
 
 class TooManyRequests(Unavailable):
@@ -97,6 +97,14 @@ class RefundOrder:
     reference: str
     amount_minor: int
     currency: str
+
+    def require_amount(self, refunded_minor: int) -> None:
+        """Raise `Rejected` unless the provider's refund with this id is the ordered one.
+
+        A restored backup gives the ids of the refunds that it has forgotten again.
+        """
+        if refunded_minor != self.amount_minor:
+            raise Rejected("the provider has an earlier refund of this payment that is not recorded here")
 
 
 @dataclass(frozen=True, slots=True)

@@ -79,6 +79,14 @@ async def test_money_goes_back_in_parts(at: AtProvider):
     assert (await at.it.look_at_refund(at.account, first.id, order.reference)).state in GOES_BACK
 
 
+async def test_a_refund_of_another_amount_is_not_mistaken_for_the_ordered_one(at: AtProvider):
+    """A restored backup has forgotten its newest refunds, and gives their ids again."""
+    order = replace(ORDER, reference=(await paid(at)).reference)
+    await at.it.refund(at.account, order)
+    with pytest.raises(Rejected, match="not recorded here"):
+        await at.it.refund(at.account, replace(order, amount_minor=15_000))
+
+
 async def test_a_busy_provider_has_done_nothing(failing: AtProvider):
     """It is asked again later, in the same words."""
     at = failing

@@ -143,6 +143,7 @@ class _SettledPage(msgspec.Struct):
 
 class _Refund(msgspec.Struct):
     id: str
+    amount: _Amount
     status: str
     metadata: _Ours | None = None
 
@@ -202,9 +203,10 @@ class Mollie:
         """Refund a part of a payment, unless it was done: Mollie forgets keys after an hour."""
         path = f"/v2/payments/{order.reference}/refunds"
         known = await self._http.ask("GET", path, account.secret, _Refunds)
-        for each in known.embedded.refunds:
-            if each.metadata is not None and each.metadata.refund == order.id:
-                return _refund(each)
+        for refund in known.embedded.refunds:
+            if refund.metadata is not None and refund.metadata.refund == order.id:
+                order.require_amount(_minor(refund.amount))
+                return _refund(refund)
         body = {
             "amount": _amount(order.amount_minor, order.currency),
             "metadata": {"payment": order.payment, "refund": order.id},

@@ -156,6 +156,7 @@ class _Disputes(msgspec.Struct):
 
 class _Refund(msgspec.Struct):
     id: str
+    amount: int
     status: str | None = None
     failure_reason: str | None = None
     metadata: dict[str, str] | None = None
@@ -247,9 +248,10 @@ class Stripe:
         """Refund a part of a payment, unless it was done: Stripe forgets keys after some days."""
         query = {"payment_intent": order.reference, "limit": _LISTED}
         known = await self._http.ask("GET", "/v1/refunds", account.secret, _Refunds, query=query)
-        for each in known.data:
-            if (each.metadata or {}).get("refund") == order.id:
-                return _refund(each)
+        for refund in known.data:
+            if (refund.metadata or {}).get("refund") == order.id:
+                order.require_amount(from_stripe(refund.amount, order.currency))
+                return _refund(refund)
         form = {
             "payment_intent": order.reference,
             "amount": str(to_stripe(order.amount_minor, order.currency)),

@@ -104,6 +104,7 @@ class SimulatedProvider:
                 raise Rejected("more would go back than was paid")
             page.orders[order.id] = order
             page.refunds[order.id] = ProviderRefund(order.id, RefundState.ON_ITS_WAY)
+        order.require_amount(page.orders[order.id].amount_minor)
         self._after()
         return page.refunds[order.id]
 

@@ -82,7 +82,7 @@ class PracticeProvider:
         while True:
             record = await self.found(order.reference)
             value = deepcopy(record.value)
-            value.refunds[order.id] = order.amount_minor
+            order.require_amount(value.refunds.setdefault(order.id, order.amount_minor))
             if sum(value.refunds.values()) > value.amount_minor:
                 raise Rejected("more would go back than was paid")
             if await self._records.change(record, value) is not None:
