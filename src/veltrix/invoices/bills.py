@@ -59,7 +59,9 @@ class Bill:
 
     @property
     def is_unpaid(self) -> bool:
-        return self.paid_minor < total_of(self.lines)
+        """Without payment terms, Veltrix does not know."""
+        has_terms = any(part.registration.payment is not UNSET for part in self.all_parts)
+        return has_terms and self.paid_minor < total_of(self.lines)
 
     @property
     def asking_ends_ms(self) -> int:

@@ -218,7 +218,7 @@ class Journal:
             await self._queries.barrier()  # a former primary may lack the newest facts
             is_foreign = not await is_in_ledger(self._queries, partition, cursor)
             if is_foreign and await self._store.reset(partition, cursor):
-                _log.warning("journal_rebuilt", partition=partition, seq=cursor.seq)
+                _log.warning("journal_rebuilt", partition=partition, after_seq=cursor.seq)
                 self._heard[partition] = _Heard()
 
     async def _store_page(self, partition: int, cursor: Cursor) -> int | None:

@@ -147,6 +147,6 @@ def test_real_money_makes_a_practice_ticket_real():
     transfer = ask.RecordPayment(found.id, found.person, 30_000, "bank 1", MoneySource.TRANSFER)
     after = of_decision(partition.ask(transfer, event))
     assert (after.is_practice, after.payment.paid_minor) == (False, 30_000)
-    assert [each.source for each in after.payment.money] == [MoneySource.TRANSFER]
+    assert [payment.source for payment in after.account.payments] == [MoneySource.TRANSFER]
     assert ended(partition, found).facts == []
     assert partition.registration(found.id).status is RegistrationStatus.CONFIRMED

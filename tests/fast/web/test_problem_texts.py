@@ -86,6 +86,7 @@ def test_no_text_of_the_pages_is_idle():
         "keep_",
         "back_",
         "owed_",
+        "sent_",
         "given_",
         "pay_transfer_",
         "several_whole_",

@@ -8,6 +8,7 @@ from msgspec import UNSET
 from tests.support.domain.conference import addons, by_contact, conference, of_decision
 from tests.support.domain.online_payments import NEXT_TRY, TRY, opened, paid
 from tests.support.domain.partition import Partition, kinds, under_rules
+from tests.support.domain.refunds import held_money
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
@@ -15,7 +16,7 @@ from veltrix.domain.event import OnlinePayment, PaymentTerms
 from veltrix.domain.facts import FactKind
 from veltrix.domain.notices import NoticeKind, addressees
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import AddOnStatus, Money, MoneySource, PaymentMethod, RegistrationStatus
+from veltrix.domain.registration import AddOnStatus, MoneySource, PaymentMethod, RegistrationStatus
 
 MINUTE_S = 60
 
@@ -55,7 +56,7 @@ def test_whoever_pays_in_time_has_the_ticket(partition: Partition, event: str):
     after = of_decision(paid(partition, held, 30_000))
     assert after.status is RegistrationStatus.CONFIRMED
     assert after.payment.opened is UNSET
-    assert after.payment.money == (Money(MoneySource.PROVIDER, 30_000, f"ref {TRY}", partition.now_ms),)
+    assert held_money(partition, after) == [(MoneySource.PROVIDER, 30_000, f"ref {TRY}")]
 
 
 def test_a_hold_waits_for_a_payment_that_can_still_be_made(partition: Partition, event: str):

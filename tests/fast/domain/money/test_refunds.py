@@ -446,8 +446,9 @@ def test_money_that_is_being_sent_is_not_refunded_again(partition: Partition):
     by_contact(partition, registration, ask.Cancel(registration.id, registration.seats[0].number))
     who, money = (registration.id, registration.person), (30_000, MoneySource.TRANSFER, "")
     assert partition.ask(ask.BeginRefund(*who, "first", *money, (PAY,)), event).decision.refusal is None
-    for again in (ask.BeginRefund(*who, "second", *money, (PAY,)), ask.RecordRefund(*who, *money)):
-        assert partition.ask(again, event).decision.refusal is Refusal.PAYMENT_REFUSED
+    second = partition.ask(ask.BeginRefund(*who, "second", *money, (PAY,)), event)
+    assert second.decision.refusal is Refusal.PAYMENT_REFUSED
+    assert partition.ask(ask.RecordRefund(*who, *money), event).decision.refusal is Refusal.REFUND_IN_PROGRESS
     partition.ask(ask.EndRefund(*who, "first", RefundStatus.CANCELLED, *money), event)
     assert partition.ask(ask.RecordRefund(*who, *money), event).decision.refusal is None
     assert statement(partition, registration).balance_minor == 0

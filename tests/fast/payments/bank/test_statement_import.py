@@ -306,6 +306,7 @@ async def test_reads_grow_with_events_plus_rows(house, monkeypatch):
 
     counted(house.ledger, "registrations")
     counted(house.ledger, "decision")
+    await house.service.base.journal.catch_up()  # its observers read documents too
     counted(house.documents, "documents")
     rows = [
         f"2026-04-20,{euros}.00,,,{text}" for _, text in [*orders, (None, "gift")] for euros in range(1, 9)
