@@ -50,8 +50,7 @@ def settle(event: Event, registration: Registration, books: Bookkeeper | None = 
         _refund_online_first(books)
     if event.status is EventStatus.CANCELLED:
         _waive_unpaid_fees(books, registration)
-    if books.payments:
-        _charge_undecided(books, registration)
+    _charge_undecided(books, registration)
     registration.account = books.account()
     payment, paid_minor = registration.payment, sum(books.funds.values())
     if payment is not UNSET and payment.paid_minor != paid_minor:

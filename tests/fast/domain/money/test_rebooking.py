@@ -176,6 +176,16 @@ def test_each_seat_keeps_its_payer():
     ] == [("ada's card", True, 0), ("bob's card", False, 1_500)]
 
 
+def test_nothing_stays_charged_once_all_undecided_money_is_reversed():
+    """A rebooking job of release 0.7.0 does that, and so does an organizer after a mistake."""
+    series = Series()
+    series.pay(8_000)
+    by_contact(series.partition, series.get(series.old), ask.Cancel(series.old))
+    assert series.statement(series.old).undecided_minor == 8_000
+    (fact,) = series.submit(ask.ReversePayment(series.old, "ada", 8_000, MoneySource.PROVIDER)).facts
+    assert (fact.registration.account.charges, sum(row.amount_minor for row in fact.charges)) == ((), -8_000)
+
+
 def test_a_discount_goes_along():
     """The new seats cost what the old ones did."""
     series = Series()
