@@ -15,6 +15,7 @@ from veltrix.jobs.system_commands import SystemCommands
 from veltrix.series.occurrence_generator import series_api_key
 from veltrix.series.rebooking.job import RebookingJob
 from veltrix.series.rebooking.rebooking_legacy import LegacyParams
+from veltrix.series.rebooking.replacement import Replacements
 from veltrix.web.problems import Problem
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -97,6 +98,49 @@ async def test_a_change_before_leaving_ends_the_job_without_a_trace(monkeypatch,
         link = await link_of(house, path.rpartition("/")[2])
         assert (await registration(house, link))["status"] == "confirmed"
         assert (await rebook(house, link, events[1])).is_success
+
+
+@both_rules
+@pytest.mark.parametrize("body", [{}, {"seat": 1}])
+async def test_a_cancellation_before_the_new_seats_are_held_ends_the_job(monkeypatch, rules, body):
+    """Nothing is left to rebook, so no seat is taken."""
+    register = Replacements.register
+    async with a_house(rules_version=rules) as house:
+        link, path, events = await paid_ticket(house)
+
+        async def cancel_first(self, context, old, *arguments):
+            assert (await house.organizer.post(f"{path}/cancel", json=body)).is_success
+            return await register(self, context, await self.load(old.id), *arguments)
+
+        monkeypatch.setattr(Replacements, "register", cancel_first)
+        assert (await rebook(house, link, events[1])).status_code == 409
+        assert (await house.organizer.get(f"/v1/events/{events[1]}/registrations")).json()["items"] == []
+
+
+async def test_nobody_leaves_for_an_occurrence_that_was_cancelled_meanwhile(monkeypatch):
+    """The old ticket stays valid."""
+    hold_seats = RebookingJob._hold_seats
+    async with a_house() as house:
+        link, _, events = await paid_ticket(house)
+
+        async def cancel_afterwards(*arguments):
+            new = await hold_seats(*arguments)
+            assert (await house.organizer.post(f"/v1/events/{events[1]}/cancel")).is_success
+            return new
+
+        monkeypatch.setattr(RebookingJob, "_hold_seats", cancel_afterwards)
+        assert (await rebook(house, link, events[1])).status_code == 409
+        assert await sums(house, link) == ("confirmed", 2500, 2500)
+
+
+async def test_whoever_arrives_at_a_cancelled_occurrence_can_rebook_again(monkeypatch):
+    """It was cancelled too late for the job to notice."""
+    async with a_house() as house:
+        link, _, events = await paid_ticket(house)
+        before_leaving(monkeypatch, lambda: house.organizer.post(f"/v1/events/{events[1]}/cancel"))
+        stranded = (await rebook(house, link, events[1])).json()["link"]
+        new = (await rebook(house, stranded, events[2])).json()["link"]
+        assert await sums(house, new) == ("confirmed", 2500, 2500)
 
 
 async def test_a_payment_before_leaving_goes_along(monkeypatch):

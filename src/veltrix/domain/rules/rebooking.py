@@ -106,17 +106,18 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> Decided:
     if handover.funds:
         after.payment = payment_of(after)
     kind, reason = FactKind.REGISTRATION_PAYMENT_RECORDED, None
-    if event.status is not EventStatus.CANCELLED:
-        is_held = after.status is RegistrationStatus.HELD
-        if is_held and (body.confirm or hold_s(context.event, after) is None):
-            kind, after.status = FactKind.REGISTRATION_CONFIRMED, RegistrationStatus.CONFIRMED
-            after.set_seats(
-                tuple(seat if seat.held_until_ms is None else granted_addon(seat) for seat in after.seats)
-            )
-        elif is_held:
-            kind, after.booking = FactKind.REGISTRATION_HELD, UNSET
-        elif moved_minor := sum(funds.amount_minor for funds in handover.funds):
-            kind, reason = settle_payment(context, after, moved_minor, body.person)
+    is_held = after.status is RegistrationStatus.HELD
+    if event.status is EventStatus.CANCELLED:
+        after.booking = UNSET if is_held else after.booking  # so that it can be rebooked again
+    elif is_held and (body.confirm or hold_s(context.event, after) is None):
+        kind, after.status = FactKind.REGISTRATION_CONFIRMED, RegistrationStatus.CONFIRMED
+        after.set_seats(
+            tuple(seat if seat.held_until_ms is None else granted_addon(seat) for seat in after.seats)
+        )
+    elif is_held:
+        kind, after.booking = FactKind.REGISTRATION_HELD, UNSET
+    elif moved_minor := sum(funds.amount_minor for funds in handover.funds):
+        kind, reason = settle_payment(context, after, moved_minor, body.person)
     settle(event, after, books)
     if kind is FactKind.REGISTRATION_PAYMENT_RECORDED:
         reason = DATE_CHANGED

@@ -25,6 +25,7 @@ from veltrix.domain.commands import (
     LeaveOccurrence,
     ReleaseHold,
 )
+from veltrix.domain.event import EventStatus
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
@@ -133,6 +134,7 @@ class RebookingJob:
         old_seats, new_seats = _seats_by_ticket(old), _seats_by_ticket(new)
         if (
             new.status not in SEATED
+            or (await self._event_cache.latest(new.event)).event.status is EventStatus.CANCELLED
             or not all(seat.has_place for seat in new_seats)
             or [seat.category for seat in old_seats] != [seat.category for seat in new_seats]
         ):

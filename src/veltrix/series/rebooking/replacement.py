@@ -23,6 +23,7 @@ from veltrix.domain.event import Event, EventSpec, EventStatus
 from veltrix.domain.money.refunds import percent_back
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import (
+    ACTIVE,
     Registration,
     RegistrationStatus,
     Source,
@@ -152,6 +153,8 @@ class Replacements:
     async def _build_envelope(
         self, request: RequestIdentity, old: Registration, target: CachedEvent, buyer: Buyer | None
     ) -> Envelope:
+        if old.status not in ACTIVE:  # it has ended since the job was started
+            raise Problem("date_taken")
         (decrypted,) = await decrypt_registrations(self._ports.vault, [old])
         person = decrypted.person
         if person is None:
