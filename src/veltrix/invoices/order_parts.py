@@ -21,7 +21,7 @@ from veltrix.domain.money.orders import order_of, order_of_purchase
 from veltrix.domain.registration import OTHER_DATES, OTHER_DATES_BEFORE_9, Registration, Seat
 from veltrix.domain.rules.billing import invoices_of, open_invoice, wished_order
 from veltrix.ports.registration import Ports
-from veltrix.records.bookings import booking_records
+from veltrix.records.bookings import BookingStage, booking_records
 
 _REBOOKED: Final = OTHER_DATES * 1_024
 """Seats that are added after a rebooking are numbered from here, beyond the occurrences of any booking."""
@@ -81,7 +81,7 @@ class OrderFinder:
         return OrderParts(parts[0], parts[1:], len(roots) > 1, not is_complete)
 
     async def _roots(self, registration: Registration, order: str) -> list[Registration | None]:
-        """The registrations of the purchase; None for an occurrence that is not decided yet."""
+        """The registrations of the purchase; None for an occurrence that may still be decided."""
         root = registration
         for _ in range(limits.ORDER_REGISTRATIONS_MAX):
             origin = "" if root.account is UNSET else root.account.origin
@@ -93,11 +93,12 @@ class OrderFinder:
             return [root]
         organizer = (await self._event_cache.find(root.event)).event.organizer
         booking = await self._bookings.get(organizer, booking_id)
+        is_released = booking is not None and booking.value.stage is BookingStage.RELEASED
         roots: list[Registration | None] = []
         for entry in () if booking is None else booking.value.dates:
             if entry.registration == root.id:
                 roots.append(root)
-            elif not entry.registration and not entry.refusal:
+            elif not entry.registration and not entry.refusal and not is_released:
                 roots.append(None)
             elif entry.registration and (other := await self._queries.registration(entry.registration)):
                 roots.append(other)

@@ -19,6 +19,7 @@ from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.money.orders import order_of
 from veltrix.invoices.bills import orders_of
+from veltrix.records.bookings import BookingEntry, BookingStage, booking_records
 
 PRICE = 2500
 BOB = {"name": "Bob", "email": "bob@example.org"}
@@ -280,3 +281,20 @@ async def test_a_cancelled_event_charges_nothing_that_is_unpaid(rules_version):
             return bool(account) and not account.charges
 
         await eventually(is_settled)
+
+
+@pytest.mark.parametrize(("stage", "waits"), [(BookingStage.RELEASING, True), (BookingStage.RELEASED, False)])
+async def test_a_released_booking_does_not_wait_for_a_hold_that_was_never_decided(stage, waits):
+    """Otherwise its invoice is checked again for months."""
+    async with occurrences() as (house, events):
+        booked = (await book(house, booking(events[:2], payment="at_door"))).json()
+        base, link = house.service.base, booked["dates"][0]["link"]
+        first = (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]["id"]
+        registration = await base.ports.queries.registration(first)
+        records = booking_records(base.ports.documents, base.signer, base.ports.entropy)
+        record = await records.get("acme", registration.booking)
+        record.value.dates.append(BookingEntry(events[2], "cmd_lost"))
+        record.value.stage = stage
+        assert await records.change(record, record.value, due_ms=0)
+        bill = await base.billing.bills.load(registration, order_of(registration))
+        assert bill.parts.is_incomplete is waits
