@@ -1,4 +1,4 @@
-"""Rules version 8 by example: a friend whose mail came back gets another address, and the tickets of friends
+"""Since rules version 8, a friend whose mail came back gets another address, and the tickets of friends
 who enter their own data stay the contact's."""
 
 from __future__ import annotations
@@ -10,12 +10,17 @@ from tests.support.domain.conference import by_contact, by_ticket, conference, o
 from tests.support.domain.partition import sealed, under_rules
 from tests.support.rules_versions import VERSION_7, VERSION_8, VERSION_9
 from veltrix.domain import commands as ask
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.notices import NoticeKind, addressees
 
 
 @pytest.mark.parametrize(
     ("version", "person", "told"),
-    [(VERSION_7, "old", NoticeKind.CHANGED), (VERSION_8, "new", NoticeKind.TICKET)],
+    [
+        (VERSION_7, "old", NoticeKind.CHANGED),
+        (VERSION_8, "new", NoticeKind.TICKET),
+        (NEWEST_RULES, "new", NoticeKind.TICKET),
+    ],
 )
 def test_a_friend_with_another_address_gets_the_ticket_there(version, person, told):
     """Their link and ticket are new, since a stranger may have got them. Old logs replay as before."""
@@ -27,15 +32,15 @@ def test_a_friend_with_another_address_gets_the_ticket_there(version, person, to
     (fact,) = by_ticket(partition, party, seat, change).facts
     after = fact.registration.seats[1]
     assert (after.person, after.box, after.is_transferred) == (person, change.box, False)
-    assert after.link_holders() == [2 if version == VERSION_8 else 1]
+    assert after.link_holders() == [2 if version >= VERSION_8 else 1]
     assert [(each.kind, each.recipient) for each in addressees(fact)] == [(told, person)]
     assert fact.registration.seats[0] == party.seats[0]
 
 
 @pytest.mark.parametrize("friends", [True, False])
-@pytest.mark.parametrize("version", [VERSION_7, VERSION_8])
+@pytest.mark.parametrize("version", [VERSION_7, VERSION_8, NEWEST_RULES])
 def test_a_friend_s_ticket_outlives_a_corrected_address(version, friends):
-    """Their link stays valid if it is known. The contact can still cancel what the friend claims."""
+    """Under old rules, a known link stays valid. The contact can still cancel what the friend claims."""
     partition = under_rules(version)
     event = partition.create(conference())
     party = of_decision(partition.register(event, "std", "std"))
@@ -48,7 +53,10 @@ def test_a_friend_s_ticket_outlives_a_corrected_address(version, friends):
         friends=(seat.number,) if friends else UNSET,
     )
     corrected = of_decision(by_contact(partition, party, body))
-    assert [1 in each.link_holders() for each in corrected.seats] == [False, friends]
+    assert [1 in each.link_holders() for each in corrected.seats] == [
+        False,
+        friends and version < NEWEST_RULES,
+    ]
     claim = ask.ChangeAnswers(party.id, "friend", sealed("cmd_" + "2" * 32), 1)
     claimed = of_decision(by_ticket(partition, corrected, corrected.seats[1], claim))
     left = of_decision(by_contact(partition, claimed, ask.Cancel(party.id)))
@@ -57,7 +65,9 @@ def test_a_friend_s_ticket_outlives_a_corrected_address(version, friends):
     assert (left.status == "cancelled") is not kept
 
 
-@pytest.mark.parametrize(("version", "holder"), [(VERSION_7, 1), (VERSION_8, 2), (VERSION_9, 2)])
+@pytest.mark.parametrize(
+    ("version", "holder"), [(VERSION_7, 1), (VERSION_8, 2), (VERSION_9, 2), (NEWEST_RULES, 2)]
+)
 def test_friends_get_new_codes_with_a_corrected_address(version, holder):
     """The contact's mail had theirs too. Their links count until the ticket changes hands."""
     partition = under_rules(version)

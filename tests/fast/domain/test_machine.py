@@ -19,8 +19,9 @@ from tests.support.domain.partition import under_rules
 from tests.support.rules_versions import TICKETING
 from veltrix.domain import limits
 from veltrix.domain.codes import times_used
-from veltrix.domain.commands import CreateEvent, Envelope, OpenEvent
+from veltrix.domain.commands import ChangeAnswers, CreateEvent, Envelope, OpenEvent, RecordPayment, Transfer
 from veltrix.domain.decider import Judgement
+from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import Registration, RegistrationStatus
@@ -46,6 +47,8 @@ class Evenings(RuleBasedStateMachine):
     def __init__(self) -> None:
         super().__init__()
         self.partition = under_rules(self.rules_version)
+        self.model_version = min(self.rules_version, TICKETING)
+        """Events and commands have only what the model of this version knows."""
         self.model = (Naive if self.rules_version < TICKETING else NaiveTicketing)(self.promotions_max)
         self.asker = Asker(self.partition, [])
         self.replica = PartitionState(0)
@@ -55,7 +58,7 @@ class Evenings(RuleBasedStateMachine):
     def publish(self, random: Random) -> None:
         """Two events, open."""
         for slug in ("first", "second"):
-            spec = any_spec(random, slug, self.rules_version)
+            spec = any_spec(random, slug, self.model_version)
             remark(f"{spec}")
             judgement = self.decide(self.partition.envelope(CreateEvent(spec, "key_hash")))
             assert judgement.decision.outcome is Outcome.ACCEPTED, judgement.decision.detail
@@ -66,19 +69,35 @@ class Evenings(RuleBasedStateMachine):
     def rush(self, random: Random) -> None:
         """Some people want seats."""
         for _ in range(random.randint(1, 5)):
-            self.act(of_kind("register", random, self.rules_version))
+            self.act(of_kind("register", random, self.model_version))
 
     @rule(random=st.randoms(use_true_random=True))
     def go_on(self, random: Random) -> None:
         """Anything at all."""
-        self.act(any_intent(random, self.rules_version))
+        self.act(any_intent(random, self.model_version))
 
     def act(self, intent: Intent) -> None:
         """Do what is meant."""
         remark(f"{intent}")
         envelope = self.asker.envelope(intent)
-        if envelope is not None:
+        if envelope is not None and self._is_modelled(envelope):
             self.decide(envelope)
+
+    def _is_modelled(self, envelope: Envelope) -> bool:
+        """The model lacks what later rules changed: how a transferred ticket takes its hold and money along,
+        the new link of a guest who corrects their address, and money for a cancelled event."""
+        body, event = envelope.body, self.partition.state.events.get(envelope.event)
+        registration = None if event is None else event.registrations.get(getattr(body, "registration", ""))
+        if self.rules_version == self.model_version or registration is None:
+            return True
+        match body:
+            case Transfer(seat=int()):
+                return registration.hold_deadline_ms is None and not registration.has_price()
+            case ChangeAnswers():
+                return envelope.seat is None
+            case RecordPayment():
+                return self.partition.event(envelope.event).status is not EventStatus.CANCELLED
+        return True
 
     def decide(self, envelope: Envelope) -> Judgement:
         """Let both decide, and compare what they say."""
@@ -316,13 +335,16 @@ class TestEveningsBefore(EveningsBefore.TestCase):  # type: ignore[misc, valid-t
 
 
 @pytest.mark.parametrize("promotions_max", [limits.PROMOTIONS_PER_DECISION, 2])
+@pytest.mark.parametrize("rules_version", [TICKETING, limits.NEWEST_RULES])
 @pytest.mark.parametrize("seed", range(30))
-def test_long_evenings(monkeypatch: pytest.MonkeyPatch, promotions_max: int, seed: int):
+def test_long_evenings(monkeypatch: pytest.MonkeyPatch, promotions_max: int, rules_version: int, seed: int):
     """Rules and model agree along random walks, which get further than Hypothesis' short and odd ones."""
-    monkeypatch.setattr(legacy_limits, "PROMOTIONS_PER_DECISION", promotions_max)
+    for module in (limits, legacy_limits):
+        monkeypatch.setattr(module, "PROMOTIONS_PER_DECISION", promotions_max)
+    monkeypatch.setattr(Evenings, "rules_version", rules_version)
     random = Random(seed)
     evening = Evenings() if promotions_max > 2 else BusyEvenings()
     evening.publish(random)
     for _ in range(120):
-        evening.act(any_intent(random, evening.rules_version))
+        evening.act(any_intent(random, evening.model_version))
         evening.everything_is_accounted_for()

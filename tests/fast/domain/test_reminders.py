@@ -6,6 +6,7 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -38,10 +39,13 @@ def starting(hours: float, **changes: Any) -> EventSpec:
     )
 
 
-def reminding_partition() -> Partition:
+both_rules = pytest.mark.parametrize("rules", [REMINDING_RULES, limits.NEWEST_RULES])
+
+
+def reminding_partition(rules: int) -> Partition:
     """A partition whose rules know reminders."""
     partition = Partition()
-    partition.ask(ask.AdoptRules(REMINDING_RULES), actor=Actor.SYSTEM)
+    partition.ask(ask.AdoptRules(rules), actor=Actor.SYSTEM)
     return partition
 
 
@@ -53,9 +57,10 @@ def remind(partition: Partition, event: str) -> bool:
     return bool(judgement.facts)
 
 
-def test_people_are_reminded_a_day_before_unless_the_event_says_otherwise():
+@both_rules
+def test_people_are_reminded_a_day_before_unless_the_event_says_otherwise(rules: int):
     """Not a millisecond before; then once, at whatever time the ticker comes."""
-    partition = reminding_partition()
+    partition = reminding_partition(rules)
     event = partition.create(starting(30))
     partition.now_ms = NOW_MS + 6 * HOUR_MS - 1
     assert not remind(partition, event)
@@ -66,17 +71,19 @@ def test_people_are_reminded_a_day_before_unless_the_event_says_otherwise():
     assert not remind(partition, event)
 
 
-def test_no_reminders_where_none_are_wanted():
+@both_rules
+def test_no_reminders_where_none_are_wanted(rules: int):
     """An empty list means none."""
-    partition = reminding_partition()
+    partition = reminding_partition(rules)
     event = partition.create(starting(30, reminders=()))
     partition.now_ms += 29 * HOUR_MS
     assert not remind(partition, event)
 
 
-def test_a_draft_a_cancelled_and_a_begun_event_remind_nobody():
+@both_rules
+def test_a_draft_a_cancelled_and_a_begun_event_remind_nobody(rules: int):
     """What nobody can come to is not reminded of; a late ticker stays silent from the start on."""
-    partition = reminding_partition()
+    partition = reminding_partition(rules)
     draft, off, begun = (partition.create(starting(30, slug=slug), opened=slug != "a") for slug in "abc")
     partition.ask(ask.CancelEvent(), off)
     partition.now_ms += 30 * HOUR_MS - 1
@@ -100,9 +107,10 @@ def test_rules_that_know_no_reminders_refuse_the_command_as_their_programs_did()
     assert (partition.state.log_time_ms, judgement.facts) == (before, [])
 
 
-def test_a_reminder_is_for_those_who_come_until_it_begins():
+@both_rules
+def test_a_reminder_is_for_those_who_come_until_it_begins(rules: int):
     """Everyone confirmed, in one fan-out, which is of no use after the start."""
-    partition = reminding_partition()
+    partition = reminding_partition(rules)
     event = partition.create(starting(30))
     partition.now_ms += 6 * HOUR_MS
     fact = partition.ask(ask.Remind(), event, actor=Actor.SYSTEM).facts[0]
@@ -143,11 +151,14 @@ STEPS = st.one_of(
 )
 
 
+@both_rules
 @given(st.lists(STEPS, max_size=40), st.booleans())
-def test_never_twice_for_one_start_and_offset_and_never_missed(steps: list[tuple[str, object]], off: bool):
+def test_never_twice_for_one_start_and_offset_and_never_missed(
+    rules: int, steps: list[tuple[str, object]], off: bool
+):
     """Whatever is changed in between: a reminder covers something that is due and that none covered before,
     nothing that is due stays uncovered when the ticker asks, and none comes at or after the start."""
-    partition = reminding_partition()
+    partition = reminding_partition(rules)
     event = partition.create(starting(50))
     start_version, covered, last_ms = 0, set[tuple[int, int]](), -1
     for verb, value in [*steps, ("call-off", None) if off else ("remind", None), ("remind", None)]:
@@ -184,11 +195,12 @@ def test_never_twice_for_one_start_and_offset_and_never_missed(steps: list[tuple
     assert (partition.event(event).status is EventStatus.CANCELLED) == off
 
 
+@both_rules
 @given(st.lists(STEPS, max_size=25))
-def test_a_replica_that_only_folds_facts_knows_the_same(steps: list[tuple[str, object]]):
+def test_a_replica_that_only_folds_facts_knows_the_same(rules: int, steps: list[tuple[str, object]]):
     """What was reminded of is in the fact, so whoever folds facts needs no clock and no rules."""
     partition, replica = Partition(), Partition().state
-    judged = [partition.ask(ask.AdoptRules(REMINDING_RULES), actor=Actor.SYSTEM)]
+    judged = [partition.ask(ask.AdoptRules(rules), actor=Actor.SYSTEM)]
     judged.append(partition.ask(ask.CreateEvent(starting(50), "key_hash")))
     event = judged[-1].decision.event
     judged.append(partition.ask(ask.OpenEvent(), event))

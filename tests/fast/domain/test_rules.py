@@ -7,7 +7,16 @@ from dataclasses import replace
 import pytest
 
 from tests.support.domain.asking import ENDS_S
-from tests.support.domain.partition import Partition, category, event_spec, kinds, sealed, with_capacity
+from tests.support.domain.partition import (
+    Partition,
+    category,
+    event_spec,
+    kinds,
+    sealed,
+    under_rules,
+    with_capacity,
+)
+from tests.support.rules_versions import TICKETING
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Envelope
@@ -28,10 +37,10 @@ from veltrix.domain.registration import RegistrationStatus
 from veltrix.domain.rules.legacy import limits as legacy_limits
 
 
-@pytest.fixture
-def partition() -> Partition:
-    """An empty partition."""
-    return Partition()
+@pytest.fixture(params=[1, limits.NEWEST_RULES], ids="rules-{}".format)
+def partition(request: pytest.FixtureRequest) -> Partition:
+    """An empty partition, under the first rules and under the current ones."""
+    return under_rules(request.param)
 
 
 @pytest.mark.parametrize(
@@ -104,7 +113,8 @@ def test_what_a_decision_had_no_room_for_is_due_with_the_next(
     partition: Partition, monkeypatch: pytest.MonkeyPatch
 ):
     """Promotions that were due may leave none for what the command frees; the next command has them."""
-    monkeypatch.setattr(legacy_limits, "PROMOTIONS_PER_DECISION", 1)
+    for module in (limits, legacy_limits):
+        monkeypatch.setattr(module, "PROMOTIONS_PER_DECISION", 1)
     event = partition.create(event_spec(1, waitlist=Waitlist(9)))
     first = partition.registered(event)
     for _ in range(4):
@@ -157,11 +167,13 @@ def test_a_transfer_says_what_was_before(partition: Partition, whole: bool):
     registration = partition.registered(event, person="ann")
     before = partition.registration(registration)
     seat = None if whole else before.seats[0].number
-    [fact] = partition.ask(ask.Transfer(registration, "bob", sealed("cmd_1"), seat), event).facts
+    fact, *received = partition.ask(ask.Transfer(registration, "bob", sealed("cmd_1"), seat), event).facts
     assert (fact.person, fact.previous, fact.seat) == ("bob", before, seat)
     after = partition.registration(registration)
     assert (after.person, after.holder) == (("bob", 2) if whole else ("ann", 1))
-    assert after.seats[0].holder == 2
+    splits = not whole and partition.state.rules_version >= TICKETING
+    assert [other.registration.person for other in received] == (["bob"] if splits else [])
+    assert after.seats[0].holder == (1 if splits else 2)
 
 
 def test_an_extension_is_no_longer_than_the_longest_hold(partition: Partition):
@@ -320,9 +332,10 @@ def test_unknown_rules_stop_the_owner(partition: Partition):
 
 def test_adopted_rules_are_recorded(partition: Partition):
     """Each decision records the version that decided; the adoption itself is the old version's last."""
-    judgement = partition.ask(ask.AdoptRules(1))
+    version = partition.state.rules_version
+    judgement = partition.ask(ask.AdoptRules(version))
     assert kinds(judgement) == [FactKind.RULES_ADOPTED]
-    assert judgement.decision.rules_version == partition.state.rules_version == 1
+    assert judgement.decision.rules_version == partition.state.rules_version == version
 
 
 def test_what_was_quarantined_keeps_its_key(partition: Partition):
@@ -397,7 +410,7 @@ def test_ids_come_from_the_command_and_log_time(partition: Partition):
 def test_an_attendee_is_taken_out_whatever_became_of_the_registration(partition: Partition):
     """A cancelled registration of a cancelled event is encrypted anew as well; only from what it is now, and
     nobody is told."""
-    partition.ask(ask.AdoptRules(3), actor=Actor.SYSTEM)
+    partition.ask(ask.AdoptRules(max(3, partition.state.rules_version)), actor=Actor.SYSTEM)
     event = partition.create(event_spec())
     registration = partition.registered(event, "std", "std")
     partition.ask(ask.Cancel(registration), event)
@@ -422,7 +435,7 @@ def test_an_attendee_is_taken_out_whatever_became_of_the_registration(partition:
 def test_a_key_that_a_registration_needs_is_attributed_to_nobody_else(partition: Partition):
     """The decision names key and person only once the registration stands under another key, or where all of
     the data is theirs; a refusal names no key, or erasing the person would destroy it."""
-    partition.ask(ask.AdoptRules(3), actor=Actor.SYSTEM)
+    partition.ask(ask.AdoptRules(max(3, partition.state.rules_version)), actor=Actor.SYSTEM)
     event = partition.create(event_spec())
     found = partition.registration(partition.registered(event))
     key_id = found.box.key_id

@@ -24,10 +24,10 @@ DAY_S = 24 * 3600
 times = st.integers(0, 2**48)
 
 
-@pytest.fixture
-def partition() -> Partition:
-    """A partition under the rules that can correct its time."""
-    return Partition(PartitionState(0, rules_version=CORRECTING_RULES))
+@pytest.fixture(params=[CORRECTING_RULES, limits.NEWEST_RULES], ids="rules-{}".format)
+def partition(request: pytest.FixtureRequest) -> Partition:
+    """A partition under the first rules that can correct its time, and under the current ones."""
+    return Partition(PartitionState(0, rules_version=request.param))
 
 
 def correct(partition: Partition, *, by_s: float) -> None:
