@@ -18,9 +18,9 @@ from veltrix.lab.invariants.money import check_money
 class Books:
     """An event for 100 by bank transfer: what its facts say, and what was recorded."""
 
-    def __init__(self) -> None:
-        self.partition = under_rules(MONEY_SOURCES)
-        adopted = Fact(FactKind.RULES_ADOPTED, "", "", rules_version=MONEY_SOURCES)
+    def __init__(self, rules: int = MONEY_SOURCES) -> None:
+        self.partition = under_rules(rules)
+        adopted = Fact(FactKind.RULES_ADOPTED, "", "", rules_version=rules)
         self.facts = [NumberedFact(0, 0, -1, "", 0, "", adopted)]
         self.recorded: dict[int, int] = {}
         terms = PaymentTerms(transfer=BankTransfer("Conference", "DE02", 14))

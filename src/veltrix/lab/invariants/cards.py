@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 
 from veltrix.domain.event import EventSpec, EventStatus
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.passes import has_visit, state_of, visits_of
+from veltrix.domain.passes import has_visit, pass_ids, state_of, visits_of
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 
 
@@ -32,15 +32,19 @@ def check_cards(facts: Iterable[NumberedFact]) -> Iterator[str]:
     for each in last.values():
         if each.visit and has_visit(each) and each.status is not RegistrationStatus.REFUSED:
             visits[each.visit.id].append(each)
+    passes: dict[str, list[Registration]] = defaultdict(list)
     for card in last.values():
         for use in state_of(card).uses:
+            passes[use.id].append(card)
             if not visits[use.id] and use.event not in cancelled:
                 yield f"{card.id}: the visit {use.id} is gone, and nobody has a seat for it"
     for visit, places in visits.items():
         seated = [each for each in places if each.status in ACTIVE and each.event not in cancelled]
         for each in seated:
             assert each.visit, "only those were chosen"
-            if visit not in [use.id for use in state_of(last[each.visit.card]).uses]:
+            if not any(each.visit.card in pass_ids(card) for card in passes[visit]):
                 yield f"{each.id}: the seat has no visit of {each.visit.card}"
+        if len(passes[visit]) > 1:
+            yield f"{visit}: {len(passes[visit])} passes pay for one visit"
         if len(seated) > 1:
             yield f"{visit}: {len(seated)} seats for one visit"

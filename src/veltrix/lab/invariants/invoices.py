@@ -3,15 +3,18 @@ and are not about money that is for no place."""
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 
 from msgspec import UNSET
 
+from veltrix.domain.account import Account, Pot
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.money.invoicing import other_lines, reaches_beyond
-from veltrix.domain.registration import SEATED, Invoice, Registration
+from veltrix.domain.money.invoicing import other_lines, passed_seats, reaches_beyond
+from veltrix.domain.registration import SEATED, Invoice, Registration, RegistrationStatus
+from veltrix.domain.rules.billing import invoiced_orders, invoices_of
+from veltrix.domain.rules.bridge.accounts import account_of
 
 
 def check_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
@@ -36,15 +39,59 @@ def check_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
         written[after.id] = after.invoices
         if len(after.invoices) > len(before):
             yield from (f"{where}: {wrong}" for wrong in _unsold(after, before))
+        if after.account is not UNSET:
+            yield from (f"{where}: {wrong}" for wrong in _wrong_order_sums(after, after.account))
+            continue
         # `check_shared_invoices` checks these.
         waits = reaches_beyond(after.invoices[-1], after) and len(after.invoices) == len(before)
         if events[fact.event].status is not EventStatus.CANCELLED and not waits:
             yield from (f"{where}: {wrong}" for wrong in _wrong_sum(after))
 
 
+def check_order_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
+    """Check that each order's invoices less credit notes equal its charges, once nothing is on its way."""
+    events, registrations = dict[str, Event](), dict[str, Registration]()
+    for fact in (numbered.fact for numbered in facts):
+        if fact.event_after is not None:
+            events[fact.event] = fact.event_after
+        if fact.registration is not None:
+            registrations[fact.registration.id] = fact.registration
+    charged, invoiced, exact = Counter[str](), Counter[str](), set[str]()
+    for registration in registrations.values():
+        for charge in account_of(events[registration.event].spec, registration).charges:
+            charged[charge.order] += charge.amount_minor
+        for order in invoiced_orders(registration):
+            invoiced[order] += _balance_minor(invoices_of(registration, order))
+            if registration.account is not UNSET and not _was_split(registration):
+                exact.add(order)
+    for order in sorted(exact):
+        if invoiced[order] != charged[order]:
+            yield f"{order}: its invoices add up to {invoiced[order]}, and it is charged {charged[order]}"
+
+
+def _wrong_order_sums(registration: Registration, account: Account) -> Iterator[str]:
+    """The decider keeps an invoice correct at once while all its seats are in this registration."""
+    for order in () if _was_split(registration) else invoiced_orders(registration):
+        documents = invoices_of(registration, order)
+        invoiced_minor = _balance_minor(documents)
+        charged_minor = sum(charge.amount_minor for charge in account.charges if charge.order == order)
+        if invoiced_minor != charged_minor and not reaches_beyond(documents[-1], registration):
+            yield f"the invoices of {order} add up to {invoiced_minor}, and it is charged {charged_minor}"
+
+
+def _balance_minor(documents: Iterable[Invoice]) -> int:
+    return sum((-1 if document.cancels else 1) * document.total_minor() for document in documents)
+
+
+def _was_split(registration: Registration) -> bool:
+    """Whether old rules may have divided an invoice between this registration and another one."""
+    old = [invoice for invoice in registration.invoices or () if invoice.order is UNSET]
+    return any(invoice.received or passed_seats(registration) for invoice in old)
+
+
 def check_shared_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
-    """Compare the documents of each booking with what its dates cost, once nothing is on its way. Nobody has
-    to pay for an event that is cancelled."""
+    """Under old rules, compare the documents of each booking with what its dates cost, once nothing is on its
+    way. Nobody has to pay for an event that is cancelled."""
     bookings, cancelled = defaultdict[str, dict[str, Registration]](dict), set[str]()
     for fact in (each.fact for each in facts):
         if fact.event_after is not None and fact.event_after.status is EventStatus.CANCELLED:
@@ -52,10 +99,12 @@ def check_shared_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
         if fact.registration is not None and fact.registration.booking is not UNSET:
             bookings[fact.registration.booking][fact.registration.id] = fact.registration
     for booking, dates in bookings.items():
+        if any(registration.account is not UNSET for registration in dates.values()):
+            continue
         if not any(other_lines(invoice, each) for each in dates.values() for invoice in each.invoices or ()):
             continue
         written = [invoice for each in dates.values() for invoice in each.invoices or ()]
-        sum_minor = sum((-1 if each.cancels else 1) * each.total_minor() for each in written)
+        sum_minor = _balance_minor(written)
         costs = [
             (0 if each.event in cancelled else each.total_minor(), _paid(each)) for each in dates.values()
         ]
@@ -75,12 +124,14 @@ def _unsold(after: Registration, before: tuple[Invoice, ...]) -> Iterator[str]:
     sold = {
         seat.number
         for seat in after.seats
-        if seat.kept_minor or seat.passed_on or (after.status in SEATED and seat.has_place)
+        if seat.fee_minor or seat.passed_on or (after.status in SEATED and seat.has_place)
     }
+    if after.account is not UNSET and after.status is not RegistrationStatus.EXPIRED:
+        sold |= {funds.seat for funds in after.account.funds if funds.pot is Pot.UNDECIDED}
     new = [line for each in (after.invoices or ())[-1:] if not each.cancels for line in each.lines]
     own = {seat.number for seat in after.seats}
     for line in new:
-        if wrong := own.intersection(line.seats) - sold - known:
+        if not line.event and (wrong := own.intersection(line.seats) - sold - known):
             yield f"{sorted(wrong)} are on a new invoice, and nobody has them"
 
 

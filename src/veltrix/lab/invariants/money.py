@@ -11,12 +11,13 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.domain.account import Pot
-from veltrix.domain.event import EventSpec
+from veltrix.domain.event import EventSpec, EventStatus
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.money.refunds import bought_ms
 from veltrix.domain.registration import SEATED, Registration
 from veltrix.domain.rules.bridge.accounts import account_of
+from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
 
 KEEPS_SEATS: Final = 6
 """The rules version from which on an unclear payment keeps a seat, and an unpaid ticket can be passed on."""
@@ -65,6 +66,24 @@ def check_money(facts: Iterable[NumberedFact], recorded: Mapping[int, int]) -> I
             yield from _two_owners([each.fact for each in numbered])
 
 
+def check_cancelled_events(facts: Iterable[NumberedFact]) -> Iterator[str]:
+    """Find unpaid charges for cancelled events, once nothing is on its way. Old rules do not remove them."""
+    rules, cancelled = dict[int, int](), dict[str, EventSpec]()
+    registrations: dict[str, tuple[int, Registration]] = {}
+    for numbered in facts:
+        fact = numbered.fact
+        if fact.rules_version:
+            rules[numbered.partition] = fact.rules_version
+        if fact.event_after is not None and fact.event_after.status is EventStatus.CANCELLED:
+            cancelled[fact.event] = fact.event_after.spec
+        if fact.registration is not None:
+            registrations[fact.registration.id] = numbered.partition, fact.registration
+    for partition, registration in registrations.values():
+        spec = cancelled.get(registration.event) if rules.get(partition, 1) >= JOURNAL_RULES else None
+        if spec is not None and (due_minor := account_of(spec, registration).due_minor()):
+            yield f"{registration.id} is still charged {due_minor} for a cancelled event"
+
+
 def _paid(registration: Registration | None) -> int:
     return 0 if registration is None or registration.payment is UNSET else registration.payment.paid_minor
 
@@ -76,6 +95,13 @@ def _unbalanced(books: _Books, fact: Fact, before: Registration | None) -> str:
     held_minor = account_of(books.events[fact.event], after).funds_minor(*Pot)
     if held_minor != _paid(after):
         return f"{_paid(after)} is paid, and its account holds {held_minor}"
+    if after.account is not UNSET:
+        charged, funds = (
+            sum(row.amount_minor for row in rows if row.pot is Pot.UNDECIDED)
+            for rows in (after.account.charges, after.account.funds)
+        )
+        if charged > funds:
+            return f"{charged} is charged for cancelled seats, and only {funds} is undecided"
     if after.account is UNSET or after.is_practice or (before is not None and before.is_practice):
         return ""
     beyond, change_minor = (Pot.OUTSIDE, Pot.TRANSIT), _paid(after) - _paid(before)

@@ -8,8 +8,9 @@ from dataclasses import dataclass
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.domain.facts import NumberedFact
-from veltrix.domain.notices import addressees, fan_out
+from veltrix.domain.facts import Fact, NumberedFact
+from veltrix.domain.money.orders import order_of
+from veltrix.domain.notices import addressees, buyer_notices, fan_out
 from veltrix.ports.notification.notice_partitions import FOLLOW_UPS
 from veltrix.ports.notification.notices import Claimed, Notice, NoticeStatus, Result
 
@@ -46,6 +47,12 @@ def wrong_notice_counts(
             continue
         found[notice.partition, notice.seq][notice.recipient, notice.channel] += 1  # type: ignore[index]  # a pair
     known: set[Place] = set()
+    facts = list(facts)
+    holders = {
+        (registration.id, order_of(registration)): registration.person
+        for fact in facts
+        if (registration := fact.fact.registration) is not None
+    }
     for fact in facts:
         place = fact.partition, fact.seq
         known.add(place)
@@ -57,12 +64,19 @@ def wrong_notice_counts(
         )
         if fan_out(fact.fact) is not None:
             continue  # to whom depends on who was there when each page was made
-        told = len(addressees(fact.fact)) * channels
+        told = _recipient_count(fact.fact, holders) * channels
         if told != ours.total():
             where = f"fact {place[0]}-{place[1]} ({fact.fact.kind})"
             yield f"{where}: {ours.total()} notices for {told} recipients"
     for place in found.keys() - known:
         yield f"a notice of fact {place[0]}-{place[1]}, which does not exist"
+
+
+def _recipient_count(fact: Fact, holders: Mapping[tuple[str, str], str]) -> int:
+    """Present and previous holders. `holders` has each person by registration and order."""
+    present = [addressee.recipient for addressee in addressees(fact)]
+    previous = {holders[buyer.registration, buyer.order] for _, buyer in buyer_notices(fact)}
+    return len(present) + len(previous.difference(present))
 
 
 def unfinished_notices(states: Iterable[NoticeState]) -> Iterator[str]:

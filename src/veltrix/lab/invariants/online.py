@@ -14,7 +14,14 @@ from veltrix.domain.account import Account, RefundStatus
 from veltrix.domain.event import EventSpec, EventStatus, Text
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.identifiers import received_id
-from veltrix.domain.registration import SEATED, MoneySource, PaymentMethod, Registration, RegistrationStatus
+from veltrix.domain.registration import (
+    SEATED,
+    MoneySource,
+    PaymentMethod,
+    Registration,
+    RegistrationStatus,
+    Source,
+)
 from veltrix.domain.rules.bridge.accounts import account_of
 
 _ANY_EVENT: Final = EventSpec("", Text("", {}), "UTC", "", "", (), ())
@@ -38,7 +45,7 @@ class AtProvider:
 
 def late_payments(facts: Iterable[NumberedFact]) -> set[tuple[str, str]]:
     """Find payments that arrived for a registration without tickets, such as one that was cancelled:
-    (registration, payment)."""
+    (registration, payment). What a rebooking moves to a cancelled event was paid in time."""
     known: dict[str, dict[str, int]] = {}
     cancelled: set[str] = set()
     late = set()
@@ -50,10 +57,15 @@ def late_payments(facts: Iterable[NumberedFact]) -> set[tuple[str, str]]:
             continue
         money = _from_provider(after)
         more = [each for each in money if money[each] > known.get(after.id, {}).get(each, 0)]
-        if after.status not in SEATED or fact.event in cancelled:
+        if after.status not in SEATED or (fact.event in cancelled and not _was_rebooked(after)):
             late |= {(after.id, each) for each in more}
         known[after.id] = money
     return late
+
+
+def _was_rebooked(registration: Registration) -> bool:
+    """In a simulation, only rebooking jobs register for priced seats in the organizer's name."""
+    return registration.status in SEATED and registration.source is Source.ORGANIZER
 
 
 def _from_provider(registration: Registration) -> dict[str, int]:
@@ -76,6 +88,7 @@ def check_online(
     registrations: Iterable[Registration],
     late: Container[tuple[str, str]] = (),
     returned: Container[str] = (),
+    cancelled_events: Container[str] = (),
 ) -> Iterator[str]:
     """Compare the provider's payments with all registrations, once nothing is on its way.
 
@@ -104,7 +117,8 @@ def check_online(
             yield f"{owned_minor - kept_minor} of {payment} counts for a ticket, and was not paid"
         for registration, amount_minor in theirs if payment not in failed else ():
             status = registration.status
-            if amount_minor > 0 and status not in _KEEPS_MONEY:
+            is_stranded = _was_rebooked(registration) and registration.event in cancelled_events
+            if amount_minor > 0 and status not in _KEEPS_MONEY and not is_stranded:
                 yield f"{amount_minor} of {payment} was paid for {registration.id}, which is {status}"
             if amount_minor > 0 and (registration.id, payment) in late:
                 yield f"{amount_minor} of {payment} came when {registration.id} had no tickets, and is kept"
@@ -112,7 +126,7 @@ def check_online(
                 yield f"{amount_minor} of {payment} was to go back to {registration.id}, and is kept"
             if amount_minor > 0 and (more_minor := _kept_back(registration)):
                 yield f"{more_minor} was promised to {registration.id} for tickets given back, and is kept"
-    yield from _unpaid(known)
+    yield from _unpaid(known, cancelled_events)
 
 
 def _kept_back(registration: Registration) -> int:
@@ -139,9 +153,9 @@ def _undecided(registration: Registration) -> bool:
     return not any(seat.kept_minor for seat in registration.seats if seat.kept_minor is not UNSET)
 
 
-def _unpaid(registrations: Iterable[Registration]) -> Iterator[str]:
+def _unpaid(registrations: Iterable[Registration], cancelled_events: Container[str]) -> Iterator[str]:
     """Find tickets that were to be paid online, and were not. Money that the organizer gave back for a ticket
-    was paid, also if the ticket was passed on after that."""
+    was paid, also if the ticket was transferred or rebooked after that."""
     known = {each.id: each for each in registrations}
     givers = {
         received_id(each.id, seat.number): each.id
@@ -151,15 +165,20 @@ def _unpaid(registrations: Iterable[Registration]) -> Iterator[str]:
     }
     for registration in known.values():
         payment = registration.payment
-        if registration.status is not RegistrationStatus.CONFIRMED or payment is UNSET:
+        is_valid = (
+            registration.status is RegistrationStatus.CONFIRMED and registration.event not in cancelled_events
+        )
+        if not is_valid or payment is UNSET:
             continue
         price_minor = sum(
             seat.price_minor for seat in registration.seats if seat.has_place and seat.held_until_ms is None
         )
         paid_minor, owner = payment.paid_minor, registration.id
         while owner:
-            refunds = _account(known[owner]).refunds
-            paid_minor += sum(refund.amount_minor for refund in refunds if refund.status is RefundStatus.SENT)
-            owner = givers.get(owner, "")
+            account = _account(known[owner])
+            paid_minor += sum(
+                refund.amount_minor for refund in account.refunds if refund.status is RefundStatus.SENT
+            )
+            owner = account.origin or givers.get(owner, "")
         if payment.method is PaymentMethod.ONLINE and paid_minor < price_minor * _NEARLY:
             yield f"{registration.id} has tickets for {price_minor}, and paid {payment.paid_minor}"

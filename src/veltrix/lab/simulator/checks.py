@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from math import inf
 from typing import Any, Final, NamedTuple, Self
 
+from veltrix.adapters.memory import MemoryDocuments, MemoryJournal
 from veltrix.commands.event_cache import PUBLIC, REGISTER
 from veltrix.domain.account import RefundStatus
 from veltrix.domain.commands import (
@@ -23,6 +24,7 @@ from veltrix.domain.commands import (
     Register,
     ReversePayment,
 )
+from veltrix.domain.credentials import Signer
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.identifiers import command_id, split_arrival
 from veltrix.domain.outcomes import Decision
@@ -30,14 +32,15 @@ from veltrix.domain.registration import Registration
 from veltrix.domain.rules.bridge.versions import TICKETING_RULES
 from veltrix.encoding.encryption import DecryptionError, Person, decrypt_payload
 from veltrix.encoding.wire import decode_command
+from veltrix.journal.rebookings_legacy import LegacyRebookings
 from veltrix.lab.invariants import answers
 from veltrix.lab.invariants.answers import out_of_order
 from veltrix.lab.invariants.bookings import check_bookings
 from veltrix.lab.invariants.cards import check_cards
 from veltrix.lab.invariants.history import EventRules, History, PoolRow, Row, Seat
-from veltrix.lab.invariants.invoices import check_invoices, check_shared_invoices
+from veltrix.lab.invariants.invoices import check_invoices, check_order_invoices, check_shared_invoices
 from veltrix.lab.invariants.ledger import PartitionRecords, check_partition, last_continuations
-from veltrix.lab.invariants.money import check_money
+from veltrix.lab.invariants.money import check_cancelled_events, check_money
 from veltrix.lab.invariants.notices import (
     NoticeState,
     unfinished_notices,
@@ -46,7 +49,7 @@ from veltrix.lab.invariants.notices import (
 )
 from veltrix.lab.invariants.online import check_online, late_payments
 from veltrix.lab.invariants.seats import Count, check_seats
-from veltrix.lab.simulator.cluster import Cluster
+from veltrix.lab.simulator.cluster import SECRET, Cluster
 from veltrix.lab.simulator.exchanges import (
     Exchange,
     arrivals_of,
@@ -58,6 +61,7 @@ from veltrix.lab.simulator.exchanges import (
 from veltrix.lab.simulator.faults import UnreliableMailbox
 from veltrix.lab.simulator.observer import EngineObserver
 from veltrix.ops.audit import audit
+from veltrix.ops.journal_audit import JournalAudit, JournalReport
 from veltrix.ports.notification.channel import Sent
 from veltrix.ports.queries import EventView
 
@@ -138,16 +142,21 @@ async def check_run(
         facts = list(seen.facts)
         complaints += check_bookings(facts)
         complaints += check_shared_invoices(facts)
+        complaints += check_order_invoices(facts)
+        complaints += check_cancelled_events(facts)
         complaints += check_cards(facts)
+        cancelled = {
+            fact.fact.event: fact.offset for fact in facts if fact.fact.kind is FactKind.EVENT_CANCELLED
+        }
+        returned = _returned(seen.exchanges, cancelled)
         complaints += check_online(
-            cluster.shop.payments(), _last(facts), late_payments(facts), _returned(seen.exchanges, facts)
+            cluster.shop.payments(), _last(facts), late_payments(facts), returned, cancelled
         )
     return [*complaints, *await _audit(cluster)]
 
 
-def _returned(exchanges: Iterable[Exchange], facts: Iterable[NumberedFact]) -> set[str]:
-    """Return the registrations whose money the organizer gave back after the event was cancelled."""
-    cancelled = {fact.fact.event: fact.offset for fact in facts if fact.fact.kind is FactKind.EVENT_CANCELLED}
+def _returned(exchanges: Iterable[Exchange], cancelled: Mapping[str, int]) -> set[str]:
+    """Return the registrations that the organizer refunded after the offset that cancelled their event."""
     found = set()
     for exchange in exchanges:
         if exchange.path.endswith("/money-returns") and exchange.status == 200 and exchange.place:
@@ -161,7 +170,7 @@ async def _recorded(seen: FinishedRun, records: PartitionRecords) -> dict[int, i
     """Return by how much each accepted command changes the money of its event, by its offset."""
     accepted = {decision.offset for decision in records.decisions if decision.own_seq is not None}
     log = await seen.cluster.engines.log.read(records.partition, 0, sys.maxsize, 0)
-    facts = {fact.seq: fact.fact for fact in seen.facts if fact.partition == records.partition}
+    facts = {fact.seq: fact.fact for fact in records.facts}
     own = {decision.offset: decision.own_seq or 0 for decision in records.decisions}
     amounts, sending = dict[int, int](), set[str]()
     for record in (record for record in log if record.offset in accepted):
@@ -189,12 +198,25 @@ async def _recorded(seen: FinishedRun, records: PartitionRecords) -> dict[int, i
 
 
 async def _audit(cluster: Cluster) -> list[str]:
-    """Check that replaying the log gives the ledger."""
+    """Check that replaying the log gives the ledger, and that the journal balances."""
     try:
         report = await audit(cluster.engines.log, cluster.engines.ledger, lambda part, done, total: None)
+        journal = await _audit_journal(cluster)
     except Exception as error:  # replay runs the real code, with whatever is wrong with it
         return [f"audit: {type(error).__name__}: {error}"]
-    return [] if report.passed else [f"audit: {report.reason}: {report.difference}"]
+    if not report.passed:
+        return [f"audit: {report.reason}: {report.difference}"]
+    return [f"audit of the journal: {problem}" for problem in journal.problems]
+
+
+async def _audit_journal(cluster: Cluster) -> JournalReport:
+    """Only runs with a shop have a shared store. In the others, the rows are just derived from the facts."""
+    shop = cluster.shop
+    store = MemoryJournal() if shop is None else shop.stored_journal
+    documents = MemoryDocuments() if shop is None else shop.stored_documents
+    rebookings = LegacyRebookings(documents, Signer(SECRET), cluster.chance.of("audit"))
+    journal_audit = JournalAudit(cluster.engines.ledger, cluster.partitions, store, documents, rebookings)
+    return await journal_audit.run(cluster.clock.now_ms(), lambda done, total: None)
 
 
 async def _answers(seen: FinishedRun, handed_on: Mapping[str, int]) -> list[str]:

@@ -32,11 +32,8 @@ PROMISES: Final[Sequence[list[dict[str, int]]]] = (
 ONLINE: Final = {"online": {"minutes": 5, "waitlist_minutes": 10}}
 
 
-def conference(random: Dice, spec: dict[str, Any], *, newest: bool, online: bool) -> dict[str, Any]:
-    """Return this event with workshops, a party, tickets for speakers, and perhaps payments.
-
-    Prices that people choose need the `newest` rules, and so does paying `online`.
-    """
+def conference(random: Dice, spec: dict[str, Any], *, online: bool) -> dict[str, Any]:
+    """Return this event with workshops, a party, tickets for speakers, and perhaps payments."""
     payment: dict[str, Any] | None = random.choice(
         [None, {"at_door": True}, {"transfer": TRANSFER | {"remind_days": 0}}]
     )
@@ -44,10 +41,9 @@ def conference(random: Dice, spec: dict[str, Any], *, newest: bool, online: bool
         payment = ONLINE
     ticket = {"amount_minor": TICKET_MINOR if payment else 0, "currency": "EUR"}
     addon = {"amount_minor": ADDON_MINOR if payment else 0, "currency": "EUR"}
-    free_price = {"minimum_minor": 0} if newest else {}
     rooms = [{"key": key, "capacity": random.choice([1, 5, 20])} for key in ("room", "bar")]
     categories = [
-        *({**category, "price": ticket, **free_price} for category in spec["categories"]),
+        *({**category, "price": ticket, "minimum_minor": 0} for category in spec["categories"]),
         {"key": "speaker", "title": "Speaker", "pools": ["main"], "hidden": True},
         {"key": "party", "title": "Party", "pools": ["bar"], "price": addon, "addon_to": ["std", "speaker"]},
         *(
@@ -71,16 +67,15 @@ def conference(random: Dice, spec: dict[str, Any], *, newest: bool, online: bool
     }
     if payment is not None:
         made["payment"] = payment
-        if newest:
-            made["refund_steps"] = random.choice(PROMISES)
+        made["refund_steps"] = random.choice(PROMISES)
         made.pop("holds", None)
     return made
 
 
-def choose_addons(random: Dice, body: dict[str, Any], *, newest: bool) -> None:
+def choose_addons(random: Dice, body: dict[str, Any]) -> None:
     """Let the people of a registration choose add-ons and prices, and perhaps enter a code."""
     for seat in body["seats"]:
-        if random.random() < 0.2 and newest:
+        if random.random() < 0.2:
             seat["price_minor"] = random.choice([0, TICKET_MINOR * 2])
         if random.random() < 0.5:
             seat["addons"] = [random.choice(ADDONS)]

@@ -16,6 +16,8 @@ from veltrix.lab.invariants.history import Attempt, Kind, Outcome, read_value
 from veltrix.lab.simulator.cluster import Answered, Cluster, Host
 
 NO_KEY: Final = "no key, request"
+BUYER: Final = "buyer"
+"""The client that pays online. It gives up after a few tries."""
 _TURNED_AWAY: Final = ("overloaded", "event_busy")
 LATELY: Final = 60
 """How many recent registrations are remembered for clients that need one."""
@@ -184,7 +186,9 @@ def attempts_of(asked: Sequence[Exchange], cancels: Iterable[Exchange]) -> tuple
     for exchanges in by_cancel.values():
         made = links[str(exchanges[0].cancelled_link)]
         for index, exchange in enumerate(exchanges):
-            attempt = _attempt(exchange, Kind.CANCEL, made.body, retried=index < len(exchanges) - 1)
+            attempt = _attempt(
+                exchange, Kind.CANCEL, made.body, retried=_gives_up(exchange) or index < len(exchanges) - 1
+            )
             attempt.target = made.answer["registration"]["id"]
             attempts.append(attempt)
     return tuple(sorted(attempts, key=lambda attempt: (attempt.sent_ns, attempt.number)))
@@ -209,8 +213,14 @@ def _of_key(exchanges: Sequence[Exchange]) -> Iterator[Attempt]:
         for index, exchange in enumerate(theirs):
             again = Kind.RETRY if index else Kind.REGISTER
             kind = again if body == command else Kind.OTHER_BODY
-            gave_up = exchange.key.startswith(NO_KEY)  # and nobody can ask again
-            yield _attempt(exchange, kind, exchange.body, retried=gave_up or index < len(theirs) - 1)
+            yield _attempt(
+                exchange, kind, exchange.body, retried=_gives_up(exchange) or index < len(theirs) - 1
+            )
+
+
+def _gives_up(exchange: Exchange) -> bool:
+    """Whether nobody repeats the request once everything is healthy."""
+    return exchange.key.startswith(NO_KEY) or exchange.client == BUYER
 
 
 def _attempt(exchange: Exchange, kind: Kind, said: Any, *, retried: bool) -> Attempt:

@@ -26,6 +26,7 @@ from veltrix.lab.simulator.faults.processes import RollingUpgrade
 from veltrix.lab.simulator.loop import SimulatedLoop, Stalled
 from veltrix.lab.simulator.observer import EngineObserver
 from veltrix.lab.simulator.plans import Plan, PlannedNemesis, PlannedWorkload, draw_visits, set_sites
+from veltrix.lab.simulator.series import rebookable_occurrences
 from veltrix.lab.simulator.shop import ACCOUNT, SELLER, Buyers, Shop
 from veltrix.lab.simulator.timeline import Timeline
 from veltrix.lab.simulator.workload import ChangingRegistrants, TicketScanners, Visitors
@@ -46,18 +47,22 @@ FEATURES: Final = {
     "invoices": 0.5,
     "bookings": 0.5,
     "cards": 0.5,
+    "rebookings": 0.5,
 }
 """What some runs have, and the share of seeds that have it.
 
 - `holders`: people change their registrations. More can be checked in the other runs.
 - `guests`: contacts name their guests, who have data of their own under the newest rules, and organizers
   often erase people.
-- `conference`: events have workshops, codes and payments. Such runs start with the newest release, or with
-  the one before if they are upgraded.
-- `online`: everything in a conference is paid online. All processes must know how, so there are no upgrades.
+- `conference`: events have workshops, codes and payments.
+- `online`: everything in a conference is paid online.
 - `invoices`: people want invoices for that. `bookings`: they also book several events together.
-  `cards`: they also have cards with several visits."""
-_WITHIN: Final = {"online": "conference", "invoices": "online", "bookings": "online", "cards": "online"}
+  `cards`: they also have cards with several visits. `rebookings`: they also move tickets within a series.
+
+Runs with a rolling upgrade start with the previous rules, the others with the newest."""
+_WITHIN: Final = {"online": "conference"} | dict.fromkeys(
+    ("invoices", "bookings", "cards", "rebookings"), "online"
+)
 
 
 def features_of(seed: int) -> frozenset[str]:
@@ -189,7 +194,7 @@ async def _whole(
     shape = cluster.chance.stream("hosts")
     features = features_of(plan.seed)
     upgrades = any(strike.fault == RollingUpgrade.name for strike in plan.strikes)
-    if plan.conference and not upgrades and "online" in features:
+    if plan.conference and "online" in features:
         cluster.shop = Shop(cluster)
     for kind, least, most in (("registration", 1, 2), ("processing", 2, 3), ("notification", 1, 2)):
         for number in range(shape.randint(least, most)):
@@ -205,7 +210,6 @@ async def _whole(
         await asyncio.sleep(LOOK_S)
     workload = PlannedWorkload(cluster, cluster.chance.dice("workload"), {"authorization": f"Bearer {key}"})
     workload.planned, workload.with_guests = plan.visits, "guests" in features
-    workload.newest = not upgrades
     if cluster.shop is not None:
         workload.buyers = await _buyers(cluster, secrets, workload, recorder, features)
     if plan.conference:
@@ -248,6 +252,9 @@ async def _buyers(
     if "cards" in features:
         dice = cluster.chance.dice("people with cards")
         buyers.cards = await card_holders(dice, workload.ask, workload.headers)
+    if "rebookings" in features:
+        dice = cluster.chance.dice("series")
+        buyers.occurrences = await rebookable_occurrences(dice, workload.ask, workload.headers)
     return buyers
 
 
@@ -293,6 +300,9 @@ async def _quiet(cluster: Cluster) -> bool:
             return False
     if cluster.shop is not None:
         ledger: Any = engines.ledger
+        for number, stored in ledger._tables.partitions.items():
+            if not await cluster.shop.has_journal_of(number, stored.facts):
+                return False
         registrations = ledger._tables.registrations.values()
         if not await cluster.shop.is_settled(cluster.clock.now_ms(), registrations):
             return False

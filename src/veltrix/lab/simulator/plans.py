@@ -131,8 +131,6 @@ class PlannedWorkload(Workload):
     registrants: ChangingRegistrants | None = None
     attendees: Attendees | None = None
     buyers: Buyers | None = None
-    newest: bool = True
-    """Whether all processes use the newest rules from the start."""
 
     @property
     def random(self) -> Dice:
@@ -167,15 +165,13 @@ class PlannedWorkload(Workload):
     def _spec(self, number: int) -> dict[str, Any]:
         spec = super()._spec(number)
         return (
-            spec
-            if self.attendees is None
-            else conference(self.random, spec, newest=self.newest, online=self.buyers is not None)
+            spec if self.attendees is None else conference(self.random, spec, online=self.buyers is not None)
         )
 
     def _person(self, event: str) -> dict[str, Any]:
         body = super()._person(event)
         if self.attendees is not None:
-            choose_addons(self.random, body, newest=self.newest)
+            choose_addons(self.random, body)
         return body
 
     async def _comes(self) -> None:

@@ -12,17 +12,19 @@ from msgspec import UNSET
 
 from veltrix.adapters.memory import MemoryDocuments, MemoryJournal
 from veltrix.domain import limits
+from veltrix.domain.facts import NumberedFact
 from veltrix.domain.registration import SEATED, Registration
+from veltrix.journal.conversion import concerns_journal
 from veltrix.lab.invariants.online import AtProvider
 from veltrix.lab.simulator.cards import HOLDERS_SHARE, CardHolders
 from veltrix.lab.simulator.chance import Dice
 from veltrix.lab.simulator.cluster import Cluster
-from veltrix.lab.simulator.exchanges import Exchange
+from veltrix.lab.simulator.exchanges import BUYER, Exchange
 from veltrix.lab.simulator.network import Network, Server
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.lab.simulator.workload import ask_until_answered
 from veltrix.ports.documents import Documents
-from veltrix.ports.journal import JournalStore
+from veltrix.ports.journal import Cursor, JournalStore
 from veltrix.ports.payment_provider import PaymentProvider, ProviderPaymentState, RefundState
 
 ACCOUNT: Final = {"provider": "stripe", "secret": "rk_test_1"}
@@ -35,6 +37,9 @@ SELLER: Final = {
 }
 BOOKED_SHARE: Final = 0.4
 """The share of people who book several events together, in runs with bookings."""
+REBOOKING_SHARE: Final = 0.4
+"""The share of people who buy tickets of a series and rebook them, in runs with rebookings."""
+OCCURRENCE_CANCELLED_SHARE: Final = 0.05
 INVOICED_SHARE: Final = 0.6
 """The share of people who want an invoice before they pay, in runs with invoices."""
 LEAVES_SHARE: Final = 0.2
@@ -58,6 +63,8 @@ NOTICES: Final = (0, 1, 1, 2)
 SETTLED_MS: Final = 900_000
 """Payments are settled when nothing is to be done for them within this time."""
 _DUE: Final = 100
+_WORK: Final = ("booking", "card_visit", "job", "invoice_check", "event_settlement")
+"""The kinds of records that workers pick up when they are due, apart from payments."""
 _READS: Final = frozenset(
     {"look", "look_at_refund", "check", "document", "documents", "latest", "due"}
     | {"cursors", "states", "rows", "registrations_of"}
@@ -89,30 +96,43 @@ class Shop:
 
     def __init__(self, cluster: Cluster) -> None:
         self.provider = SimulatedProvider()
-        self._stored = MemoryDocuments()
+        self.stored_documents = MemoryDocuments()
         loop, network = cluster.loop, cluster.network
         servers = [Server(name, loop.begin(name)) for name in ("documents", "provider")]
-        self.documents = cast(Documents, _Remote(network, servers[0], self._stored))
+        self.documents = cast(Documents, _Remote(network, servers[0], self.stored_documents))
         self.stored_journal = MemoryJournal()
         self.journal = cast(JournalStore, _Remote(network, servers[0], self.stored_journal))
         self.providers = {"stripe": cast(PaymentProvider, _Remote(network, servers[1], self.provider))}
 
+    async def has_journal_of(self, partition: int, facts: Sequence[NumberedFact]) -> bool:
+        """Whether the rows of all these facts of a partition are stored."""
+        last_seq = next((fact.seq for fact in reversed(facts) if concerns_journal(fact.fact)), 0)
+        return (await self.stored_journal.cursors()).get(partition, Cursor()).seq >= last_seq
+
     async def is_settled(self, now_ms: int, registrations: Collection[Registration]) -> bool:
-        """Whether nothing is to be done for any payment, booking or card soon. An open payment is looked at
+        """Whether nothing is to be done for any payment or other record soon. An open payment is looked at
         again and again while somebody may still make it; once it is made, the next look must come."""
         until_ms = now_ms + SETTLED_MS
-        if any([await self._stored.due(kind, until_ms, 1) for kind in ("booking", "card_visit")]):
+        if any([await self.stored_documents.due(kind, until_ms, 1) for kind in _WORK]):
             return False
-        due = await self._stored.due("online_payment", until_ms, _DUE)
+        due = await self.stored_documents.due("online_payment", until_ms, _DUE)
         made = {each.payment for each in self.payments()}
         open_ = _open_beyond(until_ms, registrations) - made if due else set()
         return len(due) < _DUE and open_.issuperset(each.id for each in due)
 
     async def skip_a_day(self, now_ms: int) -> bool:
-        """Let the daily look at each booking be now: it finds what a process missed. Whether there is one."""
-        due = await self._stored.due("booking", now_ms + limits.DAY_MS, sys.maxsize)
-        for each in due:
-            await self._stored.change(replace(each, due_ms=now_ms))
+        """Make the next day's checks due now, and return whether there are any.
+
+        They find what a process missed of a booking, and settle events that were cancelled before an upgrade.
+        """
+        documents, until_ms = self.stored_documents, now_ms + limits.DAY_MS
+        due = [
+            document
+            for kind in ("booking", "event_settlement")
+            for document in await documents.due(kind, until_ms, sys.maxsize)
+        ]
+        for document in due:
+            await documents.change(replace(document, due_ms=now_ms))
         return bool(due)
 
     def payments(self) -> list[AtProvider]:
@@ -143,7 +163,8 @@ def _open_beyond(until_ms: int, registrations: Iterable[Registration]) -> set[st
 class Buyers:
     """People who pay online for a recent registration. `made` has the latest requests that created one. In
     some runs they want invoices: then `invoices` draws who does. In some, `dates` draws who books several
-    events together, in these `categories` of each. `cards` are those who have one."""
+    events together, in these `categories` of each. `cards` are those who have one. `occurrences` are
+    the events of a series that allows rebooking."""
 
     def __init__(
         self, cluster: Cluster, shop: Shop, headers: dict[str, str], made: Sequence[Exchange]
@@ -157,18 +178,20 @@ class Buyers:
         self.dates: Dice | None = None
         self.categories: Mapping[str, Sequence[str]] = {}
         self.cards: CardHolders | None = None
+        self.occurrences: Sequence[str] = ()
 
     async def visit(self, random: Dice) -> None:
         """Buy, or be the organizer who gives money back."""
         if self.cards is not None and self.cards.dice.random() < HOLDERS_SHARE:
             await self.cards.visit(self._ask)
-            return
-        if self.dates is not None and self.dates.random() < BOOKED_SHARE:
+        elif self.dates is not None and self.dates.random() < BOOKED_SHARE:
             await self._book(self.dates)
-            return
-        if not self._made:
-            return
-        made = random.choice(self._made).answer
+        elif self.occurrences and random.random() < REBOOKING_SHARE:
+            await self._rebook(random)
+        elif self._made:
+            await self._buy(random, random.choice(self._made).answer)
+
+    async def _buy(self, random: Dice, made: dict[str, Any]) -> None:
         if self.invoices is not None and self.invoices.random() < INVOICED_SHARE:
             await self._ask(self.invoices, f"/v1/registrations/{made['link']}/invoices", {})
         path = f"/v1/registrations/{made['link']}/online-payments"
@@ -233,6 +256,41 @@ class Buyers:
                 )
                 await self._ask(random, f"/v1/registrations/{link}/{what}", {})
 
+    async def _rebook(self, random: Dice) -> None:
+        """Buy tickets for an occurrence, and rebook them once or twice.
+
+        Some cancel a ticket before or meanwhile, and sometimes the organizer has cancelled the occurrence.
+        """
+        self._numbers += 1
+        contact = {"name": "Rita", "email": f"rita{self._numbers}@example.org"}
+        body: dict[str, Any] = {"contact": contact, "seats": [{"category": "std"}] * random.choice([1, 2])}
+        if self.invoices is not None and random.random() < INVOICED_SHARE:
+            body["invoice"] = {}
+        event = random.choice(self.occurrences)
+        made = await self._ask(random, f"/v1/events/{event}/registrations", body)
+        if made is None:
+            return
+        link = made["link"]
+        payment = await self._ask(random, f"/v1/registrations/{link}/online-payments", {})
+        if payment is not None and payment["url"] is not None and random.random() >= LEAVES_SHARE:
+            self._shop.provider.pay_at(payment["url"])
+            await self._ask(random, "/payment-notices/stripe/acme", payment["id"])
+        await asyncio.sleep(random.expovariate(1.0))
+        if event == self.occurrences[0] and random.random() < OCCURRENCE_CANCELLED_SHARE:
+            await self._cancel(random, event)
+        if len(body["seats"]) > 1 and random.random() < RETURN_SHARE:
+            await self._return(random, made)
+        for _ in range(random.choice([1, 2])):
+            event = random.choice([other for other in self.occurrences if other != event])
+            requests = [self._ask(random, f"/v1/registrations/{link}/other-dates", {"event": event})]
+            if random.random() < GIVES_UP_SHARE:
+                requests.append(self._ask(random, f"/v1/registrations/{link}/cancel", {}))
+            rebooked, *_ = await asyncio.gather(*requests)
+            if rebooked is None or (link := rebooked["link"]) is None:
+                return
+        if random.random() < RETURN_SHARE:
+            await self._ask(random, f"/v1/registrations/{link}/cancel", {})
+
     async def _move(self, random: Dice, event: str) -> None:
         """Move the event to another day. Some people give their tickets back for the full price."""
         day = {"starts_at": f"2031-10-0{1 + random.randrange(3)}T19:00"}
@@ -275,5 +333,5 @@ class Buyers:
         self._numbers += 1
         key = {"idempotency-key": f"buyer-{self._numbers:027d}", "prefer": "wait=3"}
         return await ask_until_answered(
-            self._cluster, random, "buyer", method, path, body, (headers or {}) | key
+            self._cluster, random, BUYER, method, path, body, (headers or {}) | key
         )

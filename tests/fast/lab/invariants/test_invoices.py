@@ -11,8 +11,9 @@ from tests.support.invariants.books import Books
 from tests.support.rules_versions import VERSION_7
 from veltrix.domain import commands as ask
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.registration import OTHER_DATES, Invoice, Registration
-from veltrix.lab.invariants.invoices import check_invoices, check_shared_invoices
+from veltrix.lab.invariants.invoices import check_invoices, check_order_invoices, check_shared_invoices
 
 
 @pytest.fixture
@@ -71,3 +72,17 @@ def test_an_invoice_for_money_that_goes_back_is_found(books: Books):
     assert "on a new invoice" in complaints(
         books, first, cancellation, second, again, replace(second, number=5, lines=lines)
     )
+
+
+def test_an_invoice_that_differs_from_the_charges_of_its_order_is_found():
+    """At once within one registration. After a transfer, the correction may take until the end of the run."""
+    books = Books(NEWEST_RULES)
+    ada = books.comes("std", "std", "std")
+    books.asks(ask.IssueInvoice(ada.id, "A", "en", sealed("cmd_" + "7" * 32)))
+    first, *_ = books.asks(ask.Cancel(ada.id, 1)).registration.invoices
+    assert "add up to 300, and it is charged 200" in complaints(books, first)
+    bob = books.asks(ask.Transfer(ada.id, "bob", sealed("cmd_1"), 2)).registration
+    assert not list(check_order_invoices(books.facts))
+    books.asks(ask.Cancel(bob.id))
+    assert not list(check_invoices(books.facts))
+    assert "add up to 200, and it is charged 100" in "\n".join(check_order_invoices(books.facts))

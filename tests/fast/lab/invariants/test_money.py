@@ -11,6 +11,8 @@ from tests.support.invariants.books import Books
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
 from veltrix.domain.facts import FactKind
+from veltrix.domain.limits import NEWEST_RULES
+from veltrix.lab.invariants.money import check_cancelled_events
 
 
 @pytest.fixture
@@ -54,3 +56,15 @@ def test_a_ticket_with_two_owners(books: Books):
     assert "was passed on, and nobody has it" in books.complaints()
     kept = books.complaints(lambda fact: replace(fact, registration=anna))
     assert "was passed on, and its giver has it" in kept
+
+
+def test_charges_for_a_cancelled_event():
+    """They count until the account is settled."""
+    books = Books(NEWEST_RULES)
+    anna = books.comes("std")
+    books.asks(ask.CancelEvent())
+    assert list(check_cancelled_events(books.facts)) == [
+        f"{anna.id} is still charged 100 for a cancelled event"
+    ]
+    books.asks(ask.SettleAccount(anna.id), actor=Actor.SYSTEM)
+    assert not list(check_cancelled_events(books.facts))

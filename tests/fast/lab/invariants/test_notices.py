@@ -4,7 +4,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from tests.support.domain.partition import sealed
+from tests.support.invariants.books import Books
+from veltrix.domain import commands as ask
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.registration import EncryptedPayload, Registration, RegistrationStatus, Seat
 from veltrix.lab.invariants.notices import (
     NoticeState,
@@ -59,6 +63,17 @@ def test_one_notice_for_one_fact():
     other = [state(), state("ntc_2", recipient="other")]
     assert "2 notices for 1 recipients" in "\n".join(wrong_notice_counts([FACT], other))
     assert "fact 0-9, which does not exist" in "\n".join(wrong_notice_counts([FACT], [state(), state(seq=9)]))
+
+
+def test_a_previous_holder_is_a_recipient_too():
+    """The new holder cancels a ticket that the previous one has an invoice for."""
+    books = Books(NEWEST_RULES)
+    ada = books.comes("std")
+    books.asks(ask.IssueInvoice(ada.id, "A", "en", sealed("cmd_" + "7" * 32)))
+    books.asks(ask.Transfer(ada.id, "bob", sealed("cmd_1")))
+    books.asks(ask.Cancel(ada.id))
+    *_, last = wrong_notice_counts(books.facts, [state(seq=books.facts[-1].seq, recipient="bob")])
+    assert "(registration.cancelled): 1 notices for 2 recipients" in last
 
 
 def test_every_notice_ends():

@@ -64,13 +64,50 @@ MUTANTS = (
         features=("online",),
     ),
     Mutant(
+        "an invoice for several registrations is never corrected",
+        "invoices less credit notes equal the charges",
+        (
+            Patch(
+                "veltrix.invoices.reconciler",
+                "        if not _needs_work(bill):\n",
+                "        if bill.documents or not _needs_work(bill):\n",
+            ),
+        ),
+        features=("invoices", "rebookings"),
+    ),
+    Mutant(
+        "a cancelled event is never settled",
+        "nobody owes for a cancelled event",
+        (
+            Patch(
+                "veltrix.invoices.cancelled_events",
+                "        if not settlement.has_journal:\n",
+                "        if True:\n",
+            ),
+        ),
+        seeds=40,
+        features=("online",),
+    ),
+    Mutant(
+        "a rebooking ends when it has left",
+        "no money stays in transit",
+        (
+            Patch(
+                "veltrix.series.rebooking.job",
+                "            return await self._join(context, progress.departure, new)\n",
+                "            return None\n",
+            ),
+        ),
+        features=("rebookings",),
+    ),
+    Mutant(
         "a visit kept without a seat",
         "a card pays only for seats",
         (
             Patch(
                 "veltrix.series.passes.visits",
-                "        command = ReturnVisit(visit.card, record.id)\n",
-                '        command = ReturnVisit(visit.card, "vis_none")\n',
+                "ReturnVisit(visit_pass.id, record.id)",
+                'ReturnVisit(visit_pass.id, "vis_none")',
             ),
         ),
         seeds=20,

@@ -267,8 +267,8 @@ MUTANTS = (
         (
             Patch(
                 _PAYMENTS,
-                "    own_minor = body.amount_minor - forwarded_minor\n",
-                "    own_minor = body.amount_minor\n",
+                "arrived_minor=body.amount_minor - forwarded_minor)",
+                "arrived_minor=body.amount_minor)",
             ),
         ),
         seeds=40,
@@ -312,13 +312,14 @@ MUTANTS = (
         "there are invoices only for what was sold",
         (
             Patch(
-                "veltrix.domain.money.invoicing",
-                "    if invoice is None or found.payment is UNSET:\n        return {}\n",
-                "    if found.payment is UNSET:\n        return {}\n"
-                "    if invoice is None:\n"
-                "        return {each.number: found.payment.paid_minor for each in lost[:1]}\n",
+                "veltrix.domain.money.allocation",
+                "if position.pot is Pot.UNDECIDED and position.seat in books.rates:\n"
+                "                undecided[position.claim] += amount_minor\n",
+                "if position.pot in (Pot.UNDECIDED, Pot.OWED) and position.seat in books.rates:\n"
+                "                undecided[position.claim._replace(pot=Pot.UNDECIDED)] += amount_minor\n",
             ),
         ),
         seeds=40,
+        features=("invoices",),
     ),
 )

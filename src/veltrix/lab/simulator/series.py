@@ -1,0 +1,57 @@
+"""Series in a simulated cluster: people buy tickets for an occurrence, and rebook them to another one."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import Any, Final
+
+from veltrix.lab.simulator.chance import Dice
+from veltrix.lab.simulator.conference import ONLINE, PROMISES, TICKET_MINOR
+
+OCCURRENCES: Final = 3
+POLLS: Final = 60
+
+Ask = Callable[[Dice, str, Any], Awaitable[Any]]
+"""Repeats a request until it is answered. None after a refusal."""
+OrganizerAsk = Callable[..., Awaitable[Any]]
+
+
+def occurrence(slug: str, capacity: int, price_minor: int) -> dict[str, Any]:
+    """The first event of a series."""
+    price = {"amount_minor": price_minor, "currency": "EUR"}
+    return {
+        "slug": slug,
+        "title": slug.title(),
+        "time_zone": "Europe/Berlin",
+        "starts_at": "2031-10-04T10:00",
+        "ends_at": "2031-10-04T11:00",
+        "pools": [{"key": "main", "capacity": capacity}],
+        "categories": [{"key": "std", "title": "S", "price": price}],
+    }
+
+
+async def publish_series(
+    ask: OrganizerAsk, headers: dict[str, str], first: dict[str, Any], **settings: Any
+) -> tuple[str, list[str]]:
+    """Create a series while everything is healthy. Returns its id, and the events of its occurrences."""
+    event = (await ask("POST", "/v1/events", first, headers))["id"]
+    await ask("POST", f"/v1/events/{event}/open", None, headers)
+    body = {"event": event, "rule": f"FREQ=DAILY;COUNT={OCCURRENCES}", "open": True, **settings}
+    series = (await ask("POST", "/v1/series", body, headers))["id"]
+    events: list[str] = []
+    for _ in range(POLLS):
+        items = (await ask("GET", f"/v1/series/{series}/dates", None, headers))["items"]
+        events = [item["event"] for item in items if item["event"] and item["status"] == "open"]
+        if len(events) == OCCURRENCES:
+            break
+        await asyncio.sleep(1.0)
+    return series, events
+
+
+async def rebookable_occurrences(dice: Dice, ask: OrganizerAsk, headers: dict[str, str]) -> list[str]:
+    """Create a series that is paid online and allows rebooking, and return its events."""
+    first = occurrence("workshop", dice.choice([8, 100]), TICKET_MINOR)
+    first |= {"payment": ONLINE, "refund_steps": dice.choice(PROMISES)}
+    _, events = await publish_series(ask, headers, first, changeable_until=0)
+    return events
