@@ -161,7 +161,7 @@ class CorrectionOperations:
         "Omitted fields stay as they are. Organizers can correct the contact's e-mail address: the link and"
         " the tickets that went to the wrong one stop working, and the right one gets new ones. That holds"
         " for all dates of the order, and for a card with its visits. It is possible in any status while"
-        " money is due or to be refunded, and for a `former_holder`.",
+        " money is due or not refunded, and for a `former_holder`.",
         scope=Scope.WRITE,
         open_to=Audience.HOLDER,
         keyed=True,
@@ -225,13 +225,13 @@ class CorrectionOperations:
     async def _build_correction(
         self, person: Person, version: int, subject: RegistrationAccess, request: RequestIdentity
     ) -> Transfer:
-        """The organizer can correct the address of an inactive registration while its booking has an open
-        balance, because whoever has the link can name the account for the refund."""
+        """The organizer can correct the address of an inactive registration while money of its booking is
+        due or not refunded, because whoever has the link can name the account for a later refund."""
         occurrence = BookedOccurrence(subject.registration, subject.entry.event)
         in_any_status = (
             request.actor is Actor.ORGANIZER
             and not occurrence.is_active
-            and any(map(_has_open_balance, await self._bookings.occurrences_of(subject.registration)))
+            and any(map(_has_money, await self._bookings.occurrences_of(subject.registration)))
         )
         person.listed = occurrence.is_event_cancelled  # it gets the new link, and no confirmation
         return Transfer(
@@ -442,9 +442,8 @@ class CorrectionOperations:
         return faults
 
 
-def _has_open_balance(occurrence: BookedOccurrence) -> bool:
-    statement = occurrence.statement
-    return bool(occurrence.due_minor or (occurrence.is_event_cancelled and statement.returnable_minor))
+def _has_money(occurrence: BookedOccurrence) -> bool:
+    return bool(occurrence.due_minor or occurrence.statement.paid_minor)
 
 
 def _drop_obsolete_answers(person: Person, form: Form) -> Person:

@@ -54,6 +54,20 @@ async def test_the_address_is_corrected_while_a_refund_is_owed(rules_version):
         assert again.json()["type"].endswith("not_active")
 
 
+async def test_the_address_is_corrected_while_a_fee_is_retained():
+    """Otherwise money that arrives later would be refunded to the stranger's account."""
+    async with a_console() as (house, _, browser):
+        office = Office(house, await house.open_event(**TERMS))
+        ada, member = await office.paid("Ada", IBAN), await browser()
+        await office.cancel(ada)
+        assert await enter_account(house, house.signer.link(ada["id"], 1)) == 204
+        await house.organizer.post(f"/v1/registrations/{ada['id']}/money-returns", json={"keep": True})
+        await member.open(f"/console/events/{office.event}/people/{ada['id']}")
+        await member.send({"action": "address", "address": RIGHT})
+        await office.import_transfer(ada, IBAN, 10)
+        assert await office.owed() == [("Ada", 1000, IBAN, None)]
+
+
 async def test_a_file_with_the_strangers_account_cannot_be_downloaded():
     """The next file has the account that paid."""
     async with a_house() as house:
