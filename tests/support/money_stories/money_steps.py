@@ -5,7 +5,7 @@ from functools import partial
 
 from tests.support.money_stories.laws import Law, Violation
 from tests.support.money_stories.player import Actor, Player, Sighting, next_month
-from tests.support.money_stories.snapshot import Event, Json, Registration
+from tests.support.money_stories.snapshot import Event, Json, Registration, pot_balance
 from tests.support.money_stories.steps import Chooser, require
 from tests.support.money_stories.world import BankTransfer, CashPayment, Person, RefundFile, euros
 
@@ -208,7 +208,7 @@ async def make_refund_file(player: Player, choose: Chooser):
     listed = [refund for refund in player.snapshot.bank_refunds if refund["account"] and not refund["file"]]
     event = choose(dict.fromkeys(refund["event"] for refund in listed))
     upload = choose.chance(2)
-    decided = sum(map(player.snapshot.decided_refunds, player.world.purchases))
+    decided = pot_balance(player.snapshot.entries(*player.world.people), "owed")
     if (file := await _make_file(player, event)) is None:
         return None
     if file.amount_minor > decided:
@@ -305,9 +305,11 @@ async def undo_mistake(player: Player, choose: Chooser):
 
 async def refund_by_hand(player: Player, choose: Chooser):
     actor = choose(actor for actor in player.organizer() if actor.registration.refundable)
-    in_files = sum(file.amount_minor for file in player.world.refund_files)
-    outside_files = sum(registration.refundable for registration in player.snapshot.registrations) - in_files
-    if await _hand_back(player, actor) and actor.registration.refundable > outside_files:
+    entries = player.snapshot.entries(*actor.purchase.people)
+    own = [entry for entry in entries if entry["registration"] == actor.registration.id]
+    if await _hand_back(player, actor) and actor.registration.refundable > pot_balance(
+        own, "owed", "undecided"
+    ):
         return [Violation(Law.ACCOUNTS, "money in an open refund file is refunded by hand", "")]
     return None
 

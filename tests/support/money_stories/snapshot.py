@@ -119,7 +119,7 @@ class Snapshot:
 
     def decided_refunds(self, purchase: Purchase) -> int:
         """What is owed and decided, and not recorded as sent."""
-        return sum(max(0, entry.refundable - entry.undecided) for entry in self.of(purchase))
+        return pot_balance(self.entries(*purchase.people), "owed", "sending")
 
 
 def signed_total(document: Json) -> int:
