@@ -587,7 +587,8 @@ class Registration:
 
     def payment_state(self) -> PaymentState | None:
         """The most urgent of `payment_states`."""
-        return next(iter(self.payment_states()), None)
+        states = self.payment_states()
+        return states[0] if states else None
 
     def following(self, at_ms: int) -> Registration:
         """A copy with the next version, for the caller to change. `replace` takes four times as long."""
