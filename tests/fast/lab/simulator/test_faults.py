@@ -169,7 +169,7 @@ def test_after_calm_no_notice_waits_for_hours():
 
 SWEEPS = (
     # share of fault kinds, seconds between faults, share of organizers, seeds that reach rare things
-    (1.0, 0.4, 0.1, (37, 6, 15, 38, 26)),
+    (1.0, 0.4, 0.1, (37, 6, 15, 38, 26, 34, 40, 100)),
     (0.3, 2.0, 0.3, (2,)),
 )
 SEEDS = 40
