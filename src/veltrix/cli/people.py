@@ -47,7 +47,7 @@ def erase(
     found = _exported(email, event, url, key)["events"]
     if found and not yes:
         titles = ", ".join(each["title"] for each in found)
-        owed = _sums(_owed_to(email, found))
+        owed = _sums(_owed_to(email, found, url, key))
         first = f"{owed} of their money have not gone back, and afterwards nobody knows whom to pay. "
         question = f"{first if owed else ''}Erase {email} in {titles}? This cannot be undone."
         typer.confirm(question, abort=True, err=True)
@@ -71,13 +71,11 @@ def erase(
             )
 
 
-def _owed_to(email: str, events: list[dict[str, Any]]) -> Iterator[dict[str, Any]]:
+def _owed_to(email: str, events: list[dict[str, Any]], url: str, key: str) -> Iterator[dict[str, Any]]:
     """What somebody is owed in these events."""
-    for registration in (each for event in events for each in event["registrations"]):
-        payment, contact = registration.get("payment"), registration.get("contact")
-        theirs = contact and contact["email"].lower() == email.lower() and not registration.get("practice")
-        if theirs and payment and payment["due_minor"] < 0:
-            yield {"amount_minor": -payment["due_minor"], "currency": payment["currency"]}
+    for event in events:
+        path = f"/v1/events/{event['event']}/refunds-due?email={quote(email, safe='')}"
+        yield from ask("GET", path, url, key)["items"]
 
 
 def _sums(amounts: Iterable[dict[str, Any]]) -> str:

@@ -312,8 +312,8 @@ class RecordPayment:
 
 @dataclass(frozen=True, slots=True)
 class ReversePayment:
-    """Take back money that was recorded by mistake. With `accept_less`, it is not due again. `announced`:
-    another mail tells the contact."""
+    """Take back money that was recorded by mistake, of the `payment` with this id only if one is named. With
+    `accept_less`, it is not due again. `announced`: another mail tells the contact."""
 
     registration: str
     person: str
@@ -322,6 +322,7 @@ class ReversePayment:
     reference: str = ""
     announced: bool = False
     accept_less: bool = False
+    payment: str | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)

@@ -66,6 +66,11 @@ class PaymentLine:
         return self.undecided_minor + self.owed_minor + self.sending_minor
 
     @property
+    def reversible_minor(self) -> int:
+        """What can be taken back as a mistake. A provider makes none, and a refund under way must end."""
+        return 0 if self.payment.source is MoneySource.PROVIDER or self.sending_minor else self.held_minor
+
+    @property
     def automatic_minor(self) -> int:
         """What is owed and will be refunded without the organizer."""
         return self.owed_minor - self.failed_minor if self.payment.source is MoneySource.PROVIDER else 0
@@ -151,19 +156,9 @@ class Statement:
 
     @property
     def reversible(self) -> PaymentLine | None:
-        """The newest payment, if it may have been recorded by mistake: cash at the door, or money that an
-        organizer typed in after the last refund. Transfers from a bank statement have a reference."""
+        """The newest payment, if it can be taken back as a mistake."""
         line = next((line for line in reversed(self.payments) if line.held_minor), None)
-        if line is None or line.sending_minor:
-            return None
-        payment = line.payment
-        if payment.source is MoneySource.AT_DOOR:
-            return line
-        is_typed = payment.source is MoneySource.BY_HAND or (
-            payment.source is MoneySource.TRANSFER and not payment.reference
-        )
-        is_newest = all(0 < refund.at_ms < payment.at_ms for refund in self.refunds)
-        return line if is_typed and payment.at_ms and is_newest else None
+        return line if line is not None and line.reversible_minor else None
 
     @property
     def reversible_minor(self) -> int:

@@ -14,7 +14,7 @@ from itertools import chain
 from typing import Annotated, Any, Final
 
 import msgspec
-from msgspec import Meta
+from msgspec import UNSET, Meta
 
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
@@ -29,6 +29,7 @@ from veltrix.invoices.pdf import InvoiceRenderInput, draw
 from veltrix.jobs.files import TemporaryFiles
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.organizers.bulk.job_operations import AccountingProgress, JobOut, job_out
+from veltrix.payments.bank.unmatched_payments import UnmatchedPaymentStore
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
 from veltrix.spreadsheets import xlsx_export
@@ -60,7 +61,9 @@ class AccountingExport:
         files: TemporaryFiles,
         isolation: Isolation,
         operations: InvoiceOperations,
+        questions: UnmatchedPaymentStore,
     ) -> None:
+        self._questions = questions
         self._reader = reader
         self._settings = settings
         self._jobs = jobs
@@ -108,6 +111,9 @@ class AccountingExport:
         progress.taxes, progress.taxes_uninvoiced, progress.taxes_together = report.taxes()
         listed = report.open_invoices(language)[: limits.OPEN_INVOICES_LISTED]
         progress.open_invoices = [summary for _, summary in listed]
+        progress.open_questions = (
+            await self._questions.count_of_month(context.organizer, params.month) or UNSET
+        )
         workbook = await xlsx_export.write_workbook(self._isolation, *sheets_of(books, language))
         with workbook:
             if params.files:

@@ -37,7 +37,8 @@ class CashEntry(NamedTuple):
 
 class CashDetails(NamedTuple):
     """`reference` is the bank's or the provider's, if any, and `own_reference` the registration's. `payer` is
-    a name; empty if the person was erased. `is_converted`: rules 10 or earlier recorded it."""
+    the name on the bank statement, else the buyer's; empty if the person was erased. `is_converted`: rules 10
+    or earlier recorded it."""
 
     reference: str
     own_reference: str

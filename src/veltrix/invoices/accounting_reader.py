@@ -11,7 +11,6 @@ from veltrix.commands.buyers import find_buyer
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
-from veltrix.domain.journal import Entry
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.registration import Registration
 from veltrix.domain.rules.bridge.accounts import account_of, order_of_invoice
@@ -22,9 +21,11 @@ from veltrix.invoices.content import read_texts
 from veltrix.invoices.monthly_report import MonthlyReport, ReportDocument
 from veltrix.jobs.runner import Throttle
 from veltrix.journal.journal import Journal
+from veltrix.payments.operations import is_imported_reference
 from veltrix.ports.journal import JournalRow
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
+from veltrix.records.refund_accounts import RefundAccountStore
 from veltrix.schemas.personal_data import decrypt_payloads
 
 
@@ -37,6 +38,7 @@ class BooksReader:
     def __init__(self, ports: Ports, signer: Signer, journal: Journal) -> None:
         self._ports = ports
         self._journal = journal
+        self._accounts = RefundAccountStore(ports.documents, ports.vault, signer, ports.entropy)
         self._closings = ClosingStore(ports.documents, signer, ports.entropy)
 
     async def read(self, organizer: str, month: str, give_way: Throttle) -> Books | None:
@@ -133,19 +135,23 @@ class BooksReader:
         buyer = await find_buyer(queries, present, cash.entry.payer)
         event_id, box = (event.id, original.box) if buyer is None else (buyer.registration.event, buyer.box)
         (payer,) = await decrypt_payloads(self._ports.vault, event_id, [box])
+        references, name = _references(event, original), "" if payer is None else payer.name
+        if name and is_imported_reference(paid := references.get(cash.entry.payment, "")):
+            transfer = (await self._accounts.transfers(event.organizer, [paid])).get(paid)
+            name = (transfer and transfer.holder) or name
         return CashDetails(
-            _reference(event, original, cash.entry),
+            references.get(cash.entry.refund or cash.entry.payment, ""),
             payment_reference(original),
-            "" if payer is None else payer.name,
+            name,
             is_converted=original.account is UNSET,
         )
 
 
-def _reference(event: Event, registration: Registration, entry: Entry) -> str:
+def _references(event: Event, registration: Registration) -> dict[str, str]:
+    """Of payments and refunds, by their ids."""
     account = account_of(event.spec, registration)
     references = {payment.id: payment.reference for payment in account.payments}
-    references |= {refund.id: refund.reference for refund in account.refunds}
-    return references.get(entry.refund or entry.payment, "")
+    return references | {refund.id: refund.reference for refund in account.refunds}
 
 
 def _invoiced_orders(

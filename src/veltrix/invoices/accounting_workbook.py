@@ -13,6 +13,8 @@ from veltrix.invoices.accounting_payments import CashLine
 from veltrix.invoices.accounting_reader import Books
 from veltrix.invoices.content import gift_minor
 from veltrix.invoices.monthly_report import MonthlyReport, ReportDocument
+from veltrix.payments.bank.refund_files import is_file_id
+from veltrix.payments.operations import is_imported_reference
 from veltrix.spreadsheets.xlsx_export import Sheet
 from veltrix.spreadsheets.xlsx_writer import Column, ColumnType, SheetSpec
 from veltrix.texts import texts
@@ -25,7 +27,7 @@ _DOCUMENTS: Final = {
 }  # fmt: skip
 _MONEY: Final = {
     "date": _DAY, "event": _TEXT, "who": _TEXT, "number": _TEXT, "source": _TEXT, "reference": _TEXT,
-    "currency": _TEXT, "amount": _PRICE,
+    "kind": _TEXT, "currency": _TEXT, "amount": _PRICE,
 }  # fmt: skip
 _TAXES: Final = {
     "what": _TEXT, "currency": _TEXT, "rate": ColumnType.NUMBER, "net": _PRICE, "tax": _PRICE,
@@ -96,13 +98,16 @@ def _open_rows(report: MonthlyReport, language: str) -> Iterator[list[Any]]:
 
 def _cash_row(report: MonthlyReport, line: CashLine, language: str) -> list[Any]:
     words = texts(language, "console")["payments"]
+    reference = line.details.reference
+    is_internal = not reference or is_imported_reference(reference) or is_file_id(reference)
     return [
         line.entry.day,
         report.title(line.row.event, language),
         line.details.payer or words["erased_person"],
         ", ".join(report.invoice_names(line.orders)),
         words["sources"][line.entry.source],
-        line.details.reference or line.details.own_reference,
+        line.details.own_reference if is_internal else reference,
+        texts(language, "invoices")["books"][f"kind_{line.entry.kind}"],
         line.row.currency,
         line.amount_minor,
     ]

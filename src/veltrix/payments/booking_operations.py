@@ -15,13 +15,21 @@ from veltrix.commands.booked_occurrences import (
     total_amount_due,
 )
 from veltrix.commands.settings import LiveSettings
-from veltrix.commands.submitter import RandomBytes
+from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Text
+from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import MoneySource, RegistrationStatus
-from veltrix.payments.operations import PaymentBody, earlier_day, read_payment
-from veltrix.ports.access import Scope
+from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
+from veltrix.payments.operations import (
+    PaymentBody,
+    TransferReopener,
+    earlier_day,
+    is_imported_reference,
+    read_payment,
+)
+from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
@@ -36,7 +44,7 @@ from veltrix.web.operations import (
     BodySchema,
     Operation,
 )
-from veltrix.web.problems import Problem
+from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 
@@ -95,15 +103,17 @@ class BookingPaymentOperations:
         clock: Clock,
         settings: LiveSettings,
         signer: Signer,
-        random_bytes: RandomBytes,
+        submitter: CommandSubmitter,
         registrations: RegistrationOperations,
         actions: BookingActions,
+        transfers: TransferReopener,
     ) -> None:
         self._queries = queries
         self._clock = clock
         self._settings = settings
         self._signer = signer
-        self._random_bytes = random_bytes
+        self._submitter = submitter
+        self._transfers = transfers
         self._registrations = registrations
         self._actions = actions
 
@@ -130,7 +140,8 @@ class BookingPaymentOperations:
         "Record one payment for all dates that were booked together",
         ORGANIZER,
         "Each date gets what it owes, the earliest first, and the one in the path what is left. Of a refund,"
-        " each gives what it owes, and then the last dates what was paid for them.",
+        " each gives what it owes, and then the last dates what was paid for them. With `mistaken`, the"
+        " `payment` that you name is reversed at all dates.",
         scope=Scope.WRITE,
         keyed=True,
         body=(BodySchema(PaymentBody, example={"amount_minor": 28000, "reference": "statement 4, line 17"}),),
@@ -149,12 +160,13 @@ class BookingPaymentOperations:
         subject = await self._registrations.resolve(request)
         await self._check_sees_all(request, subject)
         day = earlier_day(self._clock, subject, body.day) if body.day else ""
+        once = self._idempotency_key(request)
         payment = SharedPayment(
             "recordPayment", body.amount_minor, body.reference, body.source, body.accept_less, day=day
         )
-        await self._actions.pay(
-            request.organizer_key, subject.registration, payment, self._idempotency_key(request)
-        )
+        if body.mistaken:
+            payment = await self._prepare_reversal(request.organizer_key, subject, body, once)
+        await self._actions.pay(request.organizer_key, subject.registration, payment, once)
         return json_response(await self._booking_out(request, subject))
 
     @Operation(
@@ -206,8 +218,36 @@ class BookingPaymentOperations:
         )
         return json_response(await self._booking_out(request, subject))
 
+    async def _prepare_reversal(
+        self, key: ApiKey, subject: RegistrationAccess, body: PaymentBody, once: str
+    ) -> SharedPayment:
+        """Raises `Problem` if the payment cannot be reversed by the amount, unless this is a retry."""
+        if body.payment is UNSET:
+            raise invalid_body(FieldFault("/payment", "missing"))
+        registration = subject.registration
+        identity = command_id((key.organizer, "reverse payment", key.id, registration.id, once))
+        reversal = SharedPayment(
+            "recordPayment", body.amount_minor, undo=True, identity=identity, payment=body.payment
+        )
+        if await self._actions.was_requested(key, registration, once):
+            return reversal
+        lines = {
+            line.registration: line
+            for booked in await self._actions.dates.occurrences_of(registration)
+            for line in booked.statement.payments
+            if line.payment.id == body.payment and line.reversible_minor
+        }
+        reversible_minor = sum(line.reversible_minor for line in lines.values())
+        if registration.id not in lines or reversible_minor < -body.amount_minor:
+            raise Problem(Refusal.PAYMENT_REFUSED.value)
+        await self._submitter.gateway.require_rules(subject.entry.partition, JOURNAL_RULES)
+        payment = lines[registration.id].payment
+        if is_imported_reference(payment.reference):
+            await self._transfers.reopen(subject.entry.event, payment, -body.amount_minor, identity)
+        return reversal
+
     def _idempotency_key(self, request: HttpRequest) -> str:
-        return request.idempotency_key() or self._random_bytes.token(16).hex()
+        return request.idempotency_key() or self._submitter.random_bytes.token(16).hex()
 
     async def _check_sees_all(self, request: HttpRequest, subject: RegistrationAccess) -> None:
         """Raise `Problem` if the key is limited to some of the occurrences."""

@@ -3,21 +3,26 @@ seats."""
 
 from __future__ import annotations
 
+import re
+from dataclasses import replace
 from datetime import date
-from typing import Annotated, Final
+from typing import Annotated, Final, Protocol
 
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.settings import LiveSettings
-from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
+from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, fingerprint_content
 from veltrix.domain import limits
+from veltrix.domain.account import ReceivedPayment
 from veltrix.domain.commands import RecordPayment, RecordRefund, ReturnMoney, ReversePayment
+from veltrix.domain.event import Event
 from veltrix.domain.money.refunds import bought_ms
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import MoneySource, Registration
-from veltrix.domain.statement import statement_of
+from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
+from veltrix.domain.statement import PaymentLine, Statement, statement_of
 from veltrix.formatting.formats import local_day
 from veltrix.ports.access import Scope
 from veltrix.ports.system import Clock
@@ -29,6 +34,7 @@ from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpRequest, HttpResponse
 
 _AMOUNT_MAX: Final = limits.PRICE_MAX_MINOR
+_IMPORTED_REFERENCE: Final = re.compile("bank [0-9a-f]{12}")
 Amount = Annotated[int, Meta(ge=-_AMOUNT_MAX, le=_AMOUNT_MAX)]
 
 
@@ -38,7 +44,8 @@ class PaymentBody(msgspec.Struct, forbid_unknown_fields=True):
     `reference` is the bank's, or the provider's id of the payment. `source` is how it arrived. A refund is
     taken from the payment with its `reference`, else from what is owed. With `accept_less`, what is still
     missing is waived; the amount may then be 0. `day` is when the money moved, if that was earlier. With
-    `mistaken`, a negative amount reverses what was last recorded by hand: no money moved.
+    `mistaken`, a negative amount reverses the `payment` with this id, else the one with the `reference`, else
+    the newest: no money moved. A transfer from a bank statement becomes a payment question again.
     """
 
     amount_minor: Amount
@@ -47,6 +54,15 @@ class PaymentBody(msgspec.Struct, forbid_unknown_fields=True):
     accept_less: bool = False
     day: str | None = None
     mistaken: bool = False
+    payment: Annotated[str, Meta(min_length=1, max_length=64)] | UnsetType = UNSET
+
+
+class TransferReopener(Protocol):
+    """Implemented by `ReversedTransfers` in `payments/bank`."""
+
+    async def reopen(self, event: Event, payment: ReceivedPayment, amount_minor: int, command: str) -> None:
+        """Ask the organizer about so much of an imported transfer, from when the reversal with this command
+        id is accepted. Call it before that is submitted, so that no crash can lose the money."""
 
 
 class ReturnBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -71,9 +87,20 @@ async def read_payment(request: HttpRequest, max_bytes: int) -> PaymentBody:
         faults.append(FieldFault("/day", "no_day"))
     if body.mistaken and body.amount_minor >= 0:
         faults.append(FieldFault("/amount_minor", "not_taken_back"))
+    if body.payment and not body.mistaken:
+        faults.append(FieldFault("/payment", "unknown_field"))
     if faults:
         raise invalid_body(*faults)
     return body
+
+
+def imported_reference(key: str) -> str:
+    """The reference of a payment from a bank statement is a hash: the bank's text has the payer's name."""
+    return f"bank {key[:12]}"
+
+
+def is_imported_reference(reference: str) -> bool:
+    return _IMPORTED_REFERENCE.fullmatch(reference) is not None
 
 
 def earlier_day(clock: Clock, subject: RegistrationAccess, day: str) -> str:
@@ -120,6 +147,17 @@ def _command_for(
     )
 
 
+def _mistaken_payment(statement: Statement, body: PaymentBody) -> PaymentLine:
+    """Raises `Problem` if it cannot be reversed by the amount."""
+    lines = [
+        line for line in statement.payments if line.held_minor and body.payment in (UNSET, line.payment.id)
+    ]
+    lines = [line for line in lines if body.reference and line.payment.reference == body.reference] or lines
+    if not lines or lines[-1].reversible_minor < -body.amount_minor:
+        raise Problem(Refusal.PAYMENT_REFUSED.value)
+    return lines[-1]
+
+
 class ManualPaymentOperations:
     def __init__(
         self,
@@ -127,7 +165,9 @@ class ManualPaymentOperations:
         settings: LiveSettings,
         submitter: CommandSubmitter,
         registrations: RegistrationOperations,
+        transfers: TransferReopener,
     ) -> None:
+        self._transfers = transfers
         self._clock = clock
         self._settings = settings
         self._submitter = submitter
@@ -161,21 +201,32 @@ class ManualPaymentOperations:
         subject = await self._registrations.resolve(request)
         day = "" if body.day is None else earlier_day(self._clock, subject, body.day)
         command = _command_for(subject.registration, body, day)
+        identity = self._registrations.build_request(request, "POST", "payments", subject)
         if isinstance(command, ReversePayment):
-            await self._check_reversible(request, subject, command, body)
-        return await self._registrations.submit_action(request, "payments", subject, command, body)
+            command = await self._prepare_reversal(identity, subject, command, body)
+        return await self._registrations.submit(request, identity, subject, command, body)
 
-    async def _check_reversible(
-        self, request: HttpRequest, subject: RegistrationAccess, command: ReversePayment, body: PaymentBody
-    ) -> None:
-        """Raise `Problem` if the newest payment cannot be reversed by this amount, unless this is a retry."""
-        if statement_of(subject.entry.event, subject.registration).reversible_minor >= command.amount_minor:
-            return
-        request_identity = self._registrations.build_request(request, "POST", "payments", subject)
-        content = fingerprint_content((request_identity.route, subject.registration.id), body)
-        envelope = self._submitter.envelope(request_identity, subject.entry, command, content)
-        if await self._submitter.gateway.first_decision(envelope.id, envelope.fingerprint) is None:
-            raise Problem(Refusal.PAYMENT_REFUSED.value)
+    async def _prepare_reversal(
+        self,
+        identity: RequestIdentity,
+        subject: RegistrationAccess,
+        command: ReversePayment,
+        body: PaymentBody,
+    ) -> ReversePayment:
+        """Name the payment in the command, unless this is a retry. Raises `Problem`."""
+        entry, gateway = subject.entry, self._submitter.gateway
+        content = fingerprint_content((identity.route, subject.registration.id), body)
+        envelope = self._submitter.envelope(identity, entry, command, content)
+        if await gateway.first_decision(envelope.id, envelope.fingerprint) is not None:
+            return command
+        statement = statement_of(entry.event, subject.registration)
+        line = _mistaken_payment(statement, body)
+        is_imported = is_imported_reference(line.payment.reference)
+        if is_imported or (body.payment and line is not statement.reversible):
+            await gateway.require_rules(entry.partition, JOURNAL_RULES)
+        if is_imported:
+            await self._transfers.reopen(entry.event, line.payment, command.amount_minor, envelope.id)
+        return replace(command, payment=line.payment.id)
 
     @Operation(
         "POST",

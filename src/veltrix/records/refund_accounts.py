@@ -1,4 +1,4 @@
-"""The bank accounts for refunds: the account that each bank transfer came from, and those that payers enter.
+"""The bank accounts for refunds: each bank transfer with its sender's account, and those that payers enter.
 
 The first kind is found by the payment's reference and the second by the payer's order, so both follow the
 money to other occurrences. Each is encrypted with the key of its payer's personal data, so that erasing the
@@ -24,6 +24,7 @@ from veltrix.ports.documents import Documents
 from veltrix.ports.system import Entropy
 from veltrix.ports.vault import Vault
 from veltrix.records.store import Record, RecordStore
+from veltrix.schemas.payment_methods import is_sepa
 
 _Key = TypeVar("_Key")
 _Value = TypeVar("_Value")
@@ -37,6 +38,21 @@ class BankAccount(msgspec.Struct, frozen=True):
 
 
 NO_ACCOUNT: Final = BankAccount("", "")
+
+
+class ImportedTransfer(msgspec.Struct, frozen=True):
+    """What a bank statement says about a payment; each part may be empty. `iban` has no spaces, and may be
+    another kind of account number. `payment_key` identifies its row."""
+
+    holder: str
+    iban: str
+    text: str = ""
+    day: str = ""
+    payment_key: str = ""
+
+    @property
+    def account(self) -> BankAccount:
+        return BankAccount(self.holder, self.iban)
 
 
 class EnteredAccount(msgspec.Struct, frozen=True):
@@ -89,16 +105,21 @@ class RefundAccountStore:
         self._entropy = entropy
 
     async def save_paying(
-        self, organizer: str, reference: str, key_id: str, account: BankAccount, now_ms: int
+        self, organizer: str, reference: str, key_id: str, transfer: ImportedTransfer, now_ms: int
     ) -> None:
-        """Store the account that the payment with this reference came from. It never changes."""
-        if content := await self._encrypt(account, key_id, organizer, reference):
+        """Store the bank transfer behind the payment with this reference. It never changes."""
+        if content := await self._encrypt(transfer, key_id, organizer, reference):
             value = _Encrypted(key_id, content)
             await self._paying.add(self._paying.new(organizer, reference, value, now_ms, about=reference))
 
     async def paying(self, organizer: str, references: Collection[str]) -> dict[str, BankAccount]:
-        """The accounts that these payments came from, where known."""
-        return await self._open(await self._paying.latest(organizer, list(references)), BankAccount)
+        """The accounts that these payments came from, where known and in a SEPA country."""
+        transfers = await self.transfers(organizer, references)
+        return {reference: paid.account for reference, paid in transfers.items() if is_sepa(paid.iban)}
+
+    async def transfers(self, organizer: str, references: Collection[str]) -> dict[str, ImportedTransfer]:
+        """The bank transfers behind these payments, where known."""
+        return await self._open(await self._paying.latest(organizer, list(references)), ImportedTransfer)
 
     async def save_entered(
         self, organizer: str, order: str, key_id: str, entered: EnteredAccount, now_ms: int

@@ -101,7 +101,8 @@ class MoneyOut(msgspec.Struct):
     """The unrefunded part of one payment. `reference` is the bank's or the provider's id for it. `time` is
     when it was recorded, if known, and `day` when it arrived, if that was earlier. `give_back_minor` is its
     share of the refund due. `of_giver`: a previous holder paid it before transferring the ticket; `paid_by`
-    is that person, if known. The `id` stays the same wherever the money goes."""
+    is that person, if known. The `id` stays the same wherever the money goes. `reversible`: it can be
+    reversed as `mistaken`."""
 
     source: str
     amount_minor: int
@@ -112,6 +113,7 @@ class MoneyOut(msgspec.Struct):
     of_giver: bool | UnsetType = UNSET
     id: str | UnsetType = UNSET
     paid_by: AttendeeOut | UnsetType = UNSET
+    reversible: bool | UnsetType = UNSET
 
 
 class BalanceOut(msgspec.Struct):
@@ -255,8 +257,7 @@ class KeptInvoice(msgspec.Struct):
 
 
 class NotReturned(msgspec.Struct):
-    """An amount that had not been refunded when its payer was erased. The payer can no longer be
-    identified."""
+    """An amount that has not been refunded. After an erasure, its payer can no longer be identified."""
 
     registration: str
     amount_minor: int
@@ -444,6 +445,7 @@ def _money_out(line: PaymentLine, payers: Mapping[str, Person]) -> MoneyOut:
         line.by_previous_holder or UNSET,
         payment.id,
         UNSET if payer is None else AttendeeOut(payer.name, payer.email),
+        bool(line.reversible_minor) or UNSET,
     )
 
 

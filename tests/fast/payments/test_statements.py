@@ -67,7 +67,7 @@ def amounts(registration):
 
 
 async def test_instalments_with_one_reference_are_listed_on_their_own_days():
-    """Each is a payment of its own, and only the newest can be reversed."""
+    """Each is a payment of its own, and without an id the newest is reversed."""
     async with a_house() as house:
         event = await open_event(house)
         ada, _ = await order(house, event, paid=False)
@@ -166,6 +166,7 @@ async def test_a_new_holder_sees_nothing_of_the_buyers_fee_and_refund():
         assert (amounts(seen), seen["external_ref"]) == ({"total": 8000, "paid": 8000}, None)
         assert "order" not in seen
         assert amounts(await read(house, ada)) == {
+            "reversible": 11500,
             "total": 10_000, "fee": 2000, "paid": 11_500, "returned": 500, "due": -1500, "refund": 1500,
             "previous_holders": 1500,
         }  # fmt: skip

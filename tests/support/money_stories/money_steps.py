@@ -296,6 +296,9 @@ async def undo_mistake(player: Player, choose: Chooser):
     payment = choose(world.cash[-1:], lambda _: "the last")
     require(world.refunded_for(payment.payers[0].purchase) == payment.refunded_minor)
     require(not world.refund_files and not player.snapshot.failed_refunds)
+    view = await player.read(f"/v1/registrations/{payment.registration}")
+    newest = (view["registration"].get("payment") or {}).get("money", [])[-1:]
+    require(not any(money["reference"].startswith("bank ") for money in newest))
     player.say(f"The organizer takes back the {euros(payment.amount_minor)} recorded by mistake.")
     body = {"amount_minor": -payment.amount_minor, "mistaken": True}
     if (await player.act(None, f"/v1/registrations/{payment.registration}/payments", body)).ok:

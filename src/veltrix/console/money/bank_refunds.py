@@ -16,7 +16,7 @@ from veltrix.web.requests import HttpResponse, Sendable
 from veltrix.web.url_repair import lenient_query
 
 _LISTED: Final = 100
-_QUESTIONS: Final = {"sent": "refunds_sent", "discard": "discard_refunds", "ask": "ask_accounts"}
+_QUESTIONS: Final = ("sent", "discard", "ask", "returned")
 
 
 class BankRefundPages:
@@ -36,17 +36,20 @@ class BankRefundPages:
     @console_page("POST", "/events/{event}/payments/refunds", "changeBankRefunds", Scope.WRITE)
     @signed_in
     async def change(self, visitor: Visitor) -> HttpResponse:
-        """Make a file, say that the bank has it, discard it, or ask people for their accounts."""
+        """Make a file, say that the bank has it or returned a refund, discard it, or ask for accounts."""
         fields = await visitor.form()
         action, event = fields.get("action", ""), await event_of(visitor)
         try:
             if action in _QUESTIONS and not confirmed(fields):
-                people, money = await self._recipients_and_amount(visitor, event, fields)
-                return ask(visitor, event, fields, _QUESTIONS[action], people, money=money)
+                question, people, money = await self._question(visitor, event, fields)
+                return ask(visitor, event, fields, question, people, money=money)
             if action == "make":
                 await visitor.api.post(_path(visitor), {})
             elif action == "sent":
                 await visitor.api.post(f"{_path(visitor)}/{quote(fields.get('file', ''))}/sent")
+            elif action == "returned":
+                body = {"transfer": (await _chosen_transfer(visitor, fields))["number"]}
+                await visitor.api.post(f"{_path(visitor)}/{quote(fields['file'])}/returned", body)
             elif action == "discard":
                 await visitor.api.ask("DELETE", f"{_path(visitor)}/{quote(fields.get('file', ''))}")
             elif action == "ask":
@@ -57,18 +60,24 @@ class BankRefundPages:
             return await self._page(visitor, problem)
         return visitor.go(visitor.call.scope["path"], "saved")
 
-    async def _recipients_and_amount(
+    async def _question(
         self, visitor: Visitor, event: dict[str, Any], fields: Fields
-    ) -> tuple[int, str]:
-        """How many people get a mail, and how much money it is about."""
-        if fields["action"] == "ask":
-            return len(await self._without_account(visitor, event)), ""
+    ) -> tuple[str, int, str]:
+        """The question's name, how many people get a mail, and how much money it is about."""
+        action, language = fields["action"], visitor.language
+        if action == "ask":
+            return "ask_accounts", len(await self._without_account(visitor, event)), ""
+        if action == "returned":
+            transfer = await _chosen_transfer(visitor, fields)
+            return "refund_returned", 1, amount(transfer["amount_minor"], transfer["currency"], language)
         files = (await visitor.api.get(_path(visitor)))["items"]
         chosen = next((file for file in files if file["id"] == fields.get("file")), None)
         if chosen is None:
             raise Problem("not_found")
-        people = chosen["people"] if fields["action"] == "sent" else 0
-        return people, amount(chosen["amount_minor"], chosen["currency"], visitor.language)
+        money = amount(chosen["amount_minor"], chosen["currency"], language)
+        if action == "discard":
+            return "discard_refunds", 0, money
+        return "outdated_refunds_sent" if chosen["outdated"] else "refunds_sent", chosen["people"], money
 
     @staticmethod
     async def _without_account(visitor: Visitor, event: dict[str, Any]) -> list[str]:
@@ -91,7 +100,9 @@ class BankRefundPages:
         event, cursor = await event_of(visitor), lenient_query(visitor.call.scope).get("cursor", "")
         path = f"/v1/events/{event['id']}/transfer-refunds"
         owed = await visitor.api.get(path, cursor=cursor, limit=_LISTED)
-        items = owed["items"]
+        items, files = owed["items"], (await visitor.api.get(_path(visitor)))["items"]
+        wanted = lenient_query(visitor.call.scope).get("file")
+        shown = [file["id"] for file in files if file["id"] == wanted or file["outdated"]]
         return visitor.page(
             "bank_refunds.html",
             problem,
@@ -99,8 +110,20 @@ class BankRefundPages:
             owed=owed,
             ready=any(refund["account"] and not refund["file"] for refund in items),
             unknown=any(map(_can_be_asked, items)),
-            files=(await visitor.api.get(_path(visitor)))["items"],
+            files=files,
+            transfers={file: await _transfers(visitor, file) for file in shown},
         )
+
+
+async def _transfers(visitor: Visitor, file: str) -> list[dict[str, Any]]:
+    return list((await visitor.api.get(f"{_path(visitor)}/{quote(file)}/transfers"))["items"])
+
+
+async def _chosen_transfer(visitor: Visitor, fields: Fields) -> dict[str, Any]:
+    for transfer in await _transfers(visitor, fields["file"]) if fields.get("file") else ():
+        if str(transfer["number"]) == fields.get("transfer"):
+            return transfer
+    raise Problem("not_found")
 
 
 def _can_be_asked(refund: dict[str, Any]) -> bool:

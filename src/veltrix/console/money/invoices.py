@@ -9,6 +9,7 @@ from urllib.parse import quote
 
 from msgspec.structs import asdict
 
+from veltrix.console.common.confirmation import ask, confirmed
 from veltrix.console.common.events import best, event_of, names_of
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.invoice_details import document_words
@@ -17,6 +18,7 @@ from veltrix.domain import limits
 from veltrix.domain.countries import WITHOUT_POSTCODES
 from veltrix.formatting.formats import format_day
 from veltrix.organizers.bulk.job_operations import JobPage, OpenInvoice
+from veltrix.payments.bank.unmatched_payments import is_of_month
 from veltrix.ports.access import Scope
 from veltrix.schemas.countries import country_names
 from veltrix.web.problems import FieldFault, Problem, invalid_body
@@ -56,6 +58,11 @@ class InvoicePages:
         try:
             if fields.get("action") in ("archive", "workbook"):
                 order = {"month": fields.get("month", ""), "files": fields["action"] == "archive"}
+                if not confirmed(fields) and (
+                    count := await _open_questions(visitor, fields.get("month", ""))
+                ):
+                    waiting = visitor.text["invoices"]["open_questions"].format(count=count)
+                    return ask(visitor, None, fields, "books_with_questions", 0, who=waiting)
                 await visitor.api.post("/v1/invoice-books", order)
                 return visitor.go("/console/invoices#books")
             body: dict[str, Any] = {name: fields.get(name, "").strip() for name in _TEXTS}
@@ -217,6 +224,12 @@ class InvoicePages:
             more_unpaid=len(unpaid) == limits.OPEN_INVOICES_LISTED,
             may_save=may_save,
         )
+
+
+async def _open_questions(visitor: Visitor, month: str) -> int:
+    """How many bank transfers of the month wait for a decision."""
+    questions = (await visitor.api.get("/v1/payment-questions"))["items"]
+    return sum(is_of_month(question["day"], question["created_at"], month) for question in questions)
 
 
 def _lacks_postcode(seller: Fields) -> bool:

@@ -9,7 +9,6 @@ from zoneinfo import ZoneInfo
 
 from veltrix.console.common.events import best
 from veltrix.console.common.pages import Fields, Visitor
-from veltrix.domain import limits
 from veltrix.domain.event import QuestionKind
 from veltrix.formatting.formats import amount, format_day, format_long_day, format_short_instant
 from veltrix.formatting.number_parsing import parse_count
@@ -68,21 +67,11 @@ def unsent_refund_minor(payment: dict[str, Any]) -> int:
 
 
 async def owed_to(visitor: Visitor, event: dict[str, Any], email: str) -> str:
-    """A person's own refunds that are not on their way yet, over all their registrations; empty if none."""
-    path = f"/v1/events/{event['id']}/registrations"
-    page = await visitor.api.get(path, email=email, payment="refund_owed", limit=limits.PAGE_MAX_ROWS)
+    """A person's refunds that are not on their way yet, also for tickets that they transferred; empty if
+    none."""
     sums: dict[str, int] = {}
-    for registration in page["items"]:
-        contact, payment = registration.get("contact"), registration["payment"]
-        own_minor = payment.get("refund_minor", 0) - payment.get("previous_holders_minor", 0)
-        own_minor = min(own_minor, unsent_refund_minor(payment))
-        if (
-            own_minor
-            and contact
-            and contact["email"].lower() == email.lower()
-            and not registration.get("practice")
-        ):
-            sums[payment["currency"]] = sums.get(payment["currency"], 0) + own_minor
+    for refund in (await visitor.api.get(f"/v1/events/{event['id']}/refunds-due", email=email))["items"]:
+        sums[refund["currency"]] = sums.get(refund["currency"], 0) + refund["amount_minor"]
     return ", ".join(amount(minor, currency, visitor.language) for currency, minor in sums.items())
 
 

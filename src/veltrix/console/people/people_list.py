@@ -141,8 +141,10 @@ def standing(visitor: Visitor, event: dict[str, Any], titles: dict[str, str], it
     remark, total_minor, currency = "", payment["total_minor"], payment["currency"]
     if due_minor < 0:
         unsent_minor = unsent_refund_minor(payment)
-        name = "undecided" if payment.get("undecided_minor") else "give_back" if unsent_minor else "sending"
-        remark = words[name].format(amount=amount(unsent_minor or -due_minor, currency, visitor.language))
+        undecided_minor = payment.get("undecided_minor", 0) - payment.get("promised_minor", 0)
+        name = "undecided" if undecided_minor else "give_back" if unsent_minor else "sending"
+        shown_minor = undecided_minor or unsent_minor or -due_minor
+        remark = words[name].format(amount=amount(shown_minor, currency, visitor.language))
     elif due_minor and payment["paid_minor"]:
         remark = words["missing"].format(amount=amount(due_minor, currency, visitor.language))
     elif due_minor:

@@ -21,6 +21,7 @@ from veltrix.console.people.answers_view import (
     owed_to,
 )
 from veltrix.console.people.edit_form import Part, changes, complete, parts_of, present
+from veltrix.console.people.payment_reversal import plan_reversal, reverse_payment
 from veltrix.console.people.people_list import standing
 from veltrix.console.people.warnings import asks_of
 from veltrix.formatting.formats import amount
@@ -119,6 +120,8 @@ class PersonPages:
         """Change the registration, its note or its tags, or send its tickets again."""
         fields = await visitor.form()
         visitor.require(Scope.WRITE)
+        if fields.get("action") == "take_back" and "route" not in fields:
+            fields = await plan_reversal(visitor, fields)
         if not confirmed(fields):
             view = await visitor.api.get(f"/v1/registrations/{quote(visitor.call.params['registration'])}")
             refused = fields.get("action") == "give_back" and not _can_go_back(visitor, view, fields)
@@ -169,7 +172,7 @@ class PersonPages:
             body = card_change(await event_of(visitor), view["registration"], fields)
             await visitor.api.post(f"{base}/card", body, key=key)
         elif action in ("remind", "take_back"):
-            await (self._remind if action == "remind" else self._take_back)(visitor, fields)
+            await (self._remind if action == "remind" else reverse_payment)(visitor, fields)
         elif action == "erase":
             email = (await visitor.api.get(base))["contact"]["email"]
             event_path = f"/v1/events/{visitor.call.params['event']}"
@@ -180,7 +183,7 @@ class PersonPages:
             if body := changes(parts, together(_sent(parts, fields), present(parts))):
                 await visitor.api.patch(base, body, key=key)
         elif action == "address":
-            await visitor.api.patch(base, _address_change(fields), key=key)
+            await _correct_address(visitor, base, fields)
         elif action == "note":
             note = await visitor.api.get(f"{base}/note")
             both = together(fields, _written(note))
@@ -190,21 +193,6 @@ class PersonPages:
             )
         else:
             raise Problem("not_found")
-
-    @staticmethod
-    async def _take_back(visitor: Visitor, fields: Fields) -> None:
-        """Reverse the newest payment, which was recorded by mistake at the door or by hand."""
-        event, registration = visitor.call.params["event"], visitor.call.params["registration"]
-        paid = (await visitor.api.get(f"/v1/registrations/{quote(registration)}"))["registration"]["payment"]
-        minor = parse_amount(fields.get("amount", ""), paid["currency"], visitor.language)
-        last = (paid.get("money") or [{"source": "at_door"}])[-1]
-        if last["source"] != "at_door" and isinstance(minor, int):
-            body = {"amount_minor": -minor, "source": last["source"], "mistaken": True}
-            path = f"/v1/registrations/{quote(registration)}/payments"
-            await visitor.api.post(path, body, key=fields.get("key", ""))
-            return
-        cash = {"registration": registration, "amount_minor": minor, "scan_id": fields.get("key", "")}
-        await visitor.api.post(f"/v1/events/{event}/door-payments", cash | {"undo": True})
 
     @staticmethod
     async def _pay(visitor: Visitor, base: str, fields: Fields) -> None:
@@ -266,8 +254,7 @@ class PersonPages:
             together=together,
             history=history["items"],
             online=online["items"],
-            account=refund_account.get("account"),
-            paid_from=refund_account.get("paid_from"),
+            destinations=refund_account.get("refunds", []),
             invoices=invoices,
             documents=document_words(visitor, receipts=invoices["receipts"]),
             kept=kept_of(visitor, invoices["items"]),
@@ -289,14 +276,14 @@ class PersonPages:
         )
 
 
-def _address_change(fields: Fields) -> dict[str, Any]:
-    """The correction of the contact's address or, with an order, of a former holder's."""
-    address = {"email": fields.get("address", "")}
-    return (
-        {"former_holder": address | {"order": fields["order"]}}
-        if fields.get("order")
-        else {"contact": address}
-    )
+async def _correct_address(visitor: Visitor, path: str, fields: Fields) -> None:
+    """Correct the contact's address or, with an order, a former holder's, unless it is unchanged."""
+    view, order, email = await visitor.api.get(path), fields.get("order", ""), fields.get("address", "")
+    people = {"": view["contact"], **{former["order"]: former for former in view.get("former_holders", ())}}
+    if (holder := people.get(order)) and holder["email"] == email.strip():
+        return
+    change = {"former_holder": {"email": email, "order": order}} if order else {"contact": {"email": email}}
+    await visitor.api.patch(path, change, key=fields.get("key", ""))
 
 
 def _sent(parts: Sequence[Part], fields: Fields) -> Fields:

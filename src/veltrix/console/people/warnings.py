@@ -122,7 +122,8 @@ def _booking_refund(
         ways += _to_bank_file(visitor, event, registration)
     if refund["undecided"] and refund["keepable_minor"] < refund["refund_minor"]:
         said.append(words["promised"].format(amount=amount(*promised)))
-    title = words["undecided" if refund["undecided"] else "give_back"].format(amount=amount(*owed))
+    shown = kept if refund["keepable_minor"] else owed
+    title = words["undecided" if refund["undecided"] else "give_back"].format(amount=amount(*shown))
     yield Ask(title, " ".join(said), tuple(ways))
 
 
@@ -142,7 +143,9 @@ def _refund_due(
 
     promised_minor = payment.get("promised_minor", 0)
     retainable_minor = payment.get("undecided_minor", 0) - promised_minor
-    title = words["undecided" if retainable_minor else "give_back"].format(amount=money(refund_minor))
+    title = words["undecided" if retainable_minor else "give_back"].format(
+        amount=money(retainable_minor or refund_minor)
+    )
     notes, decisions = list(_previous_holders(visitor, registration, online)), []
     is_automatic = _is_automatic(registration, online)
     if retainable_minor:

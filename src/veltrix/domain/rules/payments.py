@@ -148,13 +148,14 @@ def _forward(
 
 
 def reverse_payment(context: Context, body: ReversePayment) -> Decided:
-    """Take back money that was recorded by mistake: of the payment with the reference, else of the newest."""
+    """Take back money that was recorded by mistake: of the named payment, else first of the one with the
+    reference, else of the newest."""
     registration = find_for_payment(context, body.registration)
     if isinstance(registration, Decided):
         return registration
     after = next_version(context, registration)
     books = bookkeeper_of(after)
-    newest_first = list(reversed(books.payments.values()))
+    newest_first = [paid for paid in reversed(books.payments.values()) if body.payment in (UNSET, paid.id)]
     newest_first.sort(key=lambda payment: not body.reference or payment.reference != body.reference)
     available = books.refundable()
     positions = [key for payment in newest_first for key in available if key.payment == payment.id]

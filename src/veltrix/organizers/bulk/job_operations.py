@@ -68,7 +68,8 @@ class JobOut(msgspec.Struct):
 
     For the books of a month, `taxes` has what was invoiced, `taxes_uninvoiced` what was paid without an
     invoice, and `taxes_together` both. `open_invoices` are the first that were not paid at its end, or
-    that lack the buyer's address.
+    that lack the buyer's address. `open_questions` counts the month's bank transfers that waited for a
+    decision, and so are not in its books.
     """
 
     id: str
@@ -93,6 +94,7 @@ class JobOut(msgspec.Struct):
     taxes_uninvoiced: list[TaxSum] | UnsetType = UNSET
     taxes_together: list[TaxSum] | UnsetType = UNSET
     open_invoices: list[OpenInvoice] | UnsetType = UNSET
+    open_questions: int | UnsetType = UNSET
 
 
 class BeginBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -118,6 +120,7 @@ class AccountingProgress(FileProgress):
     taxes_uninvoiced: list[TaxSum] | UnsetType = UNSET
     taxes_together: list[TaxSum] | UnsetType = UNSET
     open_invoices: list[OpenInvoice] | UnsetType = msgspec.field(default=UNSET, name="open")
+    open_questions: int | UnsetType = UNSET
 
 
 class _PublicProgress(AccountingProgress):
@@ -157,6 +160,7 @@ def job_out(record: Record[Job], language: str) -> JobOut:
         progress.taxes_uninvoiced,
         progress.taxes_together,
         progress.open_invoices,
+        progress.open_questions,
     )
 
 

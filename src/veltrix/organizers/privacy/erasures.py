@@ -54,8 +54,8 @@ from veltrix.registrations.transfers import follow_transfers
 from veltrix.schemas.personal_data import decrypt_payloads
 from veltrix.schemas.registration_requests import Email, email_spellings
 from veltrix.schemas.registration_responses import Erased, KeptInvoice, NotReturned
-from veltrix.web.operations import ORGANIZER, BodySchema, Operation
-from veltrix.web.problems import Problem
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation, QueryParam
+from veltrix.web.problems import Problem, invalid_query
 from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _ERASE: Final = "POST /v1/events/{event}/erasures"
@@ -66,6 +66,12 @@ class EraseBody(msgspec.Struct, forbid_unknown_fields=True):
     """The person to erase."""
 
     email: Email
+
+
+class RefundsDue(msgspec.Struct):
+    """A person's refunds that are not on their way yet."""
+
+    items: list[NotReturned]
 
 
 _decoder = msgspec.json.Decoder(EraseBody)
@@ -232,6 +238,35 @@ class ErasureOperations:
         erased.kept_invoices = self._kept_invoices(related, orders) or UNSET
         erased.not_returned = _refunds_due(entry.event, related, orders) or UNSET
         return json_response(erased, response.status, response.headers)
+
+    @Operation(
+        "GET",
+        "/v1/events/{event}/refunds-due",
+        "listRefundsDue",
+        "List what a person is still owed",
+        ORGANIZER,
+        "Also in registrations that they have passed on. Settle it before you erase them.",
+        scope=Scope.READ,
+        query=(
+            QueryParam(
+                "email", "The person's address.", {"type": "string", "format": "email"}, required=True
+            ),
+        ),
+        answers={200: BodySchema(RefundsDue, meaning="The refunds")},
+        problems=("unknown_event",),
+    )
+    async def list_refunds_due(self, request: HttpRequest) -> HttpResponse:
+        query = request.query("email")
+        entry = await load_own_event(self._event_cache, request)
+        if "email" not in query:
+            raise invalid_query("email", "missing")
+        person = entry.hashes.person(email_spellings("query:email", query["email"])[0])
+        held = await self._ports.queries.registrations(
+            Filter(entry.event.id, person=person), -1, limits.PAGE_MAX_ROWS
+        )
+        related = await self._with_transferred(entry.event, person, held)
+        orders = {order for registration in related for order in _orders_of(person, registration)}
+        return json_response(RefundsDue(_refunds_due(entry.event, related, orders)))
 
     async def _with_transferred(
         self, event: Event, person: str, held: Sequence[Registration]

@@ -7,7 +7,7 @@ ticket, so there the present holder takes the payer's place.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from msgspec import UNSET
@@ -24,11 +24,11 @@ from veltrix.domain.statement import PaymentLine, statement_of
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.email_addresses import same_email
 from veltrix.formatting.name_matching import contains_name
-from veltrix.payments.bank.refund_file_records import PendingEntry, RefundFileStore
+from veltrix.payments.bank.refund_file_records import PendingEntry, RefundFileEntry, RefundFileStore
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
-from veltrix.records.refund_accounts import BankAccount, EnteredAccount, RefundAccountStore
+from veltrix.records.refund_accounts import BankAccount, EnteredAccount, ImportedTransfer, RefundAccountStore
 from veltrix.schemas.payment_methods import is_sepa
 from veltrix.schemas.personal_data import decrypt_payloads
 from veltrix.web.problems import Problem
@@ -56,16 +56,26 @@ class RefundRoute(NamedTuple):
         return self.payer.entered or self.paid_from
 
 
-class RefundAccountView(NamedTuple):
-    """A payer's account, for a page. `paid_from` are the accounts that paid, if they are other ones.
+class RefundDestination(NamedTuple):
+    """An amount for one account. `paid_from` are the accounts that paid it, if they are other ones. `file` is
+    the id of the refund file that has it, and `is_outdated` says that its account no longer applies."""
 
-    `applies`: they have money that would be refunded by bank transfer. `is_needed`: some of it is refundable.
-    `is_fixed`: all of that is in a file for the bank, so the account cannot be changed.
+    account: BankAccount | None
+    amount_minor: int
+    paid_from: list[BankAccount]
+    file: str = ""
+    is_outdated: bool = False
+
+
+class RefundAccountView(NamedTuple):
+    """Where a payer's money goes, what is in files first. `account` is that of the first destination.
+
+    `is_needed`: some of the money is refundable, and the destinations are only for that. `is_fixed`: all of
+    that is in a file for the bank, so the account cannot be changed.
     """
 
     account: BankAccount | None
-    paid_from: list[BankAccount]
-    applies: bool
+    destinations: list[RefundDestination]
     is_needed: bool
     is_fixed: bool
 
@@ -99,18 +109,56 @@ class RefundAccounts:
         routes = await self._routes_of(contact, registration, occurrences)
         if not routes:
             (payer,) = await self._payers(occurrences[0].event.organizer, [contact])
-            return RefundAccountView(payer.entered or payer.paid_from, [], False, False, False)
+            return RefundAccountView(payer.entered or payer.paid_from, [], False, False)
         refundable = [route for route in routes if route.line.refundable_minor]
-        pending = await self._files.pending_entries(occurrences) if refundable else {}
-        free = [route for route in refundable if not _is_in_file(route, pending[route.line.registration])]
-        shown = free or refundable or routes
-        account = min((route.account for route in shown), key=lambda account: account is not None)
-        is_fixed = bool(refundable) and not free
-        if is_fixed and (entries := entries_with(shown[0].line, pending[shown[0].line.registration])):
-            (account,) = await self.accounts_in_files(entries[:1])
-        is_entered = is_fixed or shown[0].payer.entered is not None
-        paid_from = other_accounts(account, shown) if is_entered else []
-        return RefundAccountView(account, paid_from, True, bool(refundable), is_fixed)
+        if not refundable:
+            held = _by_account((route, route.line.held_minor) for route in routes)
+            return RefundAccountView(held[0].account, held, False, False)
+        pending = await self._files.pending_entries(occurrences)
+        free = _by_account(
+            (route, route.line.refundable_minor - route.line.sending_minor)
+            for route in refundable
+            if not _is_in_file(route, pending[route.line.registration])
+        )
+        destinations = [*await self._in_files(refundable, pending), *free]
+        return RefundAccountView(
+            destinations[0].account if destinations else None, destinations, True, not free
+        )
+
+    async def _in_files(
+        self, routes: Sequence[RefundRoute], pending: Mapping[str, list[PendingEntry]]
+    ) -> list[RefundDestination]:
+        """The bank transfers in files that refund these payments."""
+        transfers = dict[tuple[str, tuple[str, int]], list[tuple[PendingEntry, list[RefundRoute]]]]()
+        for registration, items in pending.items():
+            own = [route for route in routes if route.line.registration == registration]
+            for item in items:
+                if included := [route for route in own if entries_with(route.line, [item])]:
+                    transfers.setdefault((item.file.id, item.entry.transfer_key), []).append((item, included))
+        firsts = [parts[0][0] for parts in transfers.values()]
+        return [
+            RefundDestination(
+                account,
+                sum(item.entry.amount_minor for item, _ in parts),
+                other_accounts(account, (route for _, included in parts for route in included)),
+                first.file.id,
+                account is None or await self.has_ended(first.entry),
+            )
+            for first, parts, account in zip(
+                firsts, transfers.values(), await self.accounts_in_files(firsts), strict=True
+            )
+        ]
+
+    async def has_ended(self, entry: RefundFileEntry) -> bool:
+        """Whether the entry's account was entered before an address correction, perhaps by a stranger."""
+        if not entry.account.entered:
+            return False
+        registration = await self._queries.registration(entry.registration, deleted=True)
+        assert registration is not None, "registrations stay"
+        payer = await self.payer_of(registration, entry.payer)
+        if not payer.is_holder:
+            return payer.person != entry.person
+        return any(holder > entry.account.holder for holder in payer.registration.corrected or ())
 
     async def enter(
         self, registration: Registration, account: BankAccount, order: str = "", *, by_organizer: bool = False
@@ -162,19 +210,19 @@ class RefundAccounts:
             }
         return next((order for order in orders if order in owners), None)
 
-    async def remember_paying(self, registration: Registration, reference: str, account: BankAccount) -> None:
-        """Store the account that the registration's payment with this reference came from."""
-        if not is_sepa(account.iban):
-            return
+    async def remember_paying(
+        self, registration: Registration, reference: str, transfer: ImportedTransfer
+    ) -> None:
+        """Store the bank transfer behind the registration's payment with this reference."""
         event, now_ms = (await self._event_cache.find(registration.event)).event, self._clock.now_ms()
         payments = statement_of(event, registration).arrivals
         order = next((payment.payer for payment in payments if payment.reference == reference), "")
         contact = await self.payer_of(registration, order)
-        await self._accounts.save_paying(event.organizer, reference, contact.box.key_id, account, now_ms)
-        if await self._may_roll_back(registration):
+        await self._accounts.save_paying(event.organizer, reference, contact.box.key_id, transfer, now_ms)
+        if is_sepa(transfer.iban) and await self._may_roll_back(registration):
             for other, _ in await self._bookings.occurrences_of(registration):
                 await self._accounts.save_for_registration(
-                    event.organizer, other, account, now_ms, entered=False
+                    event.organizer, other, transfer.account, now_ms, entered=False
                 )
 
     async def routes(self, occurrences: Sequence[BookedOccurrence]) -> list[RefundRoute]:
@@ -297,6 +345,22 @@ def other_accounts(account: BankAccount | None, routes: Iterable[RefundRoute]) -
     """The accounts that paid, except the one that the refund goes to."""
     paying = {route.paid_from.iban: route.paid_from for route in routes if route.paid_from is not None}
     return [other for iban, other in paying.items() if account is not None and iban != account.iban]
+
+
+def _by_account(amounts: Iterable[tuple[RefundRoute, int]]) -> list[RefundDestination]:
+    by_iban = dict[str, list[tuple[RefundRoute, int]]]()
+    for route, amount_minor in amounts:
+        by_iban.setdefault("" if route.account is None else route.account.iban, []).append(
+            (route, amount_minor)
+        )
+    return [
+        RefundDestination(
+            parts[0][0].account,
+            sum(amount_minor for _, amount_minor in parts),
+            other_accounts(parts[0][0].account, (route for route, _ in parts)),
+        )
+        for parts in by_iban.values()
+    ]
 
 
 def _is_in_file(route: RefundRoute, pending: Iterable[PendingEntry]) -> bool:

@@ -16,9 +16,10 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain.currencies import SEPA_CURRENCY
 from veltrix.domain.event import Event
 from veltrix.domain.money.payment_reference import payment_reference
+from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import Registration
 from veltrix.events.operations import load_own_event
-from veltrix.payments.bank.refund_accounts import RefundAccounts
+from veltrix.payments.bank.refund_accounts import RefundAccounts, RefundDestination
 from veltrix.payments.bank.refund_file_records import (
     FileState,
     PendingEntry,
@@ -66,11 +67,24 @@ class BankAccountOut(msgspec.Struct):
     iban: str
 
 
+class RefundDestinationOut(msgspec.Struct):
+    """A part of a refund, and the account that it goes to; null if that is not known. `file` is the refund
+    file that has it. `outdated`: its account there no longer applies."""
+
+    account: BankAccountOut | None
+    amount_minor: int
+    paid_from: list[BankAccountOut]
+    file: str | None
+    outdated: bool
+
+
 class RefundAccountOut(msgspec.Struct):
-    """The account for a payer's refunds; null if it is not known."""
+    """The account for a payer's refunds; null if it is not known. `refunds` says where each part of the
+    refund due goes, what is in a file first. If there are several, `account` is that of the first."""
 
     account: BankAccountOut | None
     paid_from: list[BankAccountOut]
+    refunds: list[RefundDestinationOut]
 
 
 class TransferRefund(msgspec.Struct):
@@ -104,7 +118,8 @@ class RefundFileBody(msgspec.Struct, forbid_unknown_fields=True):
 
 class RefundFileOut(msgspec.Struct):
     """A file for the bank. `refused` are registrations in a sent file whose money had been refunded in
-    another way: these people were paid twice."""
+    another way: these people were paid twice. `outdated` are those in an open file whose bank transfer must
+    not be sent any more."""
 
     id: str
     state: FileState
@@ -114,6 +129,32 @@ class RefundFileOut(msgspec.Struct):
     created_at: str
     sent_at: str | None
     refused: list[str]
+    outdated: list[str]
+
+
+class FileTransfer(msgspec.Struct):
+    """A bank transfer as it is in a file. `account` is null if the payer was erased. `outdated`: it must not
+    be sent any more. `returned`: the bank has sent it back."""
+
+    number: int
+    registration: str
+    account: BankAccountOut | None
+    amount_minor: int
+    currency: str
+    outdated: bool
+    returned: bool
+
+
+class FileTransferList(msgspec.Struct):
+    """The bank transfers of a file."""
+
+    items: list[FileTransfer]
+
+
+class ReturnedBody(msgspec.Struct, forbid_unknown_fields=True):
+    """The `number` of the bank transfer that came back."""
+
+    transfer: Annotated[int, Meta(ge=1, examples=[1])]
 
 
 class RefundFileList(msgspec.Struct):
@@ -124,6 +165,7 @@ class RefundFileList(msgspec.Struct):
 
 _account_decoder = msgspec.json.Decoder(BankAccountIn)
 _file_decoder = msgspec.json.Decoder(RefundFileBody)
+_returned_decoder = msgspec.json.Decoder(ReturnedBody)
 _FILE: Final = {200: BodySchema(RefundFileOut, meaning="The file")}
 
 
@@ -191,7 +233,9 @@ class RefundFileOperations:
         subject = await self._registrations.resolve(request)
         view = await self._accounts.view(subject.registration, order)
         account = None if view.account is None else _account_out(view.account)
-        return json_response(RefundAccountOut(account, [_account_out(other) for other in view.paid_from]))
+        parts = [_destination_out(destination) for destination in view.destinations]
+        paid_from = parts[0].paid_from if parts else []
+        return json_response(RefundAccountOut(account, paid_from, parts if view.is_needed else []))
 
     @Operation(
         "PUT",
@@ -247,7 +291,7 @@ class RefundFileOperations:
         record = await self._files.make(event, request.organizer_key.sees)
         if record is None:
             raise Problem("no_refund_by_file")
-        return json_response(_file_out(record))
+        return json_response(_file_out(record, []))
 
     @Operation(
         "GET",
@@ -262,9 +306,45 @@ class RefundFileOperations:
     async def list_files(self, request: HttpRequest) -> HttpResponse:
         request.query()
         event = (await load_own_event(self._event_cache, request)).event
-        return json_response(
-            RefundFileList([_file_out(record) for record in await self._store.of_event(event)])
-        )
+        files = []
+        for record in await self._store.of_event(event):
+            transfers = await self._transfers(record) if record.value.state is FileState.OPEN else []
+            outdated = dict.fromkeys(transfer.registration for transfer in transfers if transfer.outdated)
+            files.append(_file_out(record, list(outdated)))
+        return json_response(RefundFileList(files))
+
+    @Operation(
+        "GET",
+        "/v1/events/{event}/refund-files/{file}/transfers",
+        "listRefundFileTransfers",
+        "List the bank transfers in a file with refunds",
+        ORGANIZER,
+        scope=Scope.READ,
+        answers={200: BodySchema(FileTransferList, meaning="The bank transfers")},
+        problems=("unknown_event", "not_found"),
+    )
+    async def list_transfers(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        event = (await load_own_event(self._event_cache, request)).event
+        return json_response(FileTransferList(await self._transfers(await self._find(event, request))))
+
+    @Operation(
+        "POST",
+        "/v1/events/{event}/refund-files/{file}/returned",
+        "markRefundReturned",
+        "Say that the bank has returned a refund of a sent file",
+        ORGANIZER,
+        "Its money is owed again, and the payer is notified. Repeating it changes nothing.",
+        scope=Scope.WRITE,
+        body=(BodySchema(ReturnedBody, example={"transfer": 1}),),
+        answers={200: BodySchema(FileTransfer, meaning="The bank transfer")},
+        problems=("unknown_event", "not_found", Refusal.PAYMENT_REFUSED, "upgrade_in_progress"),
+    )
+    async def mark_returned(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_returned_decoder, self._settings.current.body_max_bytes)
+        event = (await load_own_event(self._event_cache, request)).event
+        record = await self._files.mark_returned(await self._find(event, request), body.transfer)
+        return json_response((await self._transfers(record))[body.transfer - 1])
 
     @Operation(
         "GET",
@@ -289,7 +369,10 @@ class RefundFileOperations:
         record = await self._files.resume(await self._find(event, request))
         if record.value.state is not FileState.OPEN:
             raise Problem("refund_file_closed")
-        debtor, transfers = _debtor_account(event), await self._transfers(record, event.spec.title.best(""))
+        debtor, transfers = (
+            _debtor_account(event),
+            await self._sepa_transfers(record, event.spec.title.best("")),
+        )
         now = datetime.fromtimestamp(self._clock.now_ms() / 1000, ZoneInfo(event.spec.time_zone))
         name = f'attachment; filename="{record.id}.xml"'
         headers = [(b"content-disposition", name.encode()), (b"cache-control", b"no-store")]
@@ -301,14 +384,15 @@ class RefundFileOperations:
         "markRefundFileSent",
         "Say that the bank has a file with refunds",
         ORGANIZER,
-        "Records all its refunds, and notifies the payers. Repeating it changes nothing.",
+        "Records all its refunds, also `outdated` ones, and notifies the payers. Repeating it changes"
+        " nothing.",
         scope=Scope.WRITE,
         answers=_FILE,
         problems=("unknown_event", "not_found", "refund_file_closed", "upgrade_in_progress"),
     )
     async def mark_sent(self, request: HttpRequest) -> HttpResponse:
         event = (await load_own_event(self._event_cache, request)).event
-        return json_response(_file_out(await self._files.mark_sent(await self._find(event, request))))
+        return json_response(_file_out(await self._files.mark_sent(await self._find(event, request)), []))
 
     @Operation(
         "DELETE",
@@ -334,36 +418,56 @@ class RefundFileOperations:
             raise Problem("not_found")
         return record
 
-    async def _transfers(self, record: Record[RefundFile], title: str) -> list[SepaCreditTransfer]:
-        """The file's bank transfers. Raises `Problem` if one of them must not be sent any more."""
-        entries, accounts = record.value.entries, dict[tuple[str, int], BankAccount]()
-        decrypted = await self._accounts.accounts_in_files([PendingEntry(record, entry) for entry in entries])
-        for entry, account in zip(entries, decrypted, strict=True):
-            if account is None or not await self._files.is_still_owed(entry) or await self._has_ended(entry):
-                raise Problem("refund_file_outdated")
-            accounts[entry.transfer_key] = account
-        transfers, uses = [], Counter[str]()
-        for transfer in record.value.transfers():
-            account = accounts[transfer[0].transfer_key]
-            reference = payment_reference(
-                await self._registration(transfer[0].listed or transfer[0].registration)
+    async def _transfers(self, record: Record[RefundFile]) -> list[FileTransfer]:
+        groups, is_open = record.value.transfers(), record.value.state is FileState.OPEN
+        accounts = await self._accounts.accounts_in_files(
+            [PendingEntry(record, group[0]) for group in groups]
+        )
+        return [
+            FileTransfer(
+                number,
+                entries[0].listed or entries[0].registration,
+                None if account is None else _account_out(account),
+                sum(entry.amount_minor for entry in entries),
+                SEPA_CURRENCY,
+                is_open and await self._is_outdated(record, entries, account),
+                entries[0].returned,
             )
+            for number, (entries, account) in enumerate(zip(groups, accounts, strict=True), 1)
+        ]
+
+    async def _is_outdated(
+        self, record: Record[RefundFile], entries: list[RefundFileEntry], account: BankAccount | None
+    ) -> bool:
+        others = await self._accounts.accounts_in_files(
+            [PendingEntry(record, entry) for entry in entries[1:]]
+        )
+        if account is None or None in others:
+            return True
+        for entry in entries:
+            if not await self._files.is_still_owed(entry) or await self._accounts.has_ended(entry):
+                return True
+        return False
+
+    async def _sepa_transfers(self, record: Record[RefundFile], title: str) -> list[SepaCreditTransfer]:
+        """Raises `Problem` if one of them must not be sent any more."""
+        transfers, uses = [], Counter[str]()
+        for transfer in await self._transfers(record):
+            if (account := transfer.account) is None or transfer.outdated:
+                raise Problem("refund_file_outdated")
+            reference = payment_reference(await self._registration(transfer.registration))
             uses[reference] += 1
             unique = reference if uses[reference] == 1 else f"{reference}-{uses[reference]}"
-            amount_minor = sum(entry.amount_minor for entry in transfer)
             transfers.append(
-                SepaCreditTransfer(account.holder, account.iban, amount_minor, unique, f"{reference} {title}")
+                SepaCreditTransfer(
+                    account.account_holder,
+                    account.iban,
+                    transfer.amount_minor,
+                    unique,
+                    f"{reference} {title}",
+                )
             )
         return transfers
-
-    async def _has_ended(self, entry: RefundFileEntry) -> bool:
-        """Whether the entry's account was entered before an address correction, perhaps by a stranger."""
-        if not entry.account.entered:
-            return False
-        payer = await self._accounts.payer_of(await self._registration(entry.registration), entry.payer)
-        if not payer.is_holder:
-            return payer.person != entry.person
-        return any(holder > entry.account.holder for holder in payer.registration.corrected or ())
 
     async def _registration(self, registration_id: str) -> Registration:
         registration = await self._queries.registration(registration_id, deleted=True)
@@ -413,7 +517,17 @@ def _refund_out(refund: BankRefund) -> TransferRefund:
     )
 
 
-def _file_out(record: Record[RefundFile]) -> RefundFileOut:
+def _destination_out(destination: RefundDestination) -> RefundDestinationOut:
+    return RefundDestinationOut(
+        None if destination.account is None else _account_out(destination.account),
+        destination.amount_minor,
+        [_account_out(account) for account in destination.paid_from],
+        destination.file or None,
+        destination.is_outdated,
+    )
+
+
+def _file_out(record: Record[RefundFile], outdated: list[str]) -> RefundFileOut:
     file = record.value
     return RefundFileOut(
         record.id,
@@ -424,4 +538,5 @@ def _file_out(record: Record[RefundFile]) -> RefundFileOut:
         format_timestamp(record.document.created_ms),
         format_timestamp(file.sent_ms) if file.sent_ms else None,
         [entry.registration for entry in file.entries if entry.refused],
+        outdated,
     )

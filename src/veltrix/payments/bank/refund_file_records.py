@@ -39,6 +39,7 @@ class RefundFileEntry(msgspec.Struct):
     address, and `payments` the ids of what is refunded; entries of release 0.7.0 lack these three. `money` is
     the reference of the payment that rules 10 take it from first. `reserved`: the decider has set the money
     aside. `refused`: it could not be recorded, because it had been refunded in another way.
+    `returned`: the bank has sent it back.
     """
 
     registration: str
@@ -53,6 +54,7 @@ class RefundFileEntry(msgspec.Struct):
     person: str = ""
     payments: tuple[str, ...] = ()
     reserved: bool = False
+    returned: bool = False
 
     @property
     def transfer_key(self) -> tuple[str, int]:

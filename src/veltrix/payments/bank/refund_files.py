@@ -8,6 +8,8 @@ set aside with `BeginRefund`. Rules 10 cannot do that, so their files catch up o
 from __future__ import annotations
 
 import asyncio
+import dataclasses
+import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager
 from copy import deepcopy
@@ -24,8 +26,9 @@ from veltrix.domain.commands import Actor, BeginRefund, Command, EndRefund, Enve
 from veltrix.domain.event import Event
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.orders import order_of, refund_id
-from veltrix.domain.outcomes import Outcome
+from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import Registration
+from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
 from veltrix.domain.statement import PaymentLine, statement_of
 from veltrix.observability.logging import get_logger
 from veltrix.payments.bank.refund_accounts import transfer_lines
@@ -103,6 +106,20 @@ class RefundFiles:
     async def discard(self, record: Record[RefundFile]) -> None:
         """Make the money of a file owed again. Raises `Problem`."""
         await self._close(record, FileState.DISCARDED, FileState.DISCARDED)
+
+    async def mark_returned(self, record: Record[RefundFile], number: int) -> Record[RefundFile]:
+        """Make the money of a sent file's bank transfer owed again, once. Transfers are numbered from 1.
+        Raises `Problem`."""
+        async with self._lock(record.document.organizer):
+            record = await self._finish(await self._reload(record))
+            file = deepcopy(record.value)
+            if file.state is not FileState.SENT or number > len(file.transfers()):
+                raise Problem("not_found")
+            for entry in file.transfers()[number - 1]:
+                if not entry.returned and not entry.refused:
+                    await self._record_return(record.id, entry)
+                entry.returned = True
+            return await self._save(record, file, 0)
 
     async def resume(self, record: Record[RefundFile]) -> Record[RefundFile]:
         """Finish an interrupted step, and set aside what can be. Raises `Problem`."""
@@ -284,6 +301,16 @@ class RefundFiles:
             sent_minor = sum(entry.amount_minor for entry in entries)
             await self._mails.notify_refund(occurrences[0].event.organizer, once, occurrences, sent_minor)
 
+    async def _record_return(self, file: str, entry: RefundFileEntry) -> None:
+        occurrence = await self._occurrence(entry)
+        partition = (await self._event_cache.find(occurrence.event.id)).partition
+        await self._gateway.require_rules(partition, JOURNAL_RULES)
+        command = _ending(file, entry, occurrence.registration, RefundStatus.FAILED, announced=False)
+        if not entry.reserved:
+            command = dataclasses.replace(command, refund=_recorded_refund(file, entry, occurrence))
+        if not await self._submit(occurrence, "return refund file", _name(file, entry), command):
+            raise Problem(Refusal.PAYMENT_REFUSED.value)
+
     async def _submit(self, occurrence: BookedOccurrence, step: str, name: str, command: Command) -> bool:
         """Returns whether the command was accepted. Raises `Problem` if it is not decided in time."""
         registration, event = occurrence
@@ -313,6 +340,10 @@ class RefundFiles:
         return saved
 
 
+def is_file_id(text: str) -> bool:
+    return re.fullmatch(f"{_PREFIX}[0-9a-f]{{16}}", text) is not None
+
+
 def _name(file: str, entry: RefundFileEntry) -> str:
     """What distinguishes an entry from the others of its registration."""
     return f"{file}/{entry.transfer}" if entry.transfer else file
@@ -320,6 +351,22 @@ def _name(file: str, entry: RefundFileEntry) -> str:
 
 def _refund_id(file: str, entry: RefundFileEntry) -> str:
     return refund_id(entry.registration, _name(file, entry))
+
+
+def _recorded_refund(file: str, entry: RefundFileEntry, occurrence: BookedOccurrence) -> str:
+    """The id of the refund of an entry that was never set aside. Old rules did not always keep the reference.
+    Raises `Problem` if there is none."""
+    refunds = [
+        refund
+        for refund in occurrence.statement.refunds
+        if refund.source is not MoneySource.PROVIDER and refund.amount_minor == entry.amount_minor
+    ]
+    if not refunds:
+        raise Problem(Refusal.PAYMENT_REFUSED.value)
+    reference = entry.money or file
+    return max(
+        refunds, key=lambda refund: (refund.reference == reference, refund.status is RefundStatus.SENT)
+    ).id
 
 
 def _lines(entry: RefundFileEntry, occurrence: BookedOccurrence) -> list[PaymentLine]:

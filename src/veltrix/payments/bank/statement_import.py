@@ -19,7 +19,11 @@ from veltrix.payments.bank.statement_history import SeenPaymentStore
 from veltrix.payments.bank.statement_matching import Balance
 from veltrix.payments.bank.statement_plan import Action, Plan, plans_to, run_concurrently
 from veltrix.payments.bank.statement_planner import StatementPlan, StatementPlanner
-from veltrix.payments.bank.statement_recording import BankTransferRecorder, transfer_command
+from veltrix.payments.bank.statement_recording import (
+    BankTransferRecorder,
+    imported_transfer,
+    transfer_command,
+)
 from veltrix.payments.bank.statement_report import BankPayment, BankReport, build_report, report_payment
 from veltrix.payments.bank.statement_scope import StatementScope, currency_of
 from veltrix.payments.bank.statements.reader import (
@@ -160,10 +164,9 @@ class StatementImporter:
     async def _record(self, request: HttpRequest, plan: Plan, report: BankPayment) -> None:
         payment, registration = plan.payment, plan.matches[0].current
         command = transfer_command(registration, payment.amount_minor, payment.key)
+        transfer = imported_transfer(plan.payer, payment.day, payment.key)
         try:
-            updated = await self._recorder.record(
-                request, registration, command, plan.seen.command, payment.day, plan.payer
-            )
+            updated = await self._recorder.record(request, registration, command, plan.seen.command, transfer)
         except Problem as problem:
             if problem.code not in _REFUSALS:
                 raise

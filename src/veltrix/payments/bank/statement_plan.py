@@ -25,6 +25,7 @@ class Action(Enum):
     ASK = auto()
     WAIT = auto()
     KNOWN = auto()
+    DISMISSED = auto()
     OTHER_EVENT = auto()
 
 

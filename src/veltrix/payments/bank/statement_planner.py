@@ -22,7 +22,13 @@ from veltrix.payments.bank.statement_matching import PaymentMatcher, ReferenceMa
 from veltrix.payments.bank.statement_plan import Action, Plan, plans_to, run_concurrently
 from veltrix.payments.bank.statement_scope import StatementScope, currency_of
 from veltrix.payments.bank.statements.reader import StatementPayment
-from veltrix.payments.bank.unmatched_payments import QuestionIndex, Reason, UnmatchedPaymentStore, events_of
+from veltrix.payments.bank.unmatched_payments import (
+    QuestionIndex,
+    Reason,
+    UnmatchedPayment,
+    UnmatchedPaymentStore,
+    events_of,
+)
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.records.refund_accounts import RefundAccountStore
@@ -72,6 +78,8 @@ class StatementPlanner:
                 plan.action = Action.KNOWN
             else:
                 _apply_questions(plan, scope, questions)
+            if plan.action is Action.KNOWN:
+                _apply_reversal(plan, scope, questions)
 
         await run_concurrently(recognize, plans_to(Action.RECORD, plans))
         await legacy.recognize(plans_to(Action.RECORD, plans))
@@ -144,11 +152,24 @@ def _apply_questions(plan: Plan, scope: StatementScope, questions: QuestionIndex
         if not waiting and not questions.is_settled(asked, scope.home):
             plan.doubtful |= questions.has_legacy_answer(asked)  # perhaps it was recorded for that event
             return
-    if not waiting:
-        plan.action = Action.KNOWN
-        return
-    question = waiting[0].value
-    plan.action, plan.question, plan.home = Action.WAIT, waiting[0].id, waiting[0].document.event
+    if waiting:
+        _wait_for(plan, waiting[0])
+    else:
+        plan.action = Action.DISMISSED if questions.is_dismissed(asked) else Action.KNOWN
+
+
+def _apply_reversal(plan: Plan, scope: StatementScope, questions: QuestionIndex) -> None:
+    """A payment that was recorded may have been taken back since."""
+    reopened = questions.reopened.get(plan.payment.key)
+    if reopened is not None and scope.key.sees(reopened.document.event):
+        _wait_for(plan, reopened)
+    elif plan.payment.key in questions.dismissed_reversals:
+        plan.action = Action.DISMISSED
+
+
+def _wait_for(plan: Plan, record: Record[UnmatchedPayment]) -> None:
+    question = record.value
+    plan.action, plan.question, plan.home = Action.WAIT, record.id, record.document.event
     plan.reason, plan.suggestion = question.reason, MatchSuggestion(tuple(question.suggestion), question.by)
 
 

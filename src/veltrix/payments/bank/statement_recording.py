@@ -18,10 +18,10 @@ from veltrix.domain.registration import MoneySource, Registration
 from veltrix.payments.bank.booking_payments import BookingTransferAllocator
 from veltrix.payments.bank.refund_accounts import RefundAccounts
 from veltrix.payments.bank.unmatched_payments import BankPayerDetails, Part
-from veltrix.payments.operations import bank_day
+from veltrix.payments.operations import bank_day, imported_reference
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
-from veltrix.records.refund_accounts import BankAccount
+from veltrix.records.refund_accounts import NO_ACCOUNT, ImportedTransfer
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest
 
@@ -57,15 +57,14 @@ class BankTransferRecorder:
         registration: Registration,
         command: RecordPayment,
         identity: str,
-        day: str,
-        payer: BankPayerDetails | None,
+        transfer: ImportedTransfer,
     ) -> Registration | None:
-        """Record a payment under the command id `identity`, and remember the payer's account for refunds.
+        """Record a payment under the command id `identity`, and remember the transfer for refunds and books.
         Returns the registration afterwards. Raises `Problem`, also if the payment is refused."""
         key, entry = request.organizer_key, await self._event_cache.find(registration.event)
-        command = replace(command, day=bank_day(self._clock, entry, registration, day))
-        account = None if payer is None else BankAccount(payer.name, "".join(payer.account.split()).upper())
-        if account is not None and (order := await self._refund_accounts.owner_of(registration, account)):
+        command = replace(command, day=bank_day(self._clock, entry, registration, transfer.day))
+        account = transfer.account
+        if account != NO_ACCOUNT and (order := await self._refund_accounts.owner_of(registration, account)):
             command = replace(command, payer=order)
         if await self._allocator.record(key, registration, command, identity):
             updated = await self._queries.registration(registration.id)
@@ -75,8 +74,7 @@ class BankTransferRecorder:
             if settled.decision.outcome is not Outcome.ACCEPTED:
                 raise self._submitter.refused(request, settled)
             updated = None if settled.own is None else settled.own.fact.registration
-        if account is not None:
-            await self._refund_accounts.remember_paying(updated or registration, command.reference, account)
+        await self._refund_accounts.remember_paying(updated or registration, command.reference, transfer)
         return updated
 
     async def mark(
@@ -101,10 +99,14 @@ class BankTransferRecorder:
             await decided(self._clock, self._submitter.gateway, request, entry, identity, command)
 
 
+def imported_transfer(payer: BankPayerDetails | None, day: str, payment_key: str) -> ImportedTransfer:
+    payer = payer or BankPayerDetails("")
+    return ImportedTransfer(payer.name, "".join(payer.account.split()).upper(), payer.text, day, payment_key)
+
+
 def transfer_command(registration: Registration, amount_minor: int, key: str) -> RecordPayment:
-    """The reference is made of the hash `key`, because the bank's text has the payer's name."""
     return RecordPayment(
-        registration.id, registration.person, amount_minor, f"bank {key[:12]}", MoneySource.TRANSFER
+        registration.id, registration.person, amount_minor, imported_reference(key), MoneySource.TRANSFER
     )
 
 

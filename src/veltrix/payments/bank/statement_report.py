@@ -18,8 +18,9 @@ from veltrix.web.problems import OtherEvent
 class BankPayment(msgspec.Struct, kw_only=True):
     """The result of an incoming payment in the file.
 
-    `recorded`: now, or `known`: from an earlier file. `question`: it waits for your decision, and `reason`
-    says why. `unmatched`: the same, and it does not lead to exactly one registration. `other_event`: it is
+    `recorded`: now, or `known`: from an earlier file. `dismissed`: you decided not to record it, and the
+    summary counts it as known. `question`: it waits for your decision, and `reason` says why.
+    `unmatched`: the same, and it does not lead to exactly one registration. `other_event`: it is
     for an event that this request does not cover. `refused`: it cannot be recorded. In a dry run,
     `would_record` replaces `recorded`. `question` is the id of the payment question; it is missing in a dry
     run, and if too many wait already.
@@ -82,6 +83,8 @@ def report_payment(plan: Plan, scope: StatementScope, language: str, *, dry_run:
         report.event = OtherEvent.of(scope.events[event], language)
     if plan.action is Action.KNOWN:
         report.result = "known"
+    elif plan.action is Action.DISMISSED:
+        report.result = "dismissed"
     elif plan.action is Action.OTHER_EVENT:
         report.result = "other_event"
         if plan.other_event in scope.events and scope.key.sees(plan.other_event):
@@ -107,7 +110,7 @@ def build_report(
         if payment.result in ("recorded", "would_record"):
             summary.recorded += 1
             summary.recorded_minor += amount_minor
-        elif payment.result == "known":
+        elif payment.result in ("known", "dismissed"):
             summary.known += 1
         elif payment.result == "refused":
             summary.skipped += 1

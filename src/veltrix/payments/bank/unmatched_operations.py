@@ -20,16 +20,22 @@ from veltrix.domain.registration import Registration
 from veltrix.payments.bank.booking_payments import BookingTransferAllocator
 from veltrix.payments.bank.match_suggestions import still_suggested
 from veltrix.payments.bank.statement_history import SeenPaymentStore
-from veltrix.payments.bank.statement_recording import BankTransferRecorder, transfer_command
+from veltrix.payments.bank.statement_recording import (
+    BankTransferRecorder,
+    imported_transfer,
+    transfer_command,
+)
 from veltrix.payments.bank.statement_scope import EventScope, currency_of, event_scope
 from veltrix.payments.bank.unmatched_payments import (
     PAYMENTS_LOCK,
     PREFIX,
     BankPayerDetails,
     Part,
+    Reason,
     UnmatchedPayment,
     UnmatchedPaymentStore,
     events_of,
+    one_for_each_payment,
 )
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
@@ -76,9 +82,10 @@ class PaymentQuestion(msgspec.Struct, kw_only=True):
     """A payment that waits for your decision.
 
     `reason`: `no_reference`, `several_references`, `recorded_before` (perhaps by hand, or from another file),
-    `too_much`, `too_little` or `other_currency`. `suggestion` is for whom it probably is, found by
-    `suggested_by`: `reference`, `name` (also of an invoice) or `amount`. `text`, `payer` and `account` are
-    null if a suggested person was erased. `event` is null if nothing suggests one.
+    `too_much`, `too_little`, `other_currency` or `reversed` (you took it back as a mistake). `suggestion` is
+    for whom it probably is, found by `suggested_by`: `reference`, `name` (also of an invoice) or `amount`.
+    `text`, `payer` and `account` are null if a suggested person was erased. `event` is null if nothing
+    suggests one.
     """
 
     id: str
@@ -169,7 +176,7 @@ class UnmatchedPaymentOperations:
         request.query()
         scope = await event_scope(self._event_cache, request)
         stored = await self._questions.list_open(scope.organizer, scope.event)
-        questions = _one_for_each_payment(
+        questions = one_for_each_payment(
             [record for record in stored if scope.includes(record.document.event)]
         )
         shown = questions[: limits.PAYMENT_QUESTIONS_MAX]
@@ -249,12 +256,12 @@ class UnmatchedPaymentOperations:
                 question = await self._questions.decide(question, parts, accept_less=body.accept_less)
                 if question is None:
                     raise Problem("unavailable").retry_after(1)
-            events = _settled_events(question, scope)
+            events, dismissed = _settled_events(question, scope), _is_recorded_nowhere(question.value)
             for other in await self._others_about_payment(question):
                 if not other.value.decided and (events is None or events_of(other) <= events):
-                    await self._close(request, other, events)
+                    await self._close(request, other, events, dismissed=dismissed)
             await self._record_parts(request, question)
-            await self._close(request, question, events)
+            await self._close(request, question, events, dismissed=dismissed)
         return json_response(Settled(question.value.decided))
 
     async def _find(self, scope: EventScope, question_id: str) -> _Question | None:
@@ -269,7 +276,7 @@ class UnmatchedPaymentOperations:
 
     async def _others_about_payment(self, question: _Question) -> list[_Question]:
         organizer, key = question.document.organizer, question.value.payment_key
-        seen = await self._history.get(organizer, key) if key else None
+        seen = await self._history.get(organizer, key) if key and not question.value.reversal else None
         ids = [] if seen is None else [other for other in seen.questions if other != question.id]
         return [other for question_id in ids if (other := await self._questions.get(organizer, question_id))]
 
@@ -333,6 +340,7 @@ class UnmatchedPaymentOperations:
     async def _record_parts(self, request: HttpRequest, question: _Question) -> None:
         organizer, value = question.document.organizer, question.value
         (payer,) = await self._questions.payers([question])
+        transfer = imported_transfer(payer, value.day, value.payment_key)
         for part in value.decided:
             registration = await self._ports.queries.registration(part.registration)
             if registration is None:
@@ -345,11 +353,13 @@ class UnmatchedPaymentOperations:
             identity = command_id(
                 (organizer, "payment answer", registration.event, registration.id, question.id)
             )
-            await self._recorder.record(request, registration, command, identity, value.day, payer)
+            await self._recorder.record(request, registration, command, identity, transfer)
 
-    async def _close(self, request: HttpRequest, question: _Question, events: frozenset[str] | None) -> None:
+    async def _close(
+        self, request: HttpRequest, question: _Question, events: frozenset[str] | None, *, dismissed: bool
+    ) -> None:
         await self._recorder.mark(request, question.value.suggestion, question.id, answered=True)
-        await self._questions.close(question, events, self._ports.clock.now_ms())
+        await self._questions.close(question, events, self._ports.clock.now_ms(), dismissed=dismissed)
 
     async def _question_out(
         self, request: HttpRequest, record: _Question, payer: BankPayerDetails | None
@@ -381,19 +391,6 @@ class UnmatchedPaymentOperations:
         )
 
 
-def _one_for_each_payment(questions: list[_Question]) -> list[_Question]:
-    """Of the questions about one whole payment, keep one: with an interrupted answer, else with a
-    suggestion."""
-    best: dict[str, str] = {}
-    for question in sorted(
-        questions, key=lambda record: (not record.value.decided, not record.value.suggestion)
-    ):
-        is_whole = question.value.payment_key and not question.value.elsewhere
-        best.setdefault(question.value.payment_key if is_whole else question.id, question.id)
-    kept = set(best.values())
-    return [question for question in questions if question.id in kept]
-
-
 def _check_sum(question: UnmatchedPayment, amounts: Iterable[int]) -> None:
     sum_minor = sum(amounts)
     if not sum_minor:
@@ -401,6 +398,11 @@ def _check_sum(question: UnmatchedPayment, amounts: Iterable[int]) -> None:
     if sum_minor > question.amount_minor or (sum_minor < question.amount_minor and not question.elsewhere):
         most = MoneyParam(question.amount_minor, question.currency)
         raise invalid_body(FieldFault("/parts", "wrong_sum", {"most": most}))
+
+
+def _is_recorded_nowhere(question: UnmatchedPayment) -> bool:
+    """For two reasons, dismissing a payment says that it was recorded in another way."""
+    return not question.decided and question.reason not in (Reason.RECORDED_BEFORE, Reason.OTHER_CURRENCY)
 
 
 def _settled_events(question: _Question, scope: EventScope) -> frozenset[str] | None:

@@ -17,12 +17,15 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import Registration
 from veltrix.encoding.encryption import NONCE_BYTES, decrypt_secret, encrypt_secret
 from veltrix.ports.documents import Documents
+from veltrix.ports.queries import Queries
 from veltrix.ports.system import Entropy
 from veltrix.ports.vault import Vault
 from veltrix.records.store import Record, RecordStore
+from veltrix.schemas.registration_responses import format_timestamp
 
 T = TypeVar("T")
 PREFIX: Final = "pay_"
@@ -33,7 +36,7 @@ _ANSWERED: Final = "payment-answer"
 
 
 class Reason(StrEnum):
-    """Why a payment was not recorded automatically. Earlier releases cannot read other values."""
+    """Why a payment was not recorded automatically. Releases up to 0.7.0 cannot read `reversed`."""
 
     NO_REFERENCE = "no_reference"
     SEVERAL_REFERENCES = "several_references"
@@ -41,6 +44,7 @@ class Reason(StrEnum):
     TOO_MUCH = "too_much"
     TOO_LITTLE = "too_little"
     OTHER_CURRENCY = "other_currency"
+    REVERSED = "reversed"
 
 
 class Part(msgspec.Struct, frozen=True):
@@ -64,7 +68,8 @@ class UnmatchedPayment(msgspec.Struct, omit_defaults=True):
     `suggestion` was found `by` reference, name or amount. `keys` encrypt `payer`, in this order. `decided`
     has the organizer's answer while it is being recorded. `elsewhere`: the payment is for another event too,
     so a part of it may be recorded. `events` are those whose references it is about. `payment_key` names its
-    `SeenPayment`; releases up to 0.7.0 wrote none.
+    `SeenPayment`; releases up to 0.7.0 wrote none. `reversal` is the id of the command that takes the payment
+    back from a registration: the question exists only once that is accepted, and is about that money alone.
     """
 
     reason: Reason
@@ -80,23 +85,30 @@ class UnmatchedPayment(msgspec.Struct, omit_defaults=True):
     elsewhere: bool = False
     events: list[str] = []
     payment_key: str = ""
+    reversal: str = ""
 
 
 class Answer(msgspec.Struct, frozen=True):
     """The events for which a payment is settled; None for all. `legacy`: the question had no
-    `payment_key`, or a release up to 0.7.0 stored the answer, which then does not say what was decided."""
+    `payment_key`, or a release up to 0.7.0 stored the answer, which then does not say what was decided.
+    `dismissed`: the money is recorded nowhere. `reversed_key` is the `payment_key` of a reversed payment."""
 
     events: frozenset[str] | None
     legacy: bool = False
+    dismissed: bool = False
+    reversed_key: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class QuestionIndex:
-    """All questions of an organizer, by id. `legacy_events` have questions of releases up to 0.7.0."""
+    """All questions of an organizer, by id. `legacy_events` have questions of releases up to 0.7.0.
+    `reopened` and `dismissed_reversals` are about reversed payments, by their keys."""
 
     open: dict[str, Record[UnmatchedPayment]]
     answers: dict[str, Answer]
     legacy_events: set[str]
+    reopened: dict[str, Record[UnmatchedPayment]]
+    dismissed_reversals: set[str]
 
     def __contains__(self, question: str) -> bool:
         return question in self.open or question in self.answers
@@ -105,6 +117,10 @@ class QuestionIndex:
         """Whether the answer to one of these questions applies to the event."""
         answers = (self.answers[question] for question in questions if question in self.answers)
         return any(answer.events is None or event in answer.events for answer in answers)
+
+    def is_dismissed(self, questions: Iterable[str]) -> bool:
+        answers = [self.answers[question] for question in questions if question in self.answers]
+        return bool(answers) and all(answer.dismissed for answer in answers)
 
     def has_legacy_answer(self, questions: Iterable[str]) -> bool:
         return any(self.answers[question].legacy for question in questions if question in self.answers)
@@ -119,8 +135,30 @@ def events_of(question: Record[UnmatchedPayment]) -> frozenset[str]:
     return frozenset({question.document.event, *question.value.events})
 
 
+def is_of_month(day: str, created_at: str, month: str) -> bool:
+    """Without a day on the statement, a payment counts for when it was imported."""
+    return (day or created_at).startswith(f"{month}-")
+
+
+def one_for_each_payment(questions: list[Record[UnmatchedPayment]]) -> list[Record[UnmatchedPayment]]:
+    """Of the questions about one whole payment, keep one: with an interrupted answer, else with a
+    suggestion."""
+    best: dict[str, str] = {}
+    for question in sorted(
+        questions, key=lambda record: (not record.value.decided, not record.value.suggestion)
+    ):
+        value = question.value
+        is_whole = value.payment_key and not value.elsewhere and not value.reversal
+        best.setdefault(value.payment_key if is_whole else question.id, question.id)
+    kept = set(best.values())
+    return [question for question in questions if question.id in kept]
+
+
 class UnmatchedPaymentStore:
-    def __init__(self, documents: Documents, vault: Vault, signer: Signer, entropy: Entropy) -> None:
+    def __init__(
+        self, documents: Documents, queries: Queries, vault: Vault, signer: Signer, entropy: Entropy
+    ) -> None:
+        self._queries = queries
         self._open = RecordStore(documents, signer, entropy, _OPEN, UnmatchedPayment)
         self._answered = RecordStore(documents, signer, entropy, _ANSWERED, bytes)
         self._vault = vault
@@ -130,16 +168,36 @@ class UnmatchedPaymentStore:
         waiting = {record.id: record for record in await self.list_open(organizer)}
         answered = await _load_all(self._answered, organizer)
         answers = {record.id: _answer(record) for record in answered}
-        legacy_events = {record.document.event for record in waiting.values() if not record.value.payment_key}
+        legacy_events = {record.document.event for record in waiting.values() if _is_legacy(record.value)}
         legacy_events |= {record.document.event for record in answered if answers[record.id].legacy}
-        return QuestionIndex(waiting, answers, legacy_events)
+        reopened = {record.value.payment_key: record for record in waiting.values() if record.value.reversal}
+        dismissed = {answer.reversed_key for answer in answers.values() if answer.dismissed}
+        return QuestionIndex(waiting, answers, legacy_events, reopened, dismissed)
 
     async def list_open(self, organizer: str, event: str = "") -> list[Record[UnmatchedPayment]]:
         """The open questions of an event, or all; the newest first."""
-        return await _load_all(self._open, organizer, event)
+        records = await _load_all(self._open, organizer, event)
+        return [record for record in records if await self._exists(record.value)]
+
+    async def count_of_month(self, organizer: str, month: str) -> int:
+        """How many payments of a month wait for a decision."""
+        return sum(
+            is_of_month(record.value.day, format_timestamp(record.document.created_ms), month)
+            for record in one_for_each_payment(await self.list_open(organizer))
+        )
 
     async def get(self, organizer: str, question: str) -> Record[UnmatchedPayment] | None:
-        return await self._open.get(organizer, question)
+        record = await self._open.get(organizer, question)
+        return record if record is not None and await self._exists(record.value) else None
+
+    async def _exists(self, question: UnmatchedPayment) -> bool:
+        if not question.reversal:
+            return True
+        decided = await self._queries.decision(question.reversal)
+        return decided is not None and decided[0].outcome is Outcome.ACCEPTED
+
+    async def remove(self, organizer: str, question: str) -> None:
+        await self._open.remove(organizer, question)
 
     async def is_answered(self, organizer: str, question: str) -> bool:
         return await self._answered.get(organizer, question) is not None
@@ -184,16 +242,26 @@ class UnmatchedPaymentStore:
         return await self._open.change(question, value)
 
     async def close(
-        self, question: Record[UnmatchedPayment], events: frozenset[str] | None, now_ms: int
+        self,
+        question: Record[UnmatchedPayment],
+        events: frozenset[str] | None,
+        now_ms: int,
+        *,
+        dismissed: bool,
     ) -> None:
         """Replace a question with an `Answer` for these events."""
         organizer, event = question.document.organizer, question.document.event
         expires_ms = now_ms + limits.PAYMENT_QUESTION_DAYS * limits.DAY_MS
-        content = msgspec.json.encode(Answer(events, legacy=not question.value.payment_key))
+        reversed_key = question.value.payment_key if question.value.reversal else ""
+        content = msgspec.json.encode(Answer(events, _is_legacy(question.value), dismissed, reversed_key))
         await self._answered.add(
             self._answered.new(organizer, question.id, content, now_ms, event=event, expires_ms=expires_ms)
         )
         await self._open.remove(organizer, question.id)
+
+
+def _is_legacy(question: UnmatchedPayment) -> bool:
+    return not question.payment_key and not question.reversal
 
 
 async def _load_all(store: RecordStore[T], organizer: str, event: str = "") -> list[Record[T]]:

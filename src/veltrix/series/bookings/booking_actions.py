@@ -60,9 +60,9 @@ _BY_REGISTRANT: Final = "registrant"
 @dataclass(frozen=True, slots=True)
 class SharedPayment:
     """One payment for a whole booking; a refund has a negative amount. `operation` is the name for the audit
-    log. `undo` reverses a payment that was recorded by mistake. `day` is when the money moved, if not today.
-    `identity` fixes the command id for the addressed registration, so that no other job records the payment
-    again."""
+    log. `undo` reverses a payment that was recorded by mistake: the one with the id `payment`, else the
+    newest cash. `day` is when the money moved, if not today. `identity` fixes the command id for the
+    addressed registration, so that no other job records the payment again."""
 
     operation: str
     amount_minor: int
@@ -72,6 +72,7 @@ class SharedPayment:
     undo: bool = False
     day: str = ""
     identity: str = ""
+    payment: str | UnsetType = UNSET
 
 
 class PayParams(msgspec.Struct, tag_field="do", tag="pay"):
@@ -86,6 +87,7 @@ class PayParams(msgspec.Struct, tag_field="do", tag="pay"):
     undo: bool
     day: str = ""
     identity: str = ""
+    payment: str | UnsetType = UNSET
 
 
 class CancelParams(msgspec.Struct, tag_field="do", tag="give_back"):
@@ -196,7 +198,13 @@ class BookingActions:
         occurrences = await self.dates.occurrences_of(registration)
         if progress.parts is UNSET:
             if isinstance(params, PayParams):
-                parts = split_payment(occurrences, registration.id, params.amount_minor, undo=params.undo)
+                parts = split_payment(
+                    occurrences,
+                    registration.id,
+                    params.amount_minor,
+                    undo=params.undo,
+                    payment=params.payment,
+                )
                 addressed_id = registration.id if params.identity else ""
                 progress.parts = [
                     part for part in parts if part[1] or params.accept_less or part[0] == addressed_id
@@ -369,7 +377,14 @@ def _share_command(
             payment=payment_id(params.identity or context.id),
         )  # fmt: skip
     if params.undo:
-        return ReversePayment(*whose, -amount_minor, params.source, params.reference, announced=is_shared)
+        return ReversePayment(
+            *whose,
+            -amount_minor,
+            params.source,
+            params.reference,
+            announced=is_shared,
+            payment=params.payment,
+        )
     return RecordRefund(
         *whose, -amount_minor, params.source, params.reference,
         accept_less=params.accept_less, day=params.day, announced=bool(context.progress.one_refund_mail),
@@ -391,7 +406,12 @@ def all_cancelled(occurrences: Sequence[BookedOccurrence]) -> bool:
 
 
 def split_payment(
-    occurrences: Sequence[BookedOccurrence], first: str, amount_minor: int, *, undo: bool
+    occurrences: Sequence[BookedOccurrence],
+    first: str,
+    amount_minor: int,
+    *,
+    undo: bool,
+    payment: str | UnsetType = UNSET,
 ) -> list[tuple[str, int]]:
     """Split a payment or refund into (registration id, amount) pairs that add up to the whole amount. The
     registration `first` comes first and gets the remainder."""
@@ -407,6 +427,9 @@ def split_payment(
         rounds = [[(booked, minor[index]) for booked, minor in unpaid] for index in (0, 1)]
     elif amount_minor >= 0:
         rounds = [[(booked, booked.due_minor if booked.is_active else 0) for booked in occurrences]]
+    elif payment:
+        ordered = sorted(occurrences, key=lambda booked: booked.registration.id != first)
+        rounds = [[(booked, _reversible_minor(booked, payment)) for booked in ordered]]
     elif undo:
         rounds = [[(booked, total_reversible_cash([booked])) for booked in reversed(occurrences)]]
     else:  # what is owed first, then the latest occurrences
@@ -425,6 +448,10 @@ def split_payment(
     parts[first] += remaining_minor
     sign = 1 if amount_minor >= 0 else -1
     return [(registration_id, sign * part) for registration_id, part in parts.items()]
+
+
+def _reversible_minor(booked: BookedOccurrence, payment: str) -> int:
+    return sum(line.reversible_minor for line in booked.statement.payments if line.payment.id == payment)
 
 
 def _never_paid_minor(booked: BookedOccurrence) -> tuple[int, int]:

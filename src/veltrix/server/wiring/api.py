@@ -31,6 +31,7 @@ from veltrix.organizers.privacy.erasures import ErasureOperations
 from veltrix.organizers.short_links import ShortLinkOperations
 from veltrix.payments.bank.booking_payments import BookingTransferAllocator
 from veltrix.payments.bank.refund_file_operations import RefundFileOperations
+from veltrix.payments.bank.reversed_transfers import ReversedTransfers
 from veltrix.payments.bank.statement_history import SeenPaymentStore
 from veltrix.payments.bank.statement_import import StatementImporter, StatementReader
 from veltrix.payments.bank.statement_matching import PaymentMatcher
@@ -38,7 +39,6 @@ from veltrix.payments.bank.statement_operations import StatementOperations
 from veltrix.payments.bank.statement_planner import StatementPlanner
 from veltrix.payments.bank.statement_recording import BankTransferRecorder
 from veltrix.payments.bank.unmatched_operations import UnmatchedPaymentOperations
-from veltrix.payments.bank.unmatched_payments import UnmatchedPaymentStore
 from veltrix.payments.booking_operations import BookingPaymentOperations
 from veltrix.payments.lists import PaymentListOperations
 from veltrix.payments.online.accounting import OnlineAccountingOperations
@@ -136,9 +136,10 @@ def _events(base: Foundation, features: Features) -> list[object]:
             base.ports.clock,
             base.settings,
             base.signer,
-            base.submitter.random_bytes,
+            base.submitter,
             actions,
             features.bookings.actions,
+            _reversed_transfers(base),
         ),
         features.passes.operations,
         series.pass_sales,
@@ -173,12 +174,18 @@ def _registrations(base: Foundation, features: Features) -> list[object]:
     ]
 
 
+def _reversed_transfers(base: Foundation) -> ReversedTransfers:
+    return ReversedTransfers(base.ports.clock, base.stores.refund_accounts, base.stores.unmatched_payments)
+
+
 def _manual_payments(base: Foundation, features: Features) -> list[object]:
     """Payments and refunds by hand and by bank transfer."""
     actions = features.registrations.actions
     return [
         PaymentListOperations(base.ports.queries, base.ports.vault, base.event_cache, base.people),
-        ManualPaymentOperations(base.ports.clock, base.settings, base.submitter, actions),
+        ManualPaymentOperations(
+            base.ports.clock, base.settings, base.submitter, actions, _reversed_transfers(base)
+        ),
         *_bank_statements(base, features),
         RefundFileOperations(
             base.ports.queries,
@@ -198,7 +205,7 @@ def _bank_statements(base: Foundation, features: Features) -> list[object]:
     ports, events, bookings, locks = base.ports, base.event_cache, base.booked_occurrences, base.stores.turns
     queries, clock, refund_accounts = ports.queries, ports.clock, base.stores.refund_accounts
     history = SeenPaymentStore(ports.documents, base.signer, ports.entropy)
-    unmatched = UnmatchedPaymentStore(ports.documents, ports.vault, base.signer, ports.entropy)
+    unmatched = base.stores.unmatched_payments
     allocator = BookingTransferAllocator(queries, features.bookings.actions)
     recorder = BankTransferRecorder(queries, clock, events, base.submitter, allocator, base.refund_accounts)
     matcher = PaymentMatcher(queries, ports.vault, events, bookings, allocator)

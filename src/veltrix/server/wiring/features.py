@@ -423,6 +423,7 @@ class InvoiceHandlers:
             jobs.files,
             base.isolation,
             self.operations,
+            base.stores.unmatched_payments,
         )
 
 

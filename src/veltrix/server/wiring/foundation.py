@@ -37,6 +37,7 @@ from veltrix.messaging.deliverability import DeliverabilityChecker
 from veltrix.observability.tracing import Tracer
 from veltrix.payments.bank.refund_accounts import RefundAccounts
 from veltrix.payments.bank.refund_file_records import RefundFileStore
+from veltrix.payments.bank.unmatched_payments import UnmatchedPaymentStore
 from veltrix.payments.online.accounts import AccountStore
 from veltrix.payments.online.practice_provider import PRACTICE, PracticeProvider
 from veltrix.payments.online.records import payment_records
@@ -100,6 +101,9 @@ class Stores:
         )
         self.notes = NoteStore(ports.documents, ports.vault, signer, ports.entropy)
         self.refund_accounts = RefundAccountStore(ports.documents, ports.vault, signer, ports.entropy)
+        self.unmatched_payments = UnmatchedPaymentStore(
+            ports.documents, ports.queries, ports.vault, signer, ports.entropy
+        )
         self.refund_files = RefundFileStore(ports.documents, signer, ports.entropy)
         self.brandings = BrandingStore(ports.documents, signer, ports.entropy, ports.clock)
         self.turns = Locks(ports.documents, signer, ports.entropy, ports.clock)

@@ -169,7 +169,7 @@ class RegistrationViewBuilder:
         self._has_payments = holder_statement([(event, registration)]).paid_minor > 0
         self.pools: Sequence[PoolView] = ()
         """The event's free seats, if add-ons can still be added."""
-        self.refund_iban = ""
+        self.refund_ibans: list[str] = []
         """The masked account to which a refund by bank transfer goes, if it is known."""
         self.accepts_real_payments = True
         """Whether the organizer can take real online payments, as opposed to practice mode."""
@@ -258,8 +258,10 @@ class RegistrationViewBuilder:
         if limit_minor is not None and preview.refunds.total() > limit_minor:
             return text["owed_disputed"]
         account_hint = ""
-        if self.refund_iban:
-            account_hint = text["refund_goes"].format(iban=self.refund_iban)
+        if len(self.refund_ibans) > 1:
+            account_hint = text["refund_split"].format(accounts=", ".join(self.refund_ibans))
+        elif self.refund_ibans:
+            account_hint = text["refund_goes"].format(iban=self.refund_ibans[0])
         elif seats[0].currency == SEPA_CURRENCY:
             account_hint = text["refund_asks"]
         return describe_cancellation(preview, seats[0].currency, account_hint, self._language)

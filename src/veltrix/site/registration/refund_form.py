@@ -3,29 +3,42 @@ for the reader's own tickets and for those that they transferred."""
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple
 
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import BookingLookup
+from veltrix.domain.currencies import SEPA_CURRENCY
 from veltrix.domain.registration import Registration
 from veltrix.domain.statement import order_statement
-from veltrix.payments.bank.refund_accounts import RefundAccounts, transfer_lines
+from veltrix.formatting.formats import amount
+from veltrix.payments.bank.refund_accounts import RefundAccounts, RefundAccountView, transfer_lines
 from veltrix.registrations.actions import RegistrationAccess
 from veltrix.site.registration.transferred_tickets import OrderPart
 
 
 class RefundForm(NamedTuple):
-    """`registration` has the money. `iban` is masked, or empty if it is unknown. `is_needed`: some of the
-    money is refundable. `is_fixed`: the account cannot be changed any more. `is_own`: the reader holds that
-    registration."""
+    """`registration` has the money. `amounts_minor` has its parts by masked IBAN, and is empty if an account
+    is unknown. `is_needed`: some of the money is refundable. `is_fixed`: the account cannot be changed any
+    more. `is_own`: the reader holds that registration."""
 
     registration: Registration
-    iban: str
+    amounts_minor: dict[str, int]
     is_needed: bool
     is_fixed: bool
     is_own: bool
+
+    @property
+    def iban(self) -> str:
+        """All masked IBANs."""
+        return ", ".join(self.amounts_minor)
+
+    def parts(self, language: str) -> str:
+        return ", ".join(
+            f"{iban} ({amount(minor, SEPA_CURRENCY, language)})" for iban, minor in self.amounts_minor.items()
+        )
 
 
 class RefundFormLoader:
@@ -43,8 +56,9 @@ class RefundFormLoader:
         forms = []
         for registration, is_own in registrations:
             view = await self._accounts.view(registration, subject.order)
-            iban = "" if view.account is None else _masked(view.account.iban)
-            forms.append(RefundForm(registration, iban, view.is_needed, view.is_fixed, is_own))
+            forms.append(
+                RefundForm(registration, _amounts_minor(view), view.is_needed, view.is_fixed, is_own)
+            )
         return min(forms, key=lambda form: (not form.is_needed, form.is_fixed, bool(form.iban)), default=None)
 
 
@@ -53,6 +67,15 @@ def _needs_account(part: OrderPart) -> bool:
     account = part.registration.account
     is_recorded = account is not UNSET and any(buyer.order == part.order for buyer in account.buyers)
     return is_recorded and order_statement(part.order, [(part.event, part.registration)]).needs_refund_account
+
+
+def _amounts_minor(view: RefundAccountView) -> dict[str, int]:
+    amounts = Counter[str]()
+    for destination in view.destinations:
+        if destination.account is None:
+            return {}
+        amounts[_masked(destination.account.iban)] += destination.amount_minor
+    return amounts
 
 
 def _masked(iban: str) -> str:

@@ -204,7 +204,7 @@ class RegistrationRenderer:
         viewer = await self._viewers.viewer(
             subject, event, self._pages.language(request), self._clock.now_ms()
         )
-        viewer.refund_iban = "" if refund_form is None else refund_form.iban
+        viewer.refund_ibans = [] if refund_form is None else list(refund_form.amounts_minor)
         view, trouble = viewer.view(), DeliveryProblem.NONE
         if view.email:
             trouble = await self._mail_reach.mail_trouble(event.organizer, view.email)

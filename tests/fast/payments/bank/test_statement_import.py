@@ -81,7 +81,7 @@ async def test_one_file_pays_for_all_events_and_accounts_for_every_row(house):
     assert await treasurer.questions() == [], "those of the single event are closed too"
     for event in ("", cleo["event"]):
         payments = (await Treasurer(house, event).send(file))["payments"]
-        assert [row["result"] for row in payments][2:] == ["known", "known"]
+        assert [row["result"] for row in payments][2:] == ["known", "dismissed"]
 
 
 async def test_two_people_pay_half_each_on_one_day(house):
@@ -236,7 +236,7 @@ async def test_what_one_event_dismisses_may_be_for_another(house):
     one, everyone, row = Treasurer(house, ada["event"]), Treasurer(house), "2026-04-20,50.00,Bob,,tickets"
     await one.results(row)
     await one.answer((await one.questions())[0], "dismiss")
-    assert (await one.results(row), await everyone.results(row)) == (["known"], ["no_reference"])
+    assert (await one.results(row), await everyone.results(row)) == (["dismissed"], ["no_reference"])
     await everyone.answer((await everyone.questions())[0])
     assert await everyone.paid(ada, bob) == [0, 5000]
 

@@ -58,7 +58,7 @@ async def test_ids_are_those_of_0_7(treasurer):
     params, output = msgspec.json.encode(StatementParseParams(10, events={event: "EUR"})), io.BytesIO()
     read_bank_file(io.BytesIO(params + b"\n" + file.encode()), output, "")
     payments = msgspec.json.decode(output.getvalue(), type=ParsedStatement).payments
-    ids = IdAllocator(treasurer.house.ledger, "acme", [], QuestionIndex({}, {}, set()))
+    ids = IdAllocator(treasurer.house.ledger, "acme", [], QuestionIndex({}, {}, set(), {}, set()))
     assert [await ids.reserve(IdGroup.of(payment, event, "reg_1")) for payment in payments] == [
         ("cmd_604fcb4b7cfc237c0a4f81c911793c3c", "pay_dba314d0d57a1d4b382a80075b51df93"),
         ("cmd_54fb3e85743c80c7b54dc67bb5e65e38", "pay_48b745e2ba94679abbf137a7d3f7bf89"),

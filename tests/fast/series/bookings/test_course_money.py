@@ -228,7 +228,7 @@ async def test_one_decision_is_for_all_dates_that_the_organizer_cancelled(keep, 
         await house.organizer.post(f"/v1/registrations/{ids[0]}/dates/cancel")
         ada = await browser()
         page = await ada.open(f"/console/events/{desk.event}/people/{ids[0]}")
-        assert ("Decide what goes back of €85.00" in page, "€10.00 was promised" in page) == (True, True)
+        assert ("Decide what goes back of €75.00" in page, "€10.00 was promised" in page) == (True, True)
         if keep:
             await ada.send({"action": "keep_all", "amount": kept_on(page)})
             assert ada.asked.startswith("Keep €75.00 of what Ada")

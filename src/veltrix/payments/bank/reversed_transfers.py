@@ -1,0 +1,42 @@
+"""Makes a bank transfer an open question again when the organizer reverses it as a mistake."""
+
+from __future__ import annotations
+
+from veltrix.domain.account import ReceivedPayment
+from veltrix.domain.event import Event
+from veltrix.formatting.formats import local_day
+from veltrix.payments.bank.statement_scope import currency_of
+from veltrix.payments.bank.unmatched_payments import (
+    BankPayerDetails,
+    Reason,
+    UnmatchedPayment,
+    UnmatchedPaymentStore,
+    question_id,
+)
+from veltrix.ports.system import Clock
+from veltrix.records.refund_accounts import ImportedTransfer, RefundAccountStore
+
+
+class ReversedTransfers:
+    def __init__(self, clock: Clock, accounts: RefundAccountStore, questions: UnmatchedPaymentStore) -> None:
+        self._clock = clock
+        self._accounts = accounts
+        self._questions = questions
+
+    async def reopen(self, event: Event, payment: ReceivedPayment, amount_minor: int, command: str) -> None:
+        """Of a transfer that a release up to 0.7.0 recorded, only amount and day are known."""
+        now_ms, identity = self._clock.now_ms(), question_id(event.id, command)
+        transfers = await self._accounts.transfers(event.organizer, [payment.reference])
+        transfer = transfers.get(payment.reference, ImportedTransfer("", ""))
+        recorded_day = local_day(payment.at_ms or now_ms, event.spec.time_zone).isoformat()
+        question = UnmatchedPayment(
+            Reason.REVERSED,
+            amount_minor,
+            currency_of(event),
+            transfer.day or payment.day or recorded_day,
+            payment_key=transfer.payment_key,
+            reversal=command,
+        )
+        payer = BankPayerDetails(transfer.text, transfer.holder, transfer.iban)
+        await self._questions.remove(event.organizer, identity)  # of an attempt that submitted nothing
+        await self._questions.add(event.organizer, event.id, identity, question, payer, [], now_ms)

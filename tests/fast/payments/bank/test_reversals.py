@@ -1,0 +1,141 @@
+"""A payment that was recorded for the wrong person is reversed, and its bank transfer is assigned again."""
+
+import pytest
+
+from tests.support.console.browsing import a_console
+from tests.support.house import EVENT, a_house, strong_key
+from tests.support.payments.questions import Desk, Treasurer
+from tests.support.payments.refund_files import IBAN, Office
+from tests.support.payments.transfers import TERMS, paid_by_transfer
+from tests.support.series.bookings import book, booking
+from tests.support.series.date_changes import a_course
+from veltrix.domain import limits
+from veltrix.domain.commands import ReversePayment
+from veltrix.web.problems import Problem
+
+ROW = f"2026-04-20,25.00,Kim Miller,{IBAN},Concert"
+
+
+async def assign(treasurer, registration):
+    (question,) = await treasurer.questions()
+    parts = [{"registration": registration["id"], "amount_minor": question["amount_minor"]}]
+    assert (await treasurer.answer(question, parts=parts)).is_success
+
+
+async def wrongly_assigned(house):
+    treasurer = Treasurer(house)
+    ada, bo = [await paid_by_transfer(house, await house.open_event(**TERMS), name) for name in ("Ada", "Bo")]
+    assert await treasurer.results(ROW) == ["no_reference"]
+    await assign(treasurer, ada)
+    return treasurer, ada, bo
+
+
+async def reverse(house, registration, key="", path="payments", **body):
+    return await house.organizer.post(
+        f"/v1/registrations/{registration['id']}/{path}",
+        json={"amount_minor": -2500, "mistaken": True} | body,
+        headers={"idempotency-key": key or strong_key()},
+    )
+
+
+async def payments_of(house, registration):
+    view = (await house.organizer.get(f"/v1/registrations/{registration['id']}")).json()
+    return view["registration"]["payment"]["money"]
+
+
+async def test_a_reversed_transfer_is_assigned_again():
+    """To a person of any event, and as often as needed. Its row follows it, and so does its account."""
+    async with a_house() as house:
+        treasurer, ada, bo = await wrongly_assigned(house)
+        for wrong, right in ((ada, bo), (bo, ada), (ada, bo)):
+            key = strong_key()
+            assert [(await reverse(house, wrong, key)).status_code for _ in range(2)] == [200, 200]
+            assert (await Desk(house, "").balance(wrong))[1:] == (0, 2500)
+            (question,) = await treasurer.questions()
+            shown = [question[name] for name in ("reason", "amount_minor", "day", "payer", "account", "text")]
+            assert shown == ["reversed", 2500, "2026-04-20", "Kim Miller", IBAN, "Concert"]
+            assert await treasurer.results(ROW) == ["reversed"]
+            await assign(treasurer, right)
+            assert (await reverse(house, wrong, key)).status_code == 200
+            assert (await treasurer.results(ROW), await treasurer.questions()) == (["known"], [])
+            assert await treasurer.paid(wrong, right) == [0, 2500]
+        office = Office(house, bo["event"])
+        await office.refund(bo)
+        assert await office.owed() == [("Bo", 2500, IBAN, None)]
+
+
+async def test_an_older_payment_is_reversed_by_its_id():
+    """The newer one stays, and no more than the named one can be taken."""
+    async with a_house() as house:
+        treasurer, ada, _ = await wrongly_assigned(house)
+        await Office(house, ada["event"]).pay(ada, 1000)
+        transfer, by_hand = await payments_of(house, ada)
+        for refused in ({"payment": by_hand["id"]}, {"payment": "pay_unknown"}, {}):
+            assert (await reverse(house, ada, **refused)).json()["type"].endswith("payment_refused")
+        assert await treasurer.questions() == []
+        assert (await reverse(house, ada, payment=transfer["id"])).is_success
+        assert [payment["id"] for payment in await payments_of(house, ada)] == [by_hand["id"]]
+        assert (await reverse(house, ada, amount_minor=-1000)).is_success
+        assert [question["amount_minor"] for question in await treasurer.questions()] == [2500]
+
+
+@pytest.mark.parametrize("appended", [False, True])
+async def test_an_interrupted_reversal_counts_the_money_once(monkeypatch, appended):
+    """It is either recorded or in question."""
+    async with a_house() as house:
+        treasurer, ada, _ = await wrongly_assigned(house)
+        submitter = house.service.base.submitter
+        submit = submitter.submit
+
+        async def interrupted(request, identity, envelope, *arguments):
+            assert isinstance(envelope.body, ReversePayment)
+            if appended:
+                await submit(request, identity, envelope, *arguments)
+            raise Problem("unavailable")
+
+        monkeypatch.setattr(type(submitter), "submit", staticmethod(interrupted))
+        assert (await reverse(house, ada)).status_code == 503
+        expected = ([0], 1) if appended else ([2500], 0)
+        assert (await treasurer.paid(ada), len(await treasurer.questions())) == expected
+
+
+async def test_a_transfer_is_not_reversed_while_a_rollback_is_possible(monkeypatch):
+    """Release 0.7.0 could not read its question."""
+    async with a_house(rules_version=10) as house:
+        treasurer, ada, _ = await wrongly_assigned(house)
+        monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
+        assert (await reverse(house, ada)).json()["type"].endswith("upgrade_in_progress")
+        assert (await treasurer.paid(ada), await treasurer.questions()) == ([2500], [])
+
+
+async def test_the_console_reverses_a_transfer_at_all_dates_of_a_booking():
+    """It becomes one question again."""
+    async with a_console() as (house, _, browser):
+        _, events = await a_course(house, categories=EVENT["categories"], **TERMS)
+        dates = (await book(house, booking(events[:2], payment="at_door"))).json()["dates"]
+        first, second = ({"id": house.signer.read_link(date["link"]).registration} for date in dates)
+        treasurer, member = Treasurer(house), await browser()
+        await treasurer.results(ROW.replace("25.00", "50.00"))
+        await assign(treasurer, first)
+        assert await treasurer.paid(first, second) == [2500, 2500]
+        assert "recorded by mistake" in await member.open(
+            f"/console/events/{events[1]}/people/{second['id']}"
+        )
+        await member.send({"action": "take_back", "amount": "25.00"})
+        assert member.asked.startswith("Take back the €50.00")
+        assert await treasurer.paid(first, second) == [0, 0]
+        assert [question["amount_minor"] for question in await treasurer.questions()] == [5000]
+        assert "Kim Miller" in await member.open("/console/finances")
+
+
+@pytest.mark.parametrize("was_reversed", [False, True])
+async def test_a_dismissed_transfer_is_not_called_recorded(was_reversed):
+    """A later file says that it was dismissed."""
+    async with a_house() as house:
+        treasurer = Treasurer(house)
+        if was_reversed:
+            await reverse(house, (await wrongly_assigned(house))[1])
+        await treasurer.results(ROW)
+        (question,) = await treasurer.questions()
+        await treasurer.answer(question, "dismiss")
+        assert (await treasurer.results(ROW), await treasurer.questions()) == (["dismissed"], [])
