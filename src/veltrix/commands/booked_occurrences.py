@@ -2,7 +2,8 @@
 
 A booking is several occurrences of a series that were booked at once, each with a registration of its own; a
 course is a series sold only as a whole. It is one order: rebookings are followed to the current
-registration, and a ticket that is transferred leaves it. Amounts are in minor units.
+registration. A ticket that is transferred leaves it, but its price stays in the order if that has an invoice.
+Amounts are in minor units.
 """
 
 from __future__ import annotations
@@ -14,14 +15,26 @@ from msgspec import UNSET
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.feature_interfaces import SeriesReader
+from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.money.course_fees import course_fees
+from veltrix.domain.money.orders import order_of, transferred_registration_ids
 from veltrix.domain.money.refunds import may_return, percent_back
 from veltrix.domain.registration import ACTIVE, MoneySource, Registration, RegistrationStatus
-from veltrix.domain.statement import Statement, holder_statement, if_cancelled, statement_of, statement_of_all
+from veltrix.domain.rules.billing import open_invoice
+from veltrix.domain.rules.bridge.accounts import account_of
+from veltrix.domain.statement import (
+    Statement,
+    holder_statement,
+    if_cancelled,
+    order_statement,
+    statement_of,
+    statement_of_all,
+)
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.email_addresses import same_email
+from veltrix.ports.queries import Queries
 from veltrix.ports.registration import Ports
 from veltrix.ports.vault import Vault
 from veltrix.records.bookings import Booking, booking_records, rebooking_records
@@ -60,6 +73,46 @@ class BookedOccurrence(NamedTuple):
     def was_paid(self) -> bool:
         """Whether a payment arrived, even if it has been refunded since."""
         return bool(self.statement.payments)
+
+
+class OrderOccurrences(NamedTuple):
+    """What a payment for an order is for. Its buyer has `held`. Other people have `transferred`, which are
+    on the buyer's invoice: the buyer sees only their amounts."""
+
+    order: str
+    held: list[BookedOccurrence]
+    transferred: list[BookedOccurrence]
+
+    @property
+    def due_minor(self) -> int:
+        return total_amount_due(self.held) + sum(self.transferred_due().values())
+
+    @property
+    def total_minor(self) -> int:
+        """What the active occurrences cost."""
+        held = booking_statement(occurrence for occurrence in self.held if occurrence.is_active)
+        return held.total_minor + sum(statement.total_minor for statement in self._transferred().values())
+
+    def transferred_due(self) -> dict[str, int]:
+        """What the order owes in each registration of another holder."""
+        statements = self._transferred().items()
+        return {key: statement.due_minor for key, statement in statements if statement.due_minor}
+
+    def with_versions(self, registrations: Mapping[str, Registration]) -> OrderOccurrences:
+        held, transferred = (
+            [BookedOccurrence(registrations.get(old.id, old), event) for old, event in occurrences]
+            for occurrences in (self.held, self.transferred)
+        )
+        return OrderOccurrences(self.order, held, transferred)
+
+    def _transferred(self) -> dict[str, Statement]:
+        return {
+            occurrence.registration.id: order_statement(
+                self.order, [(occurrence.event, occurrence.registration)]
+            )
+            for occurrence in self.transferred
+            if occurrence.is_active
+        }
 
 
 class BookingLookup:
@@ -104,6 +157,54 @@ class BookingLookup:
         }
         occurrences[registration.id] = only_this[0]
         return sorted(occurrences.values(), key=lambda occurrence: occurrence.event.spec.starts_ms())
+
+    async def order_occurrences(self, registration: Registration, order: str = "") -> OrderOccurrences:
+        """The occurrences of the present holder's order, or of that of a previous holder."""
+        order = order or order_of(registration)
+        related = await self._handed_over(registration)
+        holding = next((other for other in (registration, *related) if order_of(other) == order), None)
+        held = [] if holding is None else await self.occurrences_of(holding)
+        if all(open_invoice(other, order) is None for other in related):
+            return OrderOccurrences(order, held, [])
+        own = {occurrence.registration.id for occurrence in held}
+        others = [await self._with_event(other) for other in related if other.id not in own]
+        transferred = [
+            occurrence
+            for occurrence in others
+            if order_of(occurrence.registration) != order
+            and occurrence.registration.seats[0].currency == registration.seats[0].currency
+            and any(
+                charge.order == order
+                for charge in account_of(occurrence.event.spec, occurrence.registration).charges
+            )
+        ]
+        return OrderOccurrences(
+            order, held, sorted(transferred, key=lambda other: other.event.spec.starts_ms())
+        )
+
+    async def _handed_over(self, registration: Registration) -> list[Registration]:
+        """The registrations of a booking, and all that seats went to from them, whoever holds these."""
+        if registration.booking is UNSET or registration.payment is UNSET:
+            return []
+        organizer = (await self._event_cache.find(registration.event)).event.organizer
+        ids = await self.related_registration_ids(organizer, registration)
+        known, registrations = set(ids), list[Registration]()
+        for registration_id in ids:
+            loaded = (
+                registration
+                if registration_id == registration.id
+                else await self._ports.queries.registration(registration_id)
+            )
+            if loaded is None or len(registrations) >= limits.ORDER_REGISTRATIONS_MAX:
+                continue
+            registrations.append(loaded)
+            rebooked = [loaded.account.rebooked.to] if loaded.account and loaded.account.rebooked else []
+            ids += [key for key in (*transferred_registration_ids(loaded), *rebooked) if key not in known]
+            known.update(ids[len(known) :])
+        return registrations
+
+    async def holds_pass(self, visit: Registration) -> bool:
+        return await holds_pass(self._ports.queries, self._ports.vault, visit)
 
     async def cancelled_with(self, registration: Registration) -> list[BookedOccurrence]:
         """The occurrences whose refunds are shown as one sum with this registration's.
@@ -235,6 +336,16 @@ async def is_same_person(vault: Vault, registration: Registration, other: Regist
     contact, other_contact = await decrypt_contact(vault, registration), await decrypt_contact(vault, other)
     return (
         contact is not None and other_contact is not None and same_email(contact.email, other_contact.email)
+    )
+
+
+async def holds_pass(queries: Queries, vault: Vault, visit: Registration) -> bool:
+    """Whether the holder of a visit's ticket has the pass that it was booked with, and so gets it back."""
+    visit_pass = None if visit.visit is UNSET else await queries.registration(visit.visit.card)
+    return (
+        visit_pass is not None
+        and visit_pass.status is RegistrationStatus.CONFIRMED
+        and await is_same_person(vault, visit_pass, visit)
     )
 
 

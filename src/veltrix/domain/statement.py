@@ -6,6 +6,7 @@ of its present holder, and of an order across registrations.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Set
 from copy import copy
 from dataclasses import dataclass, replace
@@ -84,6 +85,8 @@ class Statement:
     `owed_minor` for seats whose fee is still undecided. Payments and refunds are the oldest first, and a
     refund has only the parts that belong on this statement.
     `arrivals` are the payments that were recorded for these registrations, wherever their money is now.
+    `own_minor` is what the statement's reader has paid, for whichever order, and `others_minor` what other
+    people have paid of its charges. Both include what has been refunded.
     """
 
     currency: str
@@ -94,6 +97,8 @@ class Statement:
     payments: list[PaymentLine]
     refunds: list[Refund]
     arrivals: list[ReceivedPayment]
+    own_minor: int = 0
+    others_minor: int = 0
 
     @property
     def paid_minor(self) -> int:
@@ -289,13 +294,26 @@ def _add(statement: Statement, event: Event, registration: Registration, belongs
     statement.total_minor += total_minor
     statement.fee_minor += charged[Pot.FEE]
     statement.due_minor += total_minor - paid[Pot.PRICE] - paid[Pot.FEE]
-    for line in lines.values():
-        payment = line.payment
+    _add_payments(statement, account, lines.values(), belongs)
+
+
+def _add_payments(
+    statement: Statement, account: Account, lines: Iterable[PaymentLine], belongs: _Selection | None
+) -> None:
+    received = Counter[str]()
+    sent = (part for refund in account.refunds if refund.status is RefundStatus.SENT for part in refund.parts)
+    for funds in (*account.funds, *sent):
+        received[funds.payment] += funds.amount_minor
+    for line in lines:
+        payment, payer = line.payment, line.payment.payer
         if line.held_minor or line.refunded_minor:
             statement.payments.append(line)
-        payer = payment.payer
-        if payment.arrived_minor and (belongs is None or belongs(account, Pot.OWED, "", payer, payer)):
-            statement.arrivals.append(payment)
+        if belongs is None or belongs(account, Pot.OWED, "", payer, payer):
+            statement.own_minor += received[payment.id]
+            if payment.arrived_minor:
+                statement.arrivals.append(payment)
+        else:
+            statement.others_minor += line.held_minor + line.refunded_minor
 
 
 def _has_undecided_fee(registration: Registration, number: int) -> bool:

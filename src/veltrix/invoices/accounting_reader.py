@@ -141,7 +141,7 @@ class BooksReader:
             name = (transfer and transfer.holder) or name
         return CashDetails(
             references.get(cash.entry.refund or cash.entry.payment, ""),
-            payment_reference(original),
+            payment_reference(original, cash.entry.payer),
             name,
             is_converted=original.account is UNSET,
         )

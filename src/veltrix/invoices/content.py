@@ -15,7 +15,7 @@ from veltrix.domain import limits
 from veltrix.domain.countries import WITHOUT_POSTCODES
 from veltrix.domain.event import EventSpec, instant_ms
 from veltrix.domain.money.invoicing import needs_address
-from veltrix.domain.money.payment_reference import payment_reference
+from veltrix.domain.money.payment_reference import payment_references
 from veltrix.domain.registration import EncryptedPayload, Invoice, InvoiceLine, PaymentMethod, Registration
 from veltrix.encoding.encryption import DecryptionError, decrypt_content
 from veltrix.formatting.formats import format_day
@@ -125,7 +125,7 @@ def _completed(texts: InvoiceTexts | None, registration: Registration) -> Invoic
     numbers = [seat.number for seat in registration.seats if seat.addon is UNSET]
     payment, account = registration.payment, None
     if texts.account is not None and payment is not UNSET and payment.method is PaymentMethod.TRANSFER:
-        account = msgspec.structs.replace(texts.account, reference=payment_reference(registration))
+        account = msgspec.structs.replace(texts.account, reference=payment_references(registration)[0])
     names = dict(zip(numbers, texts.places, strict=False))
     at_door = texts.at_door and payment is not UNSET and payment.method is PaymentMethod.AT_DOOR
     paid_on = registration.invoices[0].date if texts.paid_on and registration.invoices else ""

@@ -207,7 +207,8 @@ class InvoiceService:
         )
         texts.at_door = method is PaymentMethod.AT_DOOR
         if method is PaymentMethod.TRANSFER or (texts.at_door and is_over):
-            texts.account, texts.at_door = _account(spec, payment_reference(bill.registration)), False
+            reference = payment_reference(bill.registration, bill.order)
+            texts.account, texts.at_door = _account(spec, reference), False
         texts.any_day = spec.sells_cards
         texts.paid_on = _paid_on(bill) if texts.receipt else ""
         return texts

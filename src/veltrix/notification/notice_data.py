@@ -20,6 +20,7 @@ from veltrix.domain.notices import FOR_PAYER, NoticeKind, awaits_transfer, buyer
 from veltrix.domain.registration import ACTIVE, EncryptedPayload, Registration, RegistrationStatus, Seat
 from veltrix.domain.statement import holder_statement, statement_of
 from veltrix.encoding.encryption import DecryptionError, Person, decrypt_payload
+from veltrix.formatting.email_addresses import same_email
 from veltrix.notification.previous_holders import find_previous_holder
 from veltrix.notification.sender import NoMessage
 from veltrix.ports.notification.notices import BOOKED_TOGETHER, Claimed, Notice, NoticeStatus
@@ -61,6 +62,7 @@ class NoticeData:
     `names` has the names of others whom the message mentions, by the key of their payload: attendees with
     their own data, or who passed a ticket on. `giver` is the key of the one who registered the recipient or
     passed the ticket on to them. `earlier` is an earlier registration of the same contact for the same event.
+    `pass_is_gone`: the recipient no longer has the pass that they booked the occurrence with.
     """
 
     notice: Notice
@@ -74,6 +76,7 @@ class NoticeData:
     giver: str = ""
     earlier: Registration | None = None
     previous_holder: PreviousHolder | None = None
+    pass_is_gone: bool = False
 
     @property
     def is_for_attendee(self) -> bool:
@@ -183,8 +186,27 @@ class NoticeDataLoader:
             _decrypted(each.notice, data, keys) if isinstance(data, _Encrypted) else data
             for each, data in zip(claimed, found, strict=True)
         ]
-        await self._find_earlier([data for data in loaded if isinstance(data, NoticeData)])
+        messages = [data for data in loaded if isinstance(data, NoticeData)]
+        await self._find_earlier(messages)
+        for message in messages:
+            if message.registration.visit is not UNSET:
+                message.pass_is_gone = await self._is_pass_gone(
+                    message.registration.visit.card, message.person
+                )
         return loaded
+
+    async def _is_pass_gone(self, pass_id: str, recipient: Person) -> bool:
+        visit_pass = await self.queries.registration(pass_id)
+        if visit_pass is None or visit_pass.status is not RegistrationStatus.CONFIRMED:
+            return visit_pass is not None
+        if not visit_pass.is_passed_on:
+            return False
+        keys = await self.vault.keys([visit_pass.box.key_id])
+        try:
+            holder = decrypt_payload(visit_pass.box, visit_pass.event, keys.get(visit_pass.box.key_id))
+        except DecryptionError:  # it only costs a sentence
+            return True
+        return holder is None or not same_email(holder.email, recipient.email)
 
     async def _find_earlier(self, loaded: Sequence[NoticeData]) -> None:
         """Find earlier registrations of the same contacts. The planner leaves that to this moment, because it

@@ -12,7 +12,6 @@ from veltrix.commands.booked_occurrences import (
     BookedOccurrence,
     booking_statement,
     is_active_or_unsettled,
-    total_amount_due,
 )
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter
@@ -82,7 +81,8 @@ class DatesReturnBody(msgspec.Struct, forbid_unknown_fields=True):
 
 class DatesTogetherOut(msgspec.Struct):
     """The dates that somebody booked together, the earliest first, and what they cost. `due_minor` is still
-    to be paid for those that they have. `given_up`: there were several, and all were cancelled."""
+    to be paid for those that they have, and for those on their invoice that they passed on.
+    `given_up`: there were several, and all were cancelled."""
 
     dates: list[DateTogetherOut]
     currency: str
@@ -139,9 +139,9 @@ class BookingPaymentOperations:
         "recordDatesPayment",
         "Record one payment for all dates that were booked together",
         ORGANIZER,
-        "Each date gets what it owes, the earliest first, and the one in the path what is left. Of a refund,"
-        " each gives what it owes, and then the last dates what was paid for them. With `mistaken`, the"
-        " `payment` that you name is reversed at all dates.",
+        "Each date gets what it owes, the earliest first, then those on the invoice that were passed on, and"
+        " the one in the path what is left. Of a refund, each gives what it owes, and then the last dates"
+        " what was paid for them. With `mistaken`, the `payment` that you name is reversed at all dates.",
         scope=Scope.WRITE,
         keyed=True,
         body=(BodySchema(PaymentBody, example={"amount_minor": 28000, "reference": "statement 4, line 17"}),),
@@ -231,9 +231,10 @@ class BookingPaymentOperations:
         )
         if await self._actions.was_requested(key, registration, once):
             return reversal
+        _, held, transferred = await self._actions.dates.order_occurrences(registration)
         lines = {
             line.registration: line
-            for booked in await self._actions.dates.occurrences_of(registration)
+            for booked in (*held, *transferred)
             for line in booked.statement.payments
             if line.payment.id == body.payment and line.reversible_minor
         }
@@ -252,16 +253,19 @@ class BookingPaymentOperations:
     async def _check_sees_all(self, request: HttpRequest, subject: RegistrationAccess) -> None:
         """Raise `Problem` if the key is limited to some of the occurrences."""
         if subject.link is None and request.key is not None:
-            occurrences = await self._actions.dates.occurrences_of(subject.registration)
-            if not all(request.key.sees(booked.event.id) for booked in occurrences):
+            _, held, transferred = await self._actions.dates.order_occurrences(subject.registration)
+            if not all(request.key.sees(booked.event.id) for booked in (*held, *transferred)):
                 raise Problem("forbidden", params={"scope": Scope.WRITE.value})
 
     async def _booking_out(self, request: HttpRequest, subject: RegistrationAccess) -> DatesTogetherOut:
         """The present state of the occurrences that the caller may see."""
         registration = await self._queries.registration(subject.registration.id) or subject.registration
-        visible = occurrences = await self._actions.dates.occurrences_of(registration)
+        order = await self._actions.dates.order_occurrences(registration)
+        visible = occurrences = order.held
         if subject.link is None and request.key is not None:
             visible = [booked for booked in occurrences if request.key.sees(booked.event.id)]
+            transferred = [booked for booked in order.transferred if request.key.sees(booked.event.id)]
+            order = order._replace(held=visible, transferred=transferred)
         body = DatesTogetherOut(
             [
                 self._occurrence_out(booked, with_link=subject.link is not None)
@@ -269,8 +273,8 @@ class BookingPaymentOperations:
                 if is_active_or_unsettled(booked) or booked.registration.id == registration.id
             ],
             registration.seats[0].currency,
-            booking_statement(booked for booked in visible if booked.is_active).total_minor,
-            total_amount_due(visible),
+            order.total_minor,
+            order.due_minor,
         )
         if len(visible) == len(occurrences) > 1:
             body.given_up = all_cancelled(visible) or UNSET

@@ -21,7 +21,7 @@ from veltrix.domain import limits
 from veltrix.domain.event import Event
 from veltrix.domain.facts import ERASURE, FactKind, NumberedFact
 from veltrix.domain.identifiers import partition_of
-from veltrix.domain.money.payment_reference import payment_reference
+from veltrix.domain.money.payment_reference import payment_references
 from veltrix.domain.registration import ACTIVE, PaymentState, Registration, RegistrationStatus
 from veltrix.domain.statement import Statement, statement_of
 from veltrix.encoding.encryption import Answer, Person
@@ -382,9 +382,10 @@ def _search_text(registration: Registration, data: PersonalData) -> str:
 
 
 def _search_codes(registration: Registration) -> str:
-    """The registration's id, and its payment reference in the ways that payers write it."""
-    reference = payment_reference(registration).lower() if registration.seats else ""
-    codes = fold_name(registration.id), reference, reference.replace("-", ""), *reference.split("-")
+    """The registration's id, and its payment references in the ways that payers write them."""
+    codes = [fold_name(registration.id)]
+    for reference in map(str.lower, payment_references(registration)) if registration.seats else ():
+        codes += reference, reference.replace("-", ""), *reference.split("-")
     return "".join(f"\n{code}" for code in codes)
 
 

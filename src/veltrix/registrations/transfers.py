@@ -3,21 +3,10 @@ the original registration's id and the seat number."""
 
 from __future__ import annotations
 
-from msgspec import UNSET
-
 from veltrix.domain import limits
-from veltrix.domain.identifiers import received_id
+from veltrix.domain.money.orders import transferred_registration_ids
 from veltrix.domain.registration import Registration
 from veltrix.ports.queries import Queries
-
-
-def transferred_registration_ids(registration: Registration) -> list[str]:
-    """The ids of the registrations that were created by transferring tickets of this one."""
-    return [
-        received_id(registration.id, seat.number)
-        for seat in registration.seats
-        if seat.passed_on is True and not seat.active and seat.addon is UNSET
-    ]
 
 
 async def follow_transfers(queries: Queries, registration: Registration) -> list[Registration]:

@@ -100,9 +100,8 @@ class SeriesUpdateMails:
 
 
 def _cancelled(occurrence: AttendeeOccurrence, language: str) -> CancelledOccurrence:
-    booked_with_pass = occurrence.registration.visit is not UNSET and not occurrence.guest
     return CancelledOccurrence(
-        occurrence.link, format_local_datetime(occurrence.before, language), booked_with_pass
+        occurrence.link, format_local_datetime(occurrence.before, language), occurrence.holds_pass
     )
 
 

@@ -19,6 +19,7 @@ from typing import Any, Final, NamedTuple, Protocol
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from veltrix.commands.booked_occurrences import holds_pass
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
@@ -117,7 +118,7 @@ class FirstOccurrenceUpdate(NamedTuple):
 class AttendeeOccurrence(NamedTuple):
     """An occurrence in a mail to one attendee, with the link to their ticket and its previous start
     (`before`). `guest`: the ticket is part of another person's `registration`. `refunds`: the payment is
-    being refunded."""
+    being refunded. `holds_pass`: the attendee has the pass that it was booked with."""
 
     view: EventView
     link: str
@@ -125,6 +126,7 @@ class AttendeeOccurrence(NamedTuple):
     registration: Registration
     guest: bool = False
     refunds: bool = False
+    holds_pass: bool = False
 
 
 class SeriesChangeNotifier(Protocol):
@@ -444,7 +446,12 @@ class SeriesUpdates:
                         )
                         recipient[2].append(
                             AttendeeOccurrence(
-                                view, link, old_starts[occurrence.event], registration, refunds=refunds
+                                view,
+                                link,
+                                old_starts[occurrence.event],
+                                registration,
+                                refunds=refunds,
+                                holds_pass=await holds_pass(self._queries, self._vault, registration),
                             )
                         )
                     for seat in registration.seats:

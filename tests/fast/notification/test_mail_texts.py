@@ -300,6 +300,16 @@ def test_mails_about_a_visit_speak_of_its_card_and_not_of_money():
     assert [back in said(NoticeKind.CANCELLED, each) for each in gone] == [True, False]
 
 
+@pytest.mark.parametrize("kind", [NoticeKind.CANCELLED, NoticeKind.EVENT_CANCELLED, NoticeKind.EVENT_CHANGED])
+def test_mails_promise_no_visit_to_whoever_has_transferred_the_pass(kind):
+    """The visit returns to the pass, which somebody else has now."""
+    status = RegistrationStatus.CANCELLED if kind is NoticeKind.CANCELLED else RegistrationStatus.CONFIRMED
+    about = registration(status, visit=CardVisit("vis_1", "reg_card"))
+    data = notice_data(kind, ADA, about, of=event(series=OfSeries("srs_1")))
+    mails = [rendered(replace(data, pass_is_gone=is_gone)).text for is_gone in (False, True)]
+    assert ["your card" in " ".join(mail.split()) for mail in mails] == [True, False]
+
+
 def test_mails_about_a_date_that_moved_or_is_cancelled_name_both_ways():
     """Another date, or the money."""
     for kind in (NoticeKind.EVENT_CHANGED, NoticeKind.EVENT_CANCELLED):

@@ -7,12 +7,13 @@ id when tickets are transferred or rebooked. A new holder has an order of their 
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Iterable
 from typing import Final, NamedTuple
 
 from msgspec import UNSET
 
 from veltrix.domain.account import Account, ReceivedPayment
-from veltrix.domain.identifiers import ORDER, PAYMENT, REFUND
+from veltrix.domain.identifiers import ORDER, PAYMENT, REFUND, received_id
 from veltrix.domain.registration import EncryptedPayload, Registration
 
 _DIGEST_BYTES: Final = 16
@@ -60,6 +61,27 @@ def buyer_in(registration: Registration, order: str) -> BuyerContact | None:
         if former.order == order:
             return BuyerContact(order, registration, former.holder, former.person, former.box, False)
     return None
+
+
+def buyer_orders(registration: Registration) -> list[str]:
+    """The orders of everybody who has held the registration or its tickets, the present holder's last."""
+    buyers = () if registration.account is UNSET else registration.account.buyers
+    return [*(buyer.order for buyer in buyers), order_of(registration)]
+
+
+def only_payer(registration: Registration, named: Iterable[str]) -> str:
+    """Which of the orders that a payment names has held these tickets; empty unless exactly one has."""
+    payers = set(named).intersection(buyer_orders(registration))
+    return payers.pop() if len(payers) == 1 else ""
+
+
+def transferred_registration_ids(registration: Registration) -> list[str]:
+    """The ids of the registrations that were created by transferring tickets of this one."""
+    return [
+        received_id(registration.id, seat.number)
+        for seat in registration.seats
+        if seat.passed_on is True and not seat.active and seat.addon is UNSET
+    ]
 
 
 def refund_recipient(registration: Registration, account: Account, payment: ReceivedPayment) -> str:

@@ -3,6 +3,9 @@
 It has four characters of the event's hash, the number of the registration's first ticket, and a check
 character. Its 23 characters cannot be confused with each other. Their number is a prime, so the check finds
 every single wrong character and every swap of neighbours.
+
+Whoever receives the whole registration gets a longer reference, which also counts the holders before them.
+So a reference names an order, and says whose money arrives with it.
 """
 
 from __future__ import annotations
@@ -13,7 +16,10 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Final
 
+from msgspec import UNSET
+
 from veltrix.domain.event import BankTransfer
+from veltrix.domain.money.orders import order_of
 from veltrix.domain.registration import Registration
 
 _ALPHABET: Final = "ACDEFHJKMNPRTUWXY346789"
@@ -21,7 +27,10 @@ _BASE: Final = len(_ALPHABET)
 _EVENT_CHARS: Final = 4
 _NUMBER_CHARS: Final = (5, 7)  # the longer one for ticket numbers from 6,436,343 on
 _SPREAD: Final = 1_618_033  # neighbouring numbers get references that look different
-_LENGTHS: Final = tuple(_EVENT_CHARS + chars + 1 for chars in _NUMBER_CHARS)
+_SHORT, _LONG = (_EVENT_CHARS + chars + 1 for chars in _NUMBER_CHARS)
+_LENGTHS: Final = (_SHORT, _LONG + 1, _LONG)  # in the order in which a text is tried
+_LATER_HOLDERS: Final = _BASE ** _NUMBER_CHARS[-1]  # their numbers begin here
+_HOLDERS_PER_TICKET: Final = 64
 _LOOKALIKES: Final = str.maketrans({"B": "8", "G": "6", "V": "U"})
 _SEPARATORS: Final = re.compile(r"[^0-9A-Za-z]+")
 _TEXT_MAX_CHARS: Final = 1_000
@@ -29,17 +38,47 @@ _CODE_MAX_MINOR: Final = 10**11
 _CODE_NAME_CHARS: Final = 70
 
 
-def payment_reference(registration: Registration) -> str:
-    """The reference of a registration. It stays the same as long as the registration exists."""
-    number = registration.seats[0].number  # tickets come before add-ons
-    chars = next(each for each in _NUMBER_CHARS if number < _BASE**each)
-    body = _event_part(registration.event) + _digits(number * _SPREAD % _BASE**chars, chars)
-    text = body + _check(body)
+def payment_reference(registration: Registration, order: str | None = None) -> str:
+    """The reference of the present holder, or of the one with this order. It never changes. An order that
+    has not held the registration gets that of its first holder."""
+    formers = registration.former_holders or ()
+    index = len(formers)
+    if order is not None:
+        orders = _holder_orders(registration)
+        index = orders.index(order) if order in orders else 0
+    text = _encode(registration.event, _reference_number(registration, index))
     return f"{text[: len(text) // 2]}-{text[len(text) // 2 :]}"
 
 
+def payment_references(registration: Registration) -> list[str]:
+    """The references of all its holders, the first one's first."""
+    return [payment_reference(registration, order) for order in _holder_orders(registration)]
+
+
+def payers_by_number(registration: Registration) -> dict[int, str]:
+    """The number in each of the registration's references, and the order whose buyer was shown it.
+
+    That is empty if several people were: rules 10 and earlier handed the reference on with the tickets.
+    """
+    orders = _holder_orders(registration)
+    buyers = () if registration.account is UNSET else registration.account.buyers
+    version = next((buyer.holder for buyer in buyers if buyer.order == orders[0]), registration.holder)
+    if registration.held_since(version) != 1:
+        orders[0] = ""
+    return {_reference_number(registration, index): order for index, order in enumerate(orders)}
+
+
+def payer_named_in(text: str, registration: Registration) -> str:
+    """The order whose reference for this registration a text has; empty unless there is exactly one."""
+    payers = payers_by_number(registration)
+    named = [
+        payers[number] for number in find_payment_references(text, registration.event) if number in payers
+    ]
+    return named[0] if len(named) == 1 else ""
+
+
 def read_payment_reference(text: str, event: str) -> int | None:
-    """The number of the ticket in a reference that somebody typed; None if it is not one of this event.
+    """The number in a reference that somebody typed; None if it is not one of this event.
 
     Letter case, spaces, dashes and look-alike characters do not matter.
     """
@@ -48,7 +87,7 @@ def read_payment_reference(text: str, event: str) -> int | None:
 
 
 def find_payment_references(text: str, event: str) -> list[int]:
-    """The ticket numbers of all references to this event in a bank's text, such as `Ticket K7WMX3FA9T Ada`.
+    """The numbers of all references to this event in a bank's text, such as `Ticket K7WMX3FA9T Ada`.
 
     Banks break such texts anywhere, so spaces and dashes do not matter here either.
     """
@@ -68,7 +107,7 @@ def find_payment_references(text: str, event: str) -> list[int]:
 def named_event(text: str, events: Mapping[str, str]) -> str:
     """To which of these events, given by `event_key`, a bank's text has a reference; empty if to none."""
     plain = _plain(text[:_TEXT_MAX_CHARS])
-    for at in range(len(plain) - _LENGTHS[0] + 1):
+    for at in range(len(plain) - _SHORT + 1):
         event = events.get(plain[at : at + _EVENT_CHARS])
         if event is not None and any(_number(plain[at : at + each], event) is not None for each in _LENGTHS):
             return event
@@ -94,18 +133,47 @@ def _plain(text: str) -> str:
     return _SEPARATORS.sub("", text).upper().translate(_LOOKALIKES)
 
 
+def _holder_orders(registration: Registration) -> list[str]:
+    return [*(former.order for former in registration.former_holders or ()), order_of(registration)]
+
+
+def _reference_number(registration: Registration, holder_index: int) -> int:
+    ticket = registration.seats[0].number  # tickets come before add-ons
+    if not holder_index:
+        return ticket
+    number: int = _LATER_HOLDERS + (ticket * _HOLDERS_PER_TICKET + holder_index) % _LATER_HOLDERS
+    return number
+
+
+def _encode(event: str, number: int) -> str:
+    """A later holder's reference has a wrong check character where a short one ends, so that it is not
+    taken for one."""
+    chars = next((chars for chars in _NUMBER_CHARS if number < _BASE**chars), _NUMBER_CHARS[-1])
+    body = _event_part(event) + _digits(number * _SPREAD % _BASE**chars, chars)
+    if number >= _LATER_HOLDERS:
+        start, rest = body[: _SHORT - 1], body[_SHORT - 1 :]
+        body = start + _ALPHABET[_ALPHABET.index(_check(start)) - 1] + rest
+    return body + _check(body)
+
+
 def _number(plain: str, event: str) -> int | None:
     body, check = plain[:-1], plain[-1:]
     if len(plain) not in _LENGTHS or any(each not in _ALPHABET for each in plain) or _check(body) != check:
         return None
     if not body.startswith(_event_part(event)):
         return None
+    is_later = len(plain) > _LONG
+    if is_later:
+        body = body[: _SHORT - 1] + body[_SHORT:]
     spread = 0
     for each in body[_EVENT_CHARS:]:
         spread = spread * _BASE + _ALPHABET.index(each)
     size = _BASE ** (len(body) - _EVENT_CHARS)
     number: int = spread * pow(_SPREAD, -1, size) % size
-    return number
+    if not is_later:
+        return number
+    number += _LATER_HOLDERS
+    return number if _encode(event, number) == plain else None
 
 
 @lru_cache(maxsize=1_024)

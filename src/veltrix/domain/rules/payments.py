@@ -30,6 +30,7 @@ from veltrix.domain.money.allocation import bookkeeper_of, settle
 from veltrix.domain.money.bookkeeper import Bookkeeper
 from veltrix.domain.money.course_fees import with_fee_open
 from veltrix.domain.money.orders import payment_id
+from veltrix.domain.money.payment_reference import payer_named_in
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.registration import Payment, Registration, RegistrationStatus
 from veltrix.domain.rules.context import Context, accepted, refused
@@ -93,13 +94,15 @@ def _received(context: Context, body: RecordPayment, registration: Registration)
 
 
 def _payer(registration: Registration, source: MoneySource, reference: str) -> str:
-    """Whoever began the checkout, or stands at the door. Other money is the buyer's who is asked for it, or
-    if nothing is due, whose payment it most likely repeats."""
+    """Whoever began the checkout, or stands at the door, or has the reference. Other money is the buyer's who
+    is asked for it, or if nothing is due, whose payment it most likely repeats."""
     books, checkout = bookkeeper_of(registration), payment_of(registration).opened
     if source is MoneySource.PROVIDER and checkout is not UNSET and checkout.id == reference:
         return checkout.payer or books.order
     if source in (MoneySource.PROVIDER, MoneySource.AT_DOOR):
         return books.order
+    if registration.former_holders and (named := payer_named_in(reference, registration)):
+        return named
     unpaid = (claim.order for claim, minor in books.charges.items() if books.paid_minor(claim) < minor)
     paid = (payment.payer for payment in reversed(books.payments.values()))
     return next(chain(unpaid, paid), books.order)

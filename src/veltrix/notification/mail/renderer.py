@@ -254,7 +254,7 @@ def _variant(
         status = registration.status if kind is NoticeKind.HANDED_OVER else RegistrationStatus.CANCELLED
         return variant._replace(status=status, transferred=True, details=_payment_details(kind, data))
     if registration.visit:
-        variant = variant._replace(by_card=True, visit_back=not single and _visit_back(registration, kind))
+        variant = variant._replace(by_card=True, visit_back=not single and _visit_back(data, kind))
     if person.instead_of is not None and kind in (NoticeKind.CONFIRMED, NoticeKind.HELD):
         variant = variant._replace(instead_of=person.instead_of.starts)
     if registration.booking and kind in (NoticeKind.EXPIRED, NoticeKind.CANCELLED):
@@ -277,11 +277,11 @@ def _is_for_dates(registration: Registration, files: Sequence[Attachment]) -> bo
     )
 
 
-def _visit_back(registration: Registration, kind: NoticeKind) -> bool:
-    """Whether the card of whoever has a date gets its visit back."""
-    return not registration.is_passed_on and (
-        kind is NoticeKind.EVENT_CANCELLED or not has_visit(registration)
-    )
+def _visit_back(data: NoticeData, kind: NoticeKind) -> bool:
+    """Whether the recipient's pass gets the visit back, or can after a change of the event."""
+    if data.pass_is_gone or data.registration.is_passed_on:
+        return False
+    return kind in (NoticeKind.EVENT_CANCELLED, NoticeKind.EVENT_CHANGED) or not has_visit(data.registration)
 
 
 def _moved_from(fact: Fact) -> str:

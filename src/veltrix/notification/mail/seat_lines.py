@@ -121,9 +121,17 @@ def balance_of(
         statement,
         payment.method,
         format_instant(deadline_ms, event.spec.time_zone, language) if by_transfer and deadline_ms else "",
-        payment_reference(registration if buyer is None else buyer.registration) if by_transfer else "",
+        _reference(registration, buyer) if by_transfer else "",
         _terms(registration, event, language, now_ms) if statement.total_minor and has_tickets else "",
         payment.method is PaymentMethod.AT_DOOR and now_ms < event.spec.ends_ms() and buyer is None,
+    )
+
+
+def _reference(registration: Registration, buyer: BuyerContact | None) -> str:
+    return (
+        payment_reference(registration)
+        if buyer is None
+        else payment_reference(buyer.registration, buyer.order)
     )
 
 

@@ -5,8 +5,11 @@ from __future__ import annotations
 
 from collections import Counter
 
-from veltrix.commands.booked_occurrences import BookedOccurrence, total_amount_due
+from msgspec import UNSET
+
+from veltrix.commands.booked_occurrences import BookedOccurrence, OrderOccurrences, total_amount_due
 from veltrix.domain.commands import RecordPayment
+from veltrix.domain.money.orders import order_of
 from veltrix.domain.registration import MoneySource, Registration, RegistrationStatus
 from veltrix.domain.rules.bridge.accounts import is_converted
 from veltrix.domain.statement import PaymentLine, payable_minor
@@ -21,52 +24,64 @@ class BookingTransferAllocator:
         self._queries = queries
         self._actions = actions
 
-    async def owes_minor(self, key: ApiKey, registration: Registration) -> int:
-        """The amount that a payment could be used for in the whole booking."""
-        return payable_minor(registration) + total_amount_due(await self._others(key, registration))
-
-    async def amounts_by_hand(self, key: ApiKey, registration: Registration) -> set[int]:
-        """The amounts of the booking's payments that were recorded by hand."""
-        occurrences = await self._visible_occurrences(key, registration)
-        amounts, old_shares = Counter[str](), list[PaymentLine]()
-        for booked in occurrences:
-            for line in filter(_is_by_hand, booked.statement.payments):
-                if len(occurrences) > 1 and is_converted(booked.registration, line.payment):
-                    old_shares.append(line)
-                else:
-                    amounts[line.payment.id] += line.held_minor
-        return {*amounts.values(), *possible_amounts(old_shares)}
+    async def order(self, key: ApiKey, registration: Registration, payer: str = "") -> OrderOccurrences:
+        """What a payment for this registration is split among; only itself if the key is limited to some of
+        the occurrences. Without `payer`, it is from the present holder."""
+        order = await self._actions.dates.order_occurrences(registration, payer)
+        if all(key.sees(booked.event.id) for booked in (*order.held, *order.transferred)):
+            return order
+        own = [booked for booked in order.held if booked.registration.id == registration.id]
+        return OrderOccurrences(order.order, own, [])
 
     async def record(
         self, key: ApiKey, registration: Registration, command: RecordPayment, identity: str
     ) -> bool:
         """Split a payment among the booking; False if it concerns only this registration. The decision for
         this one has the id `identity`, so that the payment is not recorded again. Raises `Problem`."""
-        others = await self._others(key, registration)
-        if not others:
+        order = await self.order(key, registration, command.payer or "")
+        if all(booked.registration.id == registration.id for booked in (*order.held, *order.transferred)):
             return False
         if await self._queries.decision(identity) is not None:
             return True
-        is_late = registration.status is RegistrationStatus.CANCELLED and all_cancelled(others)
-        if not total_amount_due(others) and not is_late:
+        is_late = registration.status is RegistrationStatus.CANCELLED and all_cancelled(order.held)
+        if not _due_elsewhere(order, registration) and not is_late:
             return False
         payment = SharedPayment(
             "recordPayment", command.amount_minor, command.reference, MoneySource.TRANSFER,
             bool(command.accept_less), day=command.day or "", identity=identity,
+            payer=UNSET if order.order == order_of(registration) else order.order,
         )  # fmt: skip
         await self._actions.pay(key, registration, payment, identity)
         return True
 
-    async def _others(self, key: ApiKey, registration: Registration) -> list[BookedOccurrence]:
-        occurrences = await self._visible_occurrences(key, registration)
-        return [booked for booked in occurrences if booked.registration.id != registration.id]
 
-    async def _visible_occurrences(self, key: ApiKey, registration: Registration) -> list[BookedOccurrence]:
-        """The booking's occurrences; only the registration's own if the key is limited to some of them."""
-        occurrences = await self._actions.dates.occurrences_of(registration)
-        if all(key.sees(booked.event.id) for booked in occurrences):
-            return occurrences
-        return [booked for booked in occurrences if booked.registration.id == registration.id]
+def payable_amounts(order: OrderOccurrences, registration: Registration) -> dict[str, int]:
+    """What a payment for this registration could be used for, by registration. A previous holder is not
+    asked for what its present one owes, as long as they owe something themselves."""
+    due = _due_elsewhere(order, registration)
+    if due and order.order != order_of(registration):
+        return due | order.transferred_due()
+    return due | {registration.id: payable_minor(registration)}
+
+
+def amounts_by_hand(order: OrderOccurrences, addressed: BookedOccurrence) -> set[int]:
+    """The amounts of the order's payments that were recorded by hand."""
+    occurrences = {booked.registration.id: booked for booked in (addressed, *order.held, *order.transferred)}
+    amounts, old_shares = Counter[str](), list[PaymentLine]()
+    for booked in occurrences.values():
+        for line in filter(_is_by_hand, booked.statement.payments):
+            if len(occurrences) > 1 and is_converted(booked.registration, line.payment):
+                old_shares.append(line)
+            else:
+                amounts[line.payment.id] += line.held_minor
+    return {*amounts.values(), *possible_amounts(old_shares)}
+
+
+def _due_elsewhere(order: OrderOccurrences, registration: Registration) -> dict[str, int]:
+    due = {
+        booked.registration.id: total_amount_due([booked]) for booked in order.held
+    } | order.transferred_due()
+    return {key: minor for key, minor in due.items() if minor and key != registration.id}
 
 
 def _is_by_hand(line: PaymentLine) -> bool:

@@ -18,7 +18,7 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.gateway import CommandGateway
 from veltrix.domain.account import MoneySource
 from veltrix.domain.currencies import SEPA_CURRENCY
-from veltrix.domain.money.orders import order_of
+from veltrix.domain.money.orders import buyer_orders, order_of
 from veltrix.domain.registration import Registration
 from veltrix.domain.statement import PaymentLine, statement_of
 from veltrix.encoding.encryption import Person
@@ -192,11 +192,12 @@ class RefundAccounts:
         """The order of the present or previous holder whose account this is: they have paid from it, or else
         it is in their name. None if it is nobody's, or if the tickets have had only one holder.
 
-        Of several such people the earliest counts, because a new holder can take any name.
+        It is for payments whose reference names nobody. Of several such people the earliest counts, because a
+        new holder can take any name.
         """
         if registration.account is UNSET or not registration.account.buyers:
             return None
-        orders = [*(buyer.order for buyer in registration.account.buyers), registration.account.order]
+        orders = buyer_orders(registration)
         organizer = (await self._event_cache.find(registration.event)).event.organizer
         payers = {payment.reference: payment.payer for payment in registration.account.payments}
         paying = await self._accounts.paying(organizer, payers.keys() - {""})

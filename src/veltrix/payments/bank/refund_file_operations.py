@@ -452,10 +452,10 @@ class RefundFileOperations:
     async def _sepa_transfers(self, record: Record[RefundFile], title: str) -> list[SepaCreditTransfer]:
         """Raises `Problem` if one of them must not be sent any more."""
         transfers, uses = [], Counter[str]()
-        for transfer in await self._transfers(record):
+        for transfer, entries in zip(await self._transfers(record), record.value.transfers(), strict=True):
             if (account := transfer.account) is None or transfer.outdated:
                 raise Problem("refund_file_outdated")
-            reference = payment_reference(await self._registration(transfer.registration))
+            reference = payment_reference(await self._registration(transfer.registration), entries[0].payer)
             uses[reference] += 1
             unique = reference if uses[reference] == 1 else f"{reference}-{uses[reference]}"
             transfers.append(

@@ -36,6 +36,7 @@ class ReversedTransfers:
             transfer.day or payment.day or recorded_day,
             payment_key=transfer.payment_key,
             reversal=command,
+            orders=[payment.payer],
         )
         payer = BankPayerDetails(transfer.text, transfer.holder, transfer.iban)
         await self._questions.remove(event.organizer, identity)  # of an attempt that submitted nothing

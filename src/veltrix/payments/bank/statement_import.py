@@ -163,7 +163,7 @@ class StatementImporter:
 
     async def _record(self, request: HttpRequest, plan: Plan, report: BankPayment) -> None:
         payment, registration = plan.payment, plan.matches[0].current
-        command = transfer_command(registration, payment.amount_minor, payment.key)
+        command = transfer_command(registration, payment.amount_minor, payment.key, plan.orders)
         transfer = imported_transfer(plan.payer, payment.day, payment.key)
         try:
             updated = await self._recorder.record(request, registration, command, plan.seen.command, transfer)
@@ -184,7 +184,7 @@ class StatementImporter:
             question = UnmatchedPayment(
                 plan.reason, payment.amount_minor, payment.currency, payment.day, list(parts),
                 plan.suggestion.by, elsewhere=plan.partial, payment_key=payment.key,
-                events=sorted({match.named.event for match in plan.matches}),
+                events=sorted({match.named.event for match in plan.matches}), orders=plan.orders,
             )  # fmt: skip
             suggested = [await self._queries.registration(part.registration) for part in parts]
             people = [registration for registration in suggested if registration is not None]

@@ -9,14 +9,16 @@ from collections.abc import AsyncIterator, Iterable
 from dataclasses import dataclass
 from typing import Final
 
-from veltrix.commands.booked_occurrences import BookingLookup
+from veltrix.commands.booked_occurrences import BookedOccurrence, BookingLookup, OrderOccurrences
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
 from veltrix.domain.event import EventStatus
+from veltrix.domain.money.orders import only_payer
+from veltrix.domain.money.payment_reference import payers_by_number
 from veltrix.domain.registration import PaymentState, Registration, RegistrationStatus
 from veltrix.domain.statement import payable_minor, statement_of
 from veltrix.formatting.name_matching import phonetic_key
-from veltrix.payments.bank.booking_payments import BookingTransferAllocator
+from veltrix.payments.bank.booking_payments import BookingTransferAllocator, amounts_by_hand, payable_amounts
 from veltrix.payments.bank.match_suggestions import Debtor, DebtorIndex
 from veltrix.payments.bank.statement_scope import StatementScope, currency_of
 from veltrix.payments.bank.statements.reader import StatementPayment
@@ -43,16 +45,17 @@ class Balance:
 @dataclass(frozen=True, slots=True)
 class Match:
     """A reference is that of the registration `named`. Its money is for `current`, which is another one after
-    a rebooking."""
+    a rebooking. `payer` is the order whose buyer was shown it; empty if several people were."""
 
     named: Registration
     current: Registration
     balance: Balance
+    payer: str
 
 
 @dataclass(frozen=True, slots=True)
 class ReferenceMatches:
-    """By event and ticket number: the matches in the scope, and the current event of those outside it."""
+    """By event and reference number: the matches in the scope, and the current event of those outside it."""
 
     own: dict[tuple[str, int], Match]
     elsewhere: dict[tuple[str, int], str]
@@ -75,21 +78,22 @@ class PaymentMatcher:
 
     async def match(self, scope: StatementScope, payments: Iterable[StatementPayment]) -> ReferenceMatches:
         """Reads the registrations of each event that has a reference once."""
-        tickets: dict[str, set[int]] = defaultdict(set)
+        references: dict[str, set[int]] = defaultdict(set)
         for payment in payments:
             for event, numbers in payment.references.items():
-                tickets[event].update(numbers)
+                references[event].update(numbers)
         matches, balances = ReferenceMatches({}, {}), dict[str, Balance]()
-        for event, missing in tickets.items():
-            async for named in self._with_first_tickets(event, missing):
+        for event, missing in references.items():
+            async for number, named, payer in self._with_references(event, missing):
                 current = await self._bookings.current_registration(scope.organizer, named.id) or named
                 if not scope.key.sees(current.event) or not any(map(scope.includes, (event, current.event))):
-                    matches.elsewhere[event, named.seats[0].number] = current.event
+                    matches.elsewhere[event, number] = current.event
                     continue
-                if current.id not in balances:
-                    balance = await self._balance(scope, current)
-                    balances |= dict.fromkeys(balance.registrations, balance)
-                matches.own[event, named.seats[0].number] = Match(named, current, balances[current.id])
+                order = await self._allocator.order(scope.key, current, only_payer(current, [payer]))
+                together = _paid_together(order, current)
+                if together[0] not in balances:
+                    balances[together[0]] = await self._balance(order, current)
+                matches.own[event, number] = Match(named, current, balances[together[0]], payer)
         return matches
 
     async def debtors(self, scope: StatementScope, excluded: Iterable[str]) -> dict[str, DebtorIndex]:
@@ -114,19 +118,24 @@ class PaymentMatcher:
         for registration, data in zip(registrations, decrypted, strict=True):
             if registration.id in skipped:
                 continue
-            skipped.update(await self._paid_together(scope, registration))
-            if due_minor := await self._allocator.owes_minor(scope.key, registration):
+            order = await self._allocator.order(scope.key, registration)
+            skipped.update(_paid_together(order, registration))
+            if due_minor := sum(payable_amounts(order, registration).values()):
                 name = "" if data.person is None else data.person.name
                 debtors.append(Debtor(registration, due_minor, frozenset(phonetic_key(name).split())))
         return debtors
 
-    async def _with_first_tickets(self, event: str, numbers: set[int]) -> AsyncIterator[Registration]:
+    async def _with_references(
+        self, event: str, numbers: set[int]
+    ) -> AsyncIterator[tuple[int, Registration, str]]:
+        """Each number that is in use, with its registration and its payer."""
         missing = set(numbers)
         async for page in self._pages(Filter(event), limits.PAGE_MAX_ROWS):
             for registration in page:
-                if registration.seats and registration.seats[0].number in missing:
-                    missing.remove(registration.seats[0].number)
-                    yield registration
+                for number, payer in payers_by_number(registration).items() if registration.seats else ():
+                    if number in missing:
+                        missing.remove(number)
+                        yield number, registration, payer
             if not missing:
                 return
 
@@ -141,19 +150,20 @@ class PaymentMatcher:
             after = page[-1].arrival
             await asyncio.sleep(0)
 
-    async def _balance(self, scope: StatementScope, registration: Registration) -> Balance:
-        transferred = await follow_transfers(self._queries, registration)
+    async def _balance(self, order: OrderOccurrences, registration: Registration) -> Balance:
+        split_off = await follow_transfers(self._queries, registration)
+        payable = payable_amounts(order, registration) | {
+            other.id: payable_minor(other) for other in split_off
+        }
         event = (await self._event_cache.find(registration.event)).event
         return Balance(
-            await self._paid_together(scope, registration),
-            await self._allocator.owes_minor(scope.key, registration) + sum(map(payable_minor, transferred)),
+            _paid_together(order, registration),
+            sum(payable.values()),
             statement_of(event, registration).paid_minor,
-            await self._allocator.amounts_by_hand(scope.key, registration),
+            amounts_by_hand(order, BookedOccurrence(registration, event)),
         )
 
-    async def _paid_together(self, scope: StatementScope, registration: Registration) -> list[str]:
-        """The ids of the registrations among which the allocator splits a payment for this one."""
-        occurrences = await self._bookings.occurrences_of(registration)
-        if not all(scope.key.sees(occurrence.event.id) for occurrence in occurrences):
-            return [registration.id]
-        return [occurrence.registration.id for occurrence in occurrences]
+
+def _paid_together(order: OrderOccurrences, registration: Registration) -> list[str]:
+    """The ids of the registrations whose references lead to the same balance."""
+    return [occurrence.registration.id for occurrence in order.held] or [registration.id]

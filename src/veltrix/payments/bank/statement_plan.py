@@ -60,6 +60,11 @@ class Plan:
         return list(by_balance.values())
 
     @property
+    def orders(self) -> list[str]:
+        """The orders that its references name."""
+        return sorted({match.payer for match in self.matches} - {""})
+
+    @property
     def payer(self) -> BankPayerDetails:
         return BankPayerDetails(self.payment.text, self.payment.payer, self.payment.account)
 

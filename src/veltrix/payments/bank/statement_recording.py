@@ -6,6 +6,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
+from msgspec import UNSET
+
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.gateway import CommandGateway, DecidedCommand, QueuedCommand
 from veltrix.commands.submitter import CommandSubmitter
@@ -13,6 +15,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Command, Envelope, QuestionPayment, RecordPayment
 from veltrix.domain.event import Event
 from veltrix.domain.identifiers import command_id
+from veltrix.domain.money.orders import only_payer
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import MoneySource, Registration
 from veltrix.payments.bank.booking_payments import BookingTransferAllocator
@@ -64,8 +67,9 @@ class BankTransferRecorder:
         key, entry = request.organizer_key, await self._event_cache.find(registration.event)
         command = replace(command, day=bank_day(self._clock, entry, registration, transfer.day))
         account = transfer.account
-        if account != NO_ACCOUNT and (order := await self._refund_accounts.owner_of(registration, account)):
-            command = replace(command, payer=order)
+        if account != NO_ACCOUNT and not command.payer:
+            owner = await self._refund_accounts.owner_of(registration, account)
+            command = replace(command, payer=owner or UNSET)
         if await self._allocator.record(key, registration, command, identity):
             updated = await self._queries.registration(registration.id)
         else:
@@ -104,9 +108,18 @@ def imported_transfer(payer: BankPayerDetails | None, day: str, payment_key: str
     return ImportedTransfer(payer.name, "".join(payer.account.split()).upper(), payer.text, day, payment_key)
 
 
-def transfer_command(registration: Registration, amount_minor: int, key: str) -> RecordPayment:
+def transfer_command(
+    registration: Registration, amount_minor: int, key: str, orders: Iterable[str]
+) -> RecordPayment:
+    """`orders` are those that the references of the bank transfer name."""
+    payer = only_payer(registration, orders) or UNSET
     return RecordPayment(
-        registration.id, registration.person, amount_minor, imported_reference(key), MoneySource.TRANSFER
+        registration.id,
+        registration.person,
+        amount_minor,
+        imported_reference(key),
+        MoneySource.TRANSFER,
+        payer=payer,
     )
 
 

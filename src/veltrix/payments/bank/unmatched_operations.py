@@ -16,8 +16,9 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.event import Event
 from veltrix.domain.identifiers import command_id
+from veltrix.domain.money.orders import only_payer
 from veltrix.domain.registration import Registration
-from veltrix.payments.bank.booking_payments import BookingTransferAllocator
+from veltrix.payments.bank.booking_payments import BookingTransferAllocator, payable_amounts
 from veltrix.payments.bank.match_suggestions import still_suggested
 from veltrix.payments.bank.statement_history import SeenPaymentStore
 from veltrix.payments.bank.statement_recording import (
@@ -290,7 +291,9 @@ class UnmatchedPaymentOperations:
             if registration := await self._current(scope, part.registration):
                 registrations[registration.id] = registration
                 parts.append(Part(registration.id, part.amount_minor))
-                debts[registration.id] = await self._allocator.owes_minor(scope.key, registration)
+                payer = only_payer(registration, question.orders)
+                order = await self._allocator.order(scope.key, registration, payer)
+                debts[registration.id] = sum(payable_amounts(order, registration).values())
         return [
             (registrations[part.registration], part.amount_minor, debts[part.registration])
             for part in still_suggested(question.by, parts, debts)
@@ -346,7 +349,9 @@ class UnmatchedPaymentOperations:
             if registration is None:
                 raise Problem("unavailable").retry_after(1)
             command = replace(
-                transfer_command(registration, part.amount_minor, question.id.removeprefix(PREFIX)),
+                transfer_command(
+                    registration, part.amount_minor, question.id.removeprefix(PREFIX), value.orders
+                ),
                 accept_less=value.accept_less or UNSET,
                 question=question.id,
             )

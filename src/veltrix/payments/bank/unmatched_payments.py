@@ -70,6 +70,7 @@ class UnmatchedPayment(msgspec.Struct, omit_defaults=True):
     so a part of it may be recorded. `events` are those whose references it is about. `payment_key` names its
     `SeenPayment`; releases up to 0.7.0 wrote none. `reversal` is the id of the command that takes the payment
     back from a registration: the question exists only once that is accepted, and is about that money alone.
+    `orders` are those that its references name.
     """
 
     reason: Reason
@@ -86,6 +87,7 @@ class UnmatchedPayment(msgspec.Struct, omit_defaults=True):
     events: list[str] = []
     payment_key: str = ""
     reversal: str = ""
+    orders: list[str] = []
 
 
 class Answer(msgspec.Struct, frozen=True):

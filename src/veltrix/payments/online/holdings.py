@@ -11,11 +11,10 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
 from veltrix.domain.account import MoneySource, ReceivedPayment, Refund, RefundStatus
 from veltrix.domain.event import Event, EventStatus
-from veltrix.domain.money.orders import order_of
+from veltrix.domain.money.orders import order_of, transferred_registration_ids
 from veltrix.domain.registration import ACTIVE, Registration
 from veltrix.domain.statement import PaymentLine, statement_of
 from veltrix.ports.queries import Queries
-from veltrix.registrations.transfers import transferred_registration_ids
 
 
 @dataclass(frozen=True, slots=True)

@@ -164,8 +164,11 @@ class OnlinePayments:
         value = PaymentRecord(registration.id, account.provider, language, closes_ms, at_door=at_door)
         value.payer, value.person, value.on_page = registration.box, registration.person, on_page
         value.orders = {booked.id: order_of(booked) for booked in together}
-        value.one_mail = len(together) > 1 and not is_incomplete(registration)
-        if is_incomplete(registration) or [booked.id for booked in together] != [requested.id]:
+        if on_page and not at_door and not is_incomplete(registration):
+            value.transferred = await self.purchases.transferred_due(registration)
+            value.orders |= dict.fromkeys(value.transferred, order_of(registration))
+        value.one_mail = len(value.orders) > 1 and not is_incomplete(registration)
+        if is_incomplete(registration) or [*value.orders] != [requested.id]:
             value.dates = {booked.id: 0 for booked in together}
         record = await self._new(organizer, registration, value)
         if not value.dates:
@@ -214,6 +217,7 @@ class OnlinePayments:
                 return await self._poll_open(record, bought, account)
             if record.value.stage is Stage.PAID:
                 record = await self._poll_paid(record, account)
+                bought += await self.purchases.transferred_of(record.value)
                 holdings = await self.failures.holdings.follow(record.id, bought, record.value.versions)
                 return await self.problems.update(await self.refunds.advance(record, holdings, account))
             return await self._store(record, record.value, 0)
@@ -374,7 +378,8 @@ class OnlinePayments:
             for registration in bought
             if (opened := opened_of(registration)) is not None
         }
-        value.amount_minor, value.currency = sum(parts.values()), bought[0].seats[0].currency
+        value.amount_minor = sum(parts.values()) + sum(value.transferred.values())
+        value.currency = bought[0].seats[0].currency
         value.dates = parts if value.dates else {}
         opening = await self._opening(record, value, bought[0])
         throttle = self._throttle(record.document.organizer)
@@ -503,7 +508,10 @@ class OnlinePayments:
 
     async def _all_wanted(self, record: Record[PaymentRecord], bought: Sequence[Registration]) -> bool:
         """Whether the checkout may still be completed."""
-        return all([await self._is_wanted(record, registration) for registration in bought])
+        if not all([await self._is_wanted(record, registration) for registration in bought]):
+            return False
+        transferred = record.value.transferred
+        return not transferred or transferred == await self.purchases.transferred_due(bought[0])
 
     async def _is_wanted(self, record: Record[PaymentRecord], registration: Registration) -> bool:
         """Whether the checkout is still the holder's, for the amount due, and in time."""

@@ -13,13 +13,13 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.commands import ClosePayment, EndPractice
+from veltrix.domain.money.orders import transferred_registration_ids
 from veltrix.payments.online.practice_provider import PracticeProvider
 from veltrix.payments.online.records import PaymentRecord, Stage, Submit
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_provider import ProviderPaymentState
 from veltrix.ports.system import Clock
 from veltrix.records.store import Record, RecordStore
-from veltrix.registrations.transfers import transferred_registration_ids
 
 _SOON_MS: Final = 2_000
 

@@ -110,7 +110,7 @@ class PaymentProblemIndex:
             value = record.value
             if not value.is_stuck:
                 continue
-            known_ids = (value.registration, *value.dates, *value.versions)
+            known_ids = (value.registration, *value.dates, *value.transferred, *value.versions)
             holdings = await self._failures.holdings.follow(record.id, (), known_ids)
             failures = await self._failures.of(record, holdings)
             for identity, holding in holdings.items():

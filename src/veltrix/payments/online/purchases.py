@@ -15,7 +15,6 @@ from msgspec import UNSET
 from veltrix.commands.booked_occurrences import (
     BookedOccurrence,
     BookingLookup,
-    total_amount_due,
     without_cancelled_events,
 )
 from veltrix.commands.event_cache import EventCache
@@ -100,8 +99,16 @@ class Purchases:
         return [unpaid for unpaid in owed if _opened_id(unpaid) == _opened_id(first)]
 
     async def of(self, value: PaymentRecord) -> list[Registration]:
-        """What a payment pays for; the registration of its record comes first."""
+        """The payer's registrations that a payment is for; that of its record comes first."""
         return await self._load([*value.dates] or [value.registration])
+
+    async def transferred_due(self, own: Registration) -> dict[str, int]:
+        """What the holder's order owes in registrations of other holders."""
+        return (await self.dates.order_occurrences(own)).transferred_due()
+
+    async def transferred_of(self, value: PaymentRecord) -> list[Registration]:
+        """The registrations of other holders that a payment pays for."""
+        return await self._load([*value.transferred])
 
     async def begun(
         self, record: Record[PaymentRecord], bought: Sequence[Registration]
@@ -129,8 +136,9 @@ class Purchases:
         self, record: Record[PaymentRecord], bought: Sequence[Registration], paid_minor: int
     ) -> list[RecordedPaymentResult] | None:
         """Record the money with everything that it pays for. None if that is not decided yet."""
-        recorded, dates = [], record.value.dates
-        for registration in bought:
+        recorded, dates = [], record.value.dates | record.value.transferred
+        for registration in (*bought, *await self.transferred_of(record.value)):
+            is_announced = record.value.one_mail and registration.id not in record.value.transferred
             amount_minor = dates.get(registration.id, 0)
             if registration.id == record.value.registration:
                 amount_minor = paid_minor - sum(dates.values()) + amount_minor
@@ -142,7 +150,7 @@ class Purchases:
                 MoneySource.PROVIDER,
                 question=record.id,
                 practice=record.value.practice,
-                moved=record.value.one_mail or UNSET,
+                moved=is_announced or UNSET,
                 payer=record.value.orders.get(registration.id, UNSET),
             )
             decided = await self.submit(record, body, _named("paid", record, registration.id))
@@ -214,13 +222,16 @@ class Purchases:
         await self._ports.queries.barrier()  # the mail says what is left to pay
         paid = {share.registration.id: share.amount_minor for share in accepted}
         (first,) = await self._load([accepted[0].registration.id])
-        dates = await self.dates.occurrences_of(first)
+        order = await self.dates.order_occurrences(first)
         paid_occurrences = [
-            occurrence for occurrence in dates if occurrence.is_active and occurrence.registration.id in paid
+            occurrence
+            for occurrence in order.held
+            if occurrence.is_active and occurrence.registration.id in paid
         ]
         if paid_minor := sum(paid[occurrence.registration.id] for occurrence in paid_occurrences):
+            paid_minor += sum(paid.get(registration, 0) for registration in record.value.transferred)
             await self._mails.notify_paid_or_cancelled(
-                record.document.organizer, record.id, paid_occurrences, paid_minor, total_amount_due(dates)
+                record.document.organizer, record.id, paid_occurrences, paid_minor, order.due_minor
             )
 
     async def _load(self, ids: list[str]) -> list[Registration]:

@@ -91,6 +91,8 @@ class PaymentRecord(msgspec.Struct):
     What it pays for: `dates` has the share of each registration by id, if there are several occurrences.
     `one_mail`: they were confirmed before, and one mail says that they are paid. `payer` is the personal data
     of whoever began it, `person` the hash of their address, and `orders` their order in each registration.
+    `transferred` has the shares of other holders' registrations that are on the payer's invoice. No checkout
+    is opened in these, so that their holders can pay too.
 
     Afterwards: `fee_minor` is the provider's fee if known, `withdrawn_minor` what banks took back after
     disputes, and `looked_ms` the time of the last poll, or 0 after a webhook. `versions` has the latest
@@ -128,6 +130,7 @@ class PaymentRecord(msgspec.Struct):
     on_page: bool = False
     one_mail: bool = False
     orders: dict[str, str] = {}
+    transferred: dict[str, int] = {}
 
     @property
     def practice(self) -> bool | UnsetType:

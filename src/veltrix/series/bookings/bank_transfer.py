@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from msgspec import UNSET
 
-from veltrix.commands.booked_occurrences import BookedOccurrence, total_amount_due
+from veltrix.commands.booked_occurrences import BookedOccurrence
 from veltrix.domain.event import BankTransfer, EventSpec
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.payment_reference import payment_reference
@@ -31,15 +31,11 @@ class BankTransferView(NamedTuple):
 
 
 def bank_transfer_view(
-    occurrences: Sequence[BookedOccurrence], language: str, now_ms: int
+    occurrences: Sequence[BookedOccurrence], due_minor: int, language: str, now_ms: int
 ) -> BankTransferView | None:
     """None unless the buyer chose a bank transfer and an amount is due. Like the invoice, the instructions
     use the first registration's payment reference; an open invoice's due date takes precedence."""
-    first, spec, due_minor = (
-        occurrences[0].registration,
-        occurrences[0].event.spec,
-        total_amount_due(occurrences),
-    )
+    first, spec = occurrences[0].registration, occurrences[0].event.spec
     account = None if spec.payment is None else spec.payment.transfer
     by_transfer = first.payment is not UNSET and first.payment.method is PaymentMethod.TRANSFER
     if account is None or not by_transfer or not due_minor:

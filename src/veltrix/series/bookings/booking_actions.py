@@ -17,6 +17,7 @@ from msgspec import UNSET, UnsetType
 from veltrix.commands.booked_occurrences import (
     BookedOccurrence,
     BookingLookup,
+    OrderOccurrences,
     has_refund_terms,
     may_cancel_occurrence,
     total_amount_due,
@@ -28,6 +29,7 @@ from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, fingerprint_content
 from veltrix.domain import limits
+from veltrix.domain.amounts import in_turn
 from veltrix.domain.commands import (
     Actor,
     Cancel,
@@ -62,7 +64,8 @@ class SharedPayment:
     """One payment for a whole booking; a refund has a negative amount. `operation` is the name for the audit
     log. `undo` reverses a payment that was recorded by mistake: the one with the id `payment`, else the
     newest cash. `day` is when the money moved, if not today. `identity` fixes the command id for the
-    addressed registration, so that no other job records the payment again."""
+    addressed registration, so that no other job records the payment again. `payer` is the order of a
+    previous holder of that registration, if the money is theirs."""
 
     operation: str
     amount_minor: int
@@ -73,6 +76,7 @@ class SharedPayment:
     day: str = ""
     identity: str = ""
     payment: str | UnsetType = UNSET
+    payer: str | UnsetType = UNSET
 
 
 class PayParams(msgspec.Struct, tag_field="do", tag="pay"):
@@ -88,6 +92,7 @@ class PayParams(msgspec.Struct, tag_field="do", tag="pay"):
     day: str = ""
     identity: str = ""
     payment: str | UnsetType = UNSET
+    payer: str | UnsetType = UNSET
 
 
 class CancelParams(msgspec.Struct, tag_field="do", tag="give_back"):
@@ -114,13 +119,15 @@ class BookingProgress(msgspec.Struct, omit_defaults=True):
 
     `parts` has the registrations to pay or cancel, each with its share of the payment in minor units, and
     `fees` their cancellation fees. `one_refund_mail`: one mail reports the refunds of all parts.
-    `undecided` has the registrations that a decision is for.
+    `undecided` has the registrations that a decision is for. `payers` has the payer's order for the parts
+    that somebody else holds.
     """
 
     parts: list[tuple[str, int]] | UnsetType = UNSET
     fees: dict[str, int] | UnsetType = UNSET
     one_refund_mail: bool | UnsetType = msgspec.field(default=UNSET, name="told")
     undecided: list[str] | UnsetType = msgspec.field(default=UNSET, name="dates")
+    payers: dict[str, str] = {}
 
 
 _Context = JobContext[BookingParams, BookingProgress]
@@ -154,7 +161,8 @@ class BookingActions:
 
     async def pay(self, key: ApiKey, registration: Registration, payment: SharedPayment, once: str) -> None:
         """Record a payment for the booking of this registration. Each occurrence gets its amount due, the
-        earliest first, and this registration gets the remainder. Raises `Problem`."""
+        earliest first, then the transferred ones on its invoice, and this registration gets the remainder.
+        Raises `Problem`."""
         params = PayParams(registration.id, **asdict(payment))
         await self._run_job(key, registration, params, once)
 
@@ -195,22 +203,12 @@ class BookingActions:
             raise Problem("unknown_registration")
         if isinstance(params, DecideParams):
             return await self._decide_refund(context, registration, keep=params.keep)
-        occurrences = await self.dates.occurrences_of(registration)
+        payer = params.payer if isinstance(params, PayParams) else UNSET
+        order = await self.dates.order_occurrences(registration, payer or "")
+        occurrences = order.held
         if progress.parts is UNSET:
             if isinstance(params, PayParams):
-                parts = split_payment(
-                    occurrences,
-                    registration.id,
-                    params.amount_minor,
-                    undo=params.undo,
-                    payment=params.payment,
-                )
-                addressed_id = registration.id if params.identity else ""
-                progress.parts = [
-                    part for part in parts if part[1] or params.accept_less or part[0] == addressed_id
-                ]
-                refunds = params.amount_minor < 0 and not params.undo
-                progress.one_refund_mail = refunds and len(occurrences) > 1 and all_cancelled(occurrences)
+                _plan_payment(progress, params, order, registration)
             else:
                 await self._plan_cancellation(context, occurrences)
             return 0
@@ -224,16 +222,14 @@ class BookingActions:
         if self._mails is not None and progress.one_refund_mail:
             await self._mails.notify_refund(context.organizer, context.id, occurrences, -paid_minor)
         elif self._mails is not None and len(progress.parts) > 1 and not refunds:
-            occurrences = [
-                booked._replace(registration=updated.get(booked.registration.id, booked.registration))
-                for booked in occurrences
-            ]
-            mentioned = [booked for booked in occurrences if booked.registration.id in updated]
+            order = order.with_versions(updated)
+            mentioned = [booked for booked in order.held if booked.registration.id in updated]
             amounts = dict(progress.parts)  # the mail omits occurrences with a share of zero
             mentioned = [booked for booked in mentioned if amounts[booked.registration.id]] or mentioned
-            await self._mails.notify_paid_or_cancelled(
-                context.organizer, context.id, mentioned, paid_minor, total_amount_due(occurrences)
-            )
+            if mentioned:
+                await self._mails.notify_paid_or_cancelled(
+                    context.organizer, context.id, mentioned, paid_minor, order.due_minor
+                )
         return None
 
     async def _plan_cancellation(self, context: _Context, occurrences: Sequence[BookedOccurrence]) -> None:
@@ -365,16 +361,55 @@ class BookingActions:
         return settled
 
 
+def _plan_payment(
+    progress: BookingProgress, params: PayParams, order: OrderOccurrences, addressed: Registration
+) -> None:
+    """Store each registration's share in the job's progress."""
+    transferred = _transferred_shares(params, order, addressed)
+    rest_minor = params.amount_minor - sum(transferred.values())
+    occurrences = [*order.held, *order.transferred] if params.payment else order.held
+    parts = dict(split_payment(occurrences, addressed, rest_minor, undo=params.undo, payment=params.payment))
+    for registration_id, share_minor in transferred.items():
+        parts[registration_id] = parts.get(registration_id, 0) + share_minor
+    required = addressed.id if params.identity else ""
+    progress.parts = [part for part in parts.items() if part[1] or params.accept_less or part[0] == required]
+    held = {booked.registration.id for booked in order.held}
+    progress.payers = {
+        registration_id: order.order for registration_id in parts if registration_id not in held
+    }
+    refunds = params.amount_minor < 0 and not params.undo
+    progress.one_refund_mail = refunds and len(order.held) > 1 and all_cancelled(order.held)
+
+
+def _transferred_shares(
+    params: PayParams, order: OrderOccurrences, addressed: Registration
+) -> dict[str, int]:
+    """The buyer's own tickets are paid before transferred ones, except those of the addressed occurrence,
+    whose page asks for them. The door collects only for the buyer's own."""
+    if params.amount_minor < 0 or params.source is MoneySource.AT_DOOR:
+        return {}
+    due = order.transferred_due()
+    here = {booked.registration.id for booked in order.transferred if booked.event.id == addressed.event}
+    claims = [*due.items(), ("", total_amount_due(order.held))]
+    claims.sort(key=lambda claim: (claim[0] not in here, bool(claim[0])))
+    shares = dict(in_turn(params.amount_minor, claims))
+    return {registration_id: shares.get(registration_id, 0) for registration_id in due}
+
+
 def _share_command(
     context: _Context, params: PayParams, registration: Registration, amount_minor: int
 ) -> RecordPayment | RecordRefund | ReversePayment:
-    """The command for one registration's share. The shares of a payment have the same payment id."""
+    """The command for one registration's share. The shares of a payment have the same payment id. Another
+    holder gets a mail of their own, and what they owe themselves is not waived."""
     whose, is_shared = (registration.id, registration.person), len(context.progress.parts or ()) > 1
     if amount_minor >= 0:
+        payer = context.progress.payers.get(registration.id, UNSET)
+        charges = registration.account.charges if payer and registration.account else ()
+        waives = params.accept_less and all(charge.order == payer for charge in charges)
         return RecordPayment(
-            *whose, amount_minor, params.reference, params.source, params.accept_less or UNSET,
-            moved=is_shared or UNSET, day=params.day or UNSET,
-            payment=payment_id(params.identity or context.id),
+            *whose, amount_minor, params.reference, params.source, waives or UNSET,
+            moved=(is_shared and not payer) or UNSET, day=params.day or UNSET,
+            payment=payment_id(params.identity or context.id), payer=payer,
         )  # fmt: skip
     if params.undo:
         return ReversePayment(
@@ -407,7 +442,7 @@ def all_cancelled(occurrences: Sequence[BookedOccurrence]) -> bool:
 
 def split_payment(
     occurrences: Sequence[BookedOccurrence],
-    first: str,
+    first: Registration,
     amount_minor: int,
     *,
     undo: bool,
@@ -415,20 +450,16 @@ def split_payment(
 ) -> list[tuple[str, int]]:
     """Split a payment or refund into (registration id, amount) pairs that add up to the whole amount. The
     registration `first` comes first and gets the remainder."""
-    currency = (
-        next(booked.registration for booked in occurrences if booked.registration.id == first)
-        .seats[0]
-        .currency
-    )
+    currency = first.seats[0].currency
     occurrences = [booked for booked in occurrences if booked.registration.seats[0].currency == currency]
-    parts, remaining_minor = {first: 0}, abs(amount_minor)
+    parts, remaining_minor = {first.id: 0}, abs(amount_minor)
     if amount_minor > 0 and all_cancelled(occurrences):  # a late payment covers the cancellation fees first
         unpaid = [(booked, _never_paid_minor(booked)) for booked in occurrences]
         rounds = [[(booked, minor[index]) for booked, minor in unpaid] for index in (0, 1)]
     elif amount_minor >= 0:
         rounds = [[(booked, booked.due_minor if booked.is_active else 0) for booked in occurrences]]
     elif payment:
-        ordered = sorted(occurrences, key=lambda booked: booked.registration.id != first)
+        ordered = sorted(occurrences, key=lambda booked: booked.registration.id != first.id)
         rounds = [[(booked, _reversible_minor(booked, payment)) for booked in ordered]]
     elif undo:
         rounds = [[(booked, total_reversible_cash([booked])) for booked in reversed(occurrences)]]
@@ -445,7 +476,7 @@ def split_payment(
             if part_minor or (amount_minor >= 0 and cap_minor > 0):
                 parts[registration_id] = parts.get(registration_id, 0) + part_minor
             remaining_minor -= part_minor
-    parts[first] += remaining_minor
+    parts[first.id] += remaining_minor
     sign = 1 if amount_minor >= 0 else -1
     return [(registration_id, sign * part) for registration_id, part in parts.items()]
 

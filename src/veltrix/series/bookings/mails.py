@@ -14,6 +14,7 @@ from veltrix.commands.booked_occurrences import (
     BookedOccurrence,
     booking_statement,
     is_same_person,
+    total_amount_due,
     without_cancelled_events,
 )
 from veltrix.commands.event_cache import EventCache
@@ -190,7 +191,7 @@ class BookingMails:
         return BookingDetails(
             venues=_venues(booked, language),
             pay_at_door=PaymentMethod.AT_DOOR in methods,
-            bank_transfer=bank_transfer_view(occurrences, language, now_ms),
+            bank_transfer=bank_transfer_view(occurrences, total_amount_due(occurrences), language, now_ms),
             refund_terms=[entry for entry in terms if entry.text],
         )
 

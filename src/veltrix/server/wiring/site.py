@@ -45,7 +45,13 @@ def site_handlers(base: Foundation, features: Features, pages: Pages) -> list[ob
     """The pages that need no notification."""
     refunds = RefundStatus(base.stores.payments, base.booked_occurrences)
     rebooking = RebookingPart(
-        base.ports.vault, base.signer, base.event_cache, pages, features.series.rebooking, refunds
+        base.ports.vault,
+        base.signer,
+        base.event_cache,
+        pages,
+        features.series.rebooking,
+        refunds,
+        base.booked_occurrences,
     )
     friends = BouncedAttendeesSection(base.ports.vault, base.mail_reach)
     passes = _pass_part(base, features, pages)

@@ -44,6 +44,7 @@ class PaymentView(NamedTuple):
     is_fee: bool
     fee_part: str
     paid: str
+    paid_by_others: str
     refunded: str
     due: str
     refund: str
@@ -63,7 +64,7 @@ def payment_view(
     statement: Statement, zone: str, language: str, *, awaits_decision: bool
 ) -> PaymentView | None:
     """None if nothing is or was to be paid. `awaits_decision`: the reader paid for a cancelled event."""
-    if not statement.total_minor and not statement.payments:
+    if not statement.total_minor and not statement.payments and not statement.own_minor:
         return None
 
     def formatted(amount_minor: int) -> str:
@@ -80,7 +81,8 @@ def payment_view(
         formatted(statement.total_minor),
         is_fee,
         "" if is_fee else formatted(statement.fee_minor),
-        formatted(statement.received_minor),
+        formatted(statement.own_minor),
+        formatted(statement.others_minor),
         formatted(statement.refunded_minor),
         formatted(statement.due_minor),
         formatted(refunds.total()),
@@ -92,16 +94,16 @@ def payment_view(
 
 
 def bank_transfer_view(
-    spec: EventSpec, registration: Registration, deadline_ms: int | None, language: str
+    spec: EventSpec, registration: Registration, order: str, deadline_ms: int | None, language: str
 ) -> BankTransferView | None:
-    """How to pay with this registration's reference; None if the event takes no bank transfers."""
+    """How to pay with this order's reference; None if the event takes no bank transfers."""
     account = None if spec.payment is None else spec.payment.transfer
     if account is None:
         return None
     return BankTransferView(
         account,
         format_iban(account.iban),
-        payment_reference(registration),
+        payment_reference(registration, order),
         "" if deadline_ms is None else format_instant(deadline_ms, spec.time_zone, language),
         "" if account.instructions is None else account.instructions.best(language),
     )
@@ -109,12 +111,14 @@ def bank_transfer_view(
 
 class CancellationPreview(NamedTuple):
     """What cancelling some seats adds to the holder's refunds (by method) and fees. `is_undecided`: the
-    organizer decides about their money. `concerns_others`: a previous holder's money may be refunded."""
+    organizer decides about their money. `concerns_others`: a previous holder's money may be refunded.
+    `has_paid`: the holder has paid something themselves."""
 
     refunds: Counter[str]
     fee_minor: int
     is_undecided: bool
     concerns_others: bool
+    has_paid: bool
 
     @property
     def refunds_anything(self) -> bool:
@@ -132,6 +136,7 @@ def preview_cancellation(
         after.fee_minor - before.fee_minor,
         after.undecided_minor > before.undecided_minor,
         statement_of(event, cancelled).refundable_minor - after.refundable_minor > others_before_minor,
+        before.own_minor > 0,
     )
 
 
@@ -149,7 +154,7 @@ def describe_cancellation(
         if preview.fee_minor > 0:
             sentences.append(text["back_kept"].format(amount=amount(preview.fee_minor, currency, language)))
     if preview.concerns_others:
-        sentences.append(text["back_rest_to_payer" if sentences else "back_to_payer"])
+        sentences.append(text["back_rest_to_payer" if sentences or preview.has_paid else "back_to_payer"])
     return " ".join(sentences) or text["back_nothing"]
 
 

@@ -18,6 +18,7 @@ from veltrix.domain.codes import find_code
 from veltrix.domain.credentials import Signer
 from veltrix.domain.currencies import SEPA_CURRENCY
 from veltrix.domain.event import Event, EventStatus, QuestionKind, QuestionScope, Window
+from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.refunds import may_return
 from veltrix.domain.passes import is_late, visit_returns_until_ms
 from veltrix.domain.registration import (
@@ -171,6 +172,8 @@ class RegistrationViewBuilder:
         """The event's free seats, if add-ons can still be added."""
         self.refund_ibans: list[str] = []
         """The masked account to which a refund by bank transfer goes, if it is known."""
+        self.holds_pass = False
+        """Whether the holder has the pass that this occurrence was booked with."""
         self.accepts_real_payments = True
         """Whether the organizer can take real online payments, as opposed to practice mode."""
         self.refundable_after_chargeback_minor: int | None = None
@@ -232,7 +235,7 @@ class RegistrationViewBuilder:
     def _visit_deadline_text(self) -> str:
         """Until when cancelling returns the visit to the pass that paid for this occurrence."""
         spec = self._event.spec
-        if self._registration.visit is UNSET:
+        if not self.holds_pass:
             return ""
         until_ms = visit_returns_until_ms(spec, self._registration)
         if until_ms <= self._now_ms:
@@ -243,7 +246,7 @@ class RegistrationViewBuilder:
     def _refund_preview(self, seats: Sequence[Seat]) -> str:
         """Describe the refund if these seats are cancelled now: amount, method, fee and recipient."""
         registration, text = self._registration, self._text
-        if registration.visit is not UNSET:
+        if self.holds_pass:
             late = is_late(self._event.spec, registration, self._now_ms)
             return text["card_visit_lost" if late else "card_visit_back"]
         is_cancellable = self._can_change and all(seat.active for seat in seats)
@@ -487,10 +490,12 @@ class RegistrationViewBuilder:
         is_payable_online = self.accepts_real_payments or registration.is_practice or not is_real
         transfer = None
         if owes and payment.method is PaymentMethod.TRANSFER:
-            transfer = bank_transfer_view(spec, registration, registration.hold_deadline_ms, language)
+            transfer = bank_transfer_view(
+                spec, registration, order_of(registration), registration.hold_deadline_ms, language
+            )
         is_over = self._now_ms >= spec.ends_ms() or self._event.status is EventStatus.ENDED
         starts = [occurrence.event.spec.starts_local for occurrence in self.summed_occurrences]
-        to_payer = "back_rest_to_payer" if paid_by_holder else "back_to_payer"
+        to_payer = "back_rest_to_payer" if statement.own_minor else "back_to_payer"
         return view._replace(
             transfer=transfer,
             to_payer=self._text[to_payer] if any(line.by_previous_holder for line in open_lines) else "",

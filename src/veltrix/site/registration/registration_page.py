@@ -115,6 +115,7 @@ class RegistrationViewLoader:
             ahead,
         )
         viewer.summed_occurrences = await self._booked_occurrences.cancelled_with(registration)
+        viewer.holds_pass = await self._booked_occurrences.holds_pass(registration)
         viewer.accepts_real_payments = await self._online_sales.accepts_real_payments(event)
         viewer.refundable_after_chargeback_minor = await self._refunds.refundable_after_chargeback_minor(
             subject

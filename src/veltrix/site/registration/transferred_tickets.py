@@ -12,12 +12,12 @@ from veltrix.commands.booked_occurrences import BookingLookup
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
 from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.money.orders import transferred_registration_ids
 from veltrix.domain.registration import Registration
 from veltrix.domain.rules.bridge.accounts import is_first_buyer, previous_order
 from veltrix.domain.statement import orders_statement
 from veltrix.ports.queries import Queries
 from veltrix.registrations.actions import RegistrationAccess
-from veltrix.registrations.transfers import transferred_registration_ids
 from veltrix.site.common.payment_view import PaymentView, bank_transfer_view, payment_view
 
 
@@ -90,4 +90,5 @@ def transferred_view(
     if view is None or not view.due:
         return view
     deadline_ms = min(filter(None, (part.registration.hold_deadline_ms for part in parts)), default=None)
-    return view._replace(transfer=bank_transfer_view(spec, subject.registration, deadline_ms, language))
+    transfer = bank_transfer_view(spec, subject.registration, subject.order, deadline_ms, language)
+    return view._replace(transfer=transfer)

@@ -18,6 +18,7 @@ from msgspec import UNSET
 from veltrix.commands.booked_occurrences import (
     BookedOccurrence,
     BookingLookup,
+    OrderOccurrences,
     booking_statement,
     may_cancel_occurrence,
     refund_and_fee_if_cancelled,
@@ -317,19 +318,19 @@ class BookingPart:
         registration, language = subject.registration, self._pages.language(request)
         if subject.seat is not None:
             return None
-        occurrences = await self._booked_occurrences.occurrences_of(registration)
-        if len(occurrences) == 1:
+        order = await self._booked_occurrences.order_occurrences(registration)
+        occurrences = order.held
+        if len(occurrences) == 1 and not order.transferred_due():
             return None
         signer, active = self._signer, [occurrence for occurrence in occurrences if occurrence.is_active]
         now_ms = self._clock.now_ms()
         cancellable = [occurrence for occurrence in active if may_cancel_occurrence(occurrence, now_ms)]
+        others = [occurrence for occurrence in occurrences if occurrence.registration.id != registration.id]
         other_links = [
-            self._occurrence_link(occurrence, language)
-            for occurrence in occurrences
-            if occurrence.registration.status in ACTIVE and occurrence.registration.id != registration.id
+            self._occurrence_link(other, language) for other in others if other.registration.status in ACTIVE
         ]
         total, due, refund, fee = await self._format_amounts(
-            occurrences, cancellable, registration.seats[0].currency, language, now_ms
+            order, cancellable, registration.seats[0].currency, language, now_ms
         )
         is_course = len(active) > 1 and not await self._series_reader.is_sold_individually(
             subject.entry.event
@@ -348,14 +349,10 @@ class BookingPart:
             terms = occurrence_refund_terms(this, first, now_ms, language)
         cancellable_times = cancellable_times if len(cancellable_times) > 1 else []
         payer = registration if current.is_active or not active else active[0].registration
-        online = await self._pay_button(payer, occurrences, language)
-        transfer = bank_transfer_view(occurrences, language, now_ms)
+        online = await self._pay_button(payer, order, language)
+        transfer = bank_transfer_view(occurrences, order.due_minor, language, now_ms)
         moved = may_return_moved(current.event.spec, registration, now_ms)  # it can be cancelled alone
-        others_stay = all(
-            occurrence.is_active
-            for occurrence in occurrences
-            if occurrence.registration.id != registration.id
-        )
+        others_stay = all(other.is_active for other in others)
         return BookingSectionView(
             other_links,
             total,
@@ -375,7 +372,7 @@ class BookingPart:
 
     async def _format_amounts(
         self,
-        occurrences: Sequence[BookedOccurrence],
+        order: OrderOccurrences,
         cancellable: Sequence[BookedOccurrence],
         currency: str,
         language: str,
@@ -383,8 +380,8 @@ class BookingPart:
     ) -> list[str]:
         """The total, the amount due, and the refund and fee for `cancellable`; each is empty if zero."""
         sums = (
-            booking_statement(occurrence for occurrence in occurrences if occurrence.is_active).total_minor,
-            total_amount_due(occurrences),
+            order.total_minor,
+            order.due_minor,
             *refund_and_fee_if_cancelled(
                 cancellable, await self._booked_occurrences.cancellation_fees(cancellable, now_ms), now_ms
             ),
@@ -421,11 +418,10 @@ class BookingPart:
             [(name, amount(minor, statement.currency, language)) for name, minor in sums.items() if minor],
         )
 
-    async def _pay_button(
-        self, payer: Registration, occurrences: Sequence[BookedOccurrence], language: str
-    ) -> str:
+    async def _pay_button(self, payer: Registration, order: OrderOccurrences, language: str) -> str:
         """The button's label: the amount and number of occurrences that one online payment covers. Empty
         if nothing can be paid online."""
+        occurrences, transferred = order.held, dict[str, int]()
         payable = [
             occurrence
             for occurrence in occurrences
@@ -434,13 +430,14 @@ class BookingPart:
         if not is_incomplete(payer):
             unpaid = await self._purchases.unpaid(payer, occurrences)
             payable = [occurrence for occurrence in occurrences if occurrence.registration in unpaid]
+            transferred = order.transferred_due()
         if not payable:
             return ""
-        due = amount(total_amount_due(payable), payer.seats[0].currency, language)
+        others = [occurrence for occurrence in order.transferred if occurrence.registration.id in transferred]
+        count = len({occurrence.event.id for occurrence in (*payable, *others)})
+        due = amount(total_amount_due(payable) + sum(transferred.values()), payer.seats[0].currency, language)
         words = texts(language, "pages")
-        return str(
-            words["several_pay_now" if len(payable) > 1 else "pay_now"].format(amount=due, count=len(payable))
-        )
+        return str(words["several_pay_now" if count > 1 else "pay_now"].format(amount=due, count=count))
 
 
 class BookingPages:

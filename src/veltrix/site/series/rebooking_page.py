@@ -7,7 +7,7 @@ from typing import Any
 
 from msgspec import UNSET
 
-from veltrix.commands.booked_occurrences import is_same_person
+from veltrix.commands.booked_occurrences import BookingLookup, is_same_person
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain.commands import ReturnMoney
@@ -43,8 +43,10 @@ class RebookingPart:
         pages: Pages,
         rebookings: Rebookings,
         refunds: RefundStatus,
+        bookings: BookingLookup,
     ) -> None:
         self._vault = vault
+        self._bookings = bookings
         self._signer = signer
         self._event_cache = event_cache
         self._pages = pages
@@ -107,7 +109,9 @@ class RebookingPart:
             registration, subject.entry.event
         ):
             return ""
-        return str(words["date_by_card" if is_visit else "date_practice"])
+        if not is_visit:
+            return str(words["date_practice"])
+        return str(words["date_by_card" if await self._bookings.holds_pass(registration) else "date_not"])
 
     async def _replacement(self, request: HttpRequest, subject: RegistrationAccess) -> tuple[str, str] | None:
         """The start time and link of the registration that replaced this one."""

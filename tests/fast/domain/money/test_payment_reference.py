@@ -6,14 +6,18 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from veltrix.domain import limits
 from veltrix.domain.event import BankTransfer
+from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.payment_reference import (
     find_payment_references,
+    payer_named_in,
     payment_reference,
+    payment_references,
     read_payment_reference,
     transfer_code,
 )
-from veltrix.domain.registration import EncryptedPayload, Registration, RegistrationStatus, Seat
+from veltrix.domain.registration import EncryptedPayload, FormerHolder, Registration, RegistrationStatus, Seat
 
 EVENT = "evt_" + "0" * 32
 OTHER = "evt_" + "1" * 32
@@ -39,6 +43,21 @@ def test_a_reference_leads_back_to_its_ticket(number):
     for typed in (made, made.lower(), made.replace("-", ""), f" {made.replace('-', ' – ')} "):
         assert read_payment_reference(typed, EVENT) == number
     assert read_payment_reference(made, OTHER) is None
+
+
+@given(st.integers(1, 10**7), st.integers(1, limits.FORMER_HOLDERS_MAX))
+def test_each_holder_has_a_reference_that_names_their_order(number, transfers):
+    """The first one keeps theirs, and no reference is read as another, whatever follows it."""
+    box = EncryptedPayload("key", "cmd", 1, b"")
+    seats = (Seat(number, "std", 4900, "EUR"),)
+    registration = Registration("reg_" + "a" * 32, EVENT, 1, RegistrationStatus.HELD, "p", box, seats, 0, 0)
+    registration.former_holders = tuple(
+        FormerHolder(f"ord_{at}", at + 1, "p", box) for at in range(transfers)
+    )
+    references = payment_references(registration)
+    assert (references[0], references[-1]) == (reference(number), payment_reference(registration))
+    orders = [*(former.order for former in registration.former_holders), order_of(registration)]
+    assert [payer_named_in(f"{text} Ada", registration) for text in references[1:]] == orders[1:]
 
 
 def test_references_stay_the_same():

@@ -229,7 +229,7 @@ async def test_a_refund_stays_the_payers_when_all_tickets_are_transferred():
     ],
 )
 async def test_a_transfer_that_is_not_due_is_refunded_to_its_sender(iban, account_holder, payer):
-    """Its account or name tells which holder sent it. Without either, it is from the one who has paid."""
+    """Without a reference, its account or name tells which holder sent it, or else who has paid before."""
     async with a_house() as house:
         office = await an_office(house)
         ada = await office.paid("Ada", IBAN)
@@ -237,7 +237,7 @@ async def test_a_transfer_that_is_not_due_is_refunded_to_its_sender(iban, accoun
         await house.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json=body)
         bo = await link_of(house, ada)
         await enter(house, bo, OTHER)
-        await office.import_transfer(ada, iban, 10, account_holder)
+        await office.import_transfer(ada | {"payment": {"reference": "tickets"}}, iban, 10, account_holder)
         assert await office.owed() == [(payer, 1000, iban, None)]
         assert (f"… {iban[-4:]}" in (await house.public.get(f"/r/{bo}")).text) == (payer == "Bo")
 

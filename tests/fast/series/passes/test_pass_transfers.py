@@ -2,11 +2,12 @@
 
 import pytest
 
+from tests.support.console.browsing import mails
 from tests.support.house import a_house, person
 from tests.support.payments.shop import came, eventually
 from tests.support.series.date_changes import link_of, registration
 from tests.support.series.passes import a_card, a_sale, act, book
-from tests.support.series.series import dates
+from tests.support.series.series import dates, settled
 from veltrix.domain.commands import Cancel
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.identifiers import received_id
@@ -103,3 +104,29 @@ async def test_the_new_holder_withdraws_and_the_visits_of_the_previous_one_end()
         ticket = (await registration(house, visit))["id"]
         assert (await act(house, await link_of(house, await transfer(house, link)), "withdraw")).is_success
         await came(house, ticket, "cancelled")
+
+
+@pytest.mark.parametrize("whole", [False, True])
+async def test_the_previous_holder_is_not_promised_the_visit_back(whole):
+    """It returns to the pass, which is the new holder's."""
+    async with a_house() as house:
+        link, visit, events = await used_pass(house)
+        promises = ("the visit is yours again", "comes back to your card", "on the page of your card")
+
+        async def promised(ticket):
+            page = (await house.public.get(f"/r/{ticket}")).text
+            return [promise for promise in promises if promise in page]
+
+        assert await promised(visit)
+        bobs = await link_of(house, await transfer(house, link, whole=whole))
+        assert not await promised(visit)
+        assert await promised((await book(house, bobs, events[1])).json()["link"])
+        series = (await house.ledger.event(events[0])).event.spec.series.id
+        change = {"event": events[0], "what": "cancel"}
+        assert (await house.organizer.post(f"/v1/series/{series}/changes", json=change)).is_success
+        await settled(house, series)
+        texts = {mail["to"]: mail.get_body(("plain",)).get_content() for _, mail in mails(house)}
+        assert {to: "back to your card" in text for to, text in texts.items()} == {
+            "ada@example.org": False,
+            "bob@example.org": True,
+        }

@@ -1,0 +1,91 @@
+"""Each holder of a registration has a payment reference of their own, which says who has paid."""
+
+import pytest
+
+from tests.support.house import person
+from tests.support.payments.questions import Treasurer
+from tests.support.payments.refund_files import IBAN, OTHER, Office
+from tests.support.payments.transfers import TERMS, paid_by_transfer
+from tests.support.series.course_transfers import a_school, reference_on
+from tests.support.series.courses import sums
+
+BUYER = {"name": "Ada", "street": "1 Road", "postal_code": "10115", "city": "Berlin", "country": "DE"}
+
+
+async def transferred(house, *, invoiced, paid_minor=0):
+    """Ada's registration is transferred to Bo: the office, the registration as it was, and their pages."""
+    office = Office(house, await house.open_event(**TERMS))
+    ada = await paid_by_transfer(house, office.event, "Ada")
+    path = f"/v1/registrations/{ada['id']}"
+    if paid_minor:
+        await office.pay(ada, paid_minor)
+    if invoiced:
+        assert (await house.organizer.post(f"{path}/invoices", json={"buyer": BUYER})).is_success
+    assert (
+        await house.organizer.post(f"{path}/transfer", json={"contact": person("Bo")["contact"]})
+    ).is_success
+    return office, ada, f"/r/{house.signer.order_link(ada['id'], 1)}", f"/r/{house.signer.link(ada['id'], 2)}"
+
+
+async def page(house, path):
+    response = await house.public.get(path)
+    assert response.status_code == 200
+    return response.text
+
+
+@pytest.mark.parametrize("invoiced", [False, True])
+@pytest.mark.parametrize("payer", ["Ada", "Bo"])
+@pytest.mark.parametrize("euros", [25, 30])
+async def test_a_bank_transfer_is_from_whoever_was_shown_its_reference(invoiced, payer, euros):
+    """Although the account has the other's name, and also if the organizer is asked about the amount."""
+    async with a_school() as house:
+        office, ada, adas_page, bos_page = await transferred(house, invoiced=invoiced)
+        references = {"Ada": ada["payment"]["reference"], "Bo": reference_on(await page(house, bos_page))}
+        assert references["Ada"] != references["Bo"]
+        if invoiced:
+            assert reference_on(await page(house, adas_page)) == references["Ada"]
+        other, treasurer = "Bo" if payer == "Ada" else "Ada", Treasurer(house)
+        await treasurer.results(f"2031-01-02,{euros}.00,{other},{IBAN},{references[payer]}")
+        for question in await treasurer.questions():
+            assert (await treasurer.answer(question)).is_success
+        await office.refund(ada)
+        assert await office.owed() == [(payer, euros * 100, IBAN, None)]
+        shown = [f"… {IBAN[-4:]}" in await page(house, path) for path in (adas_page, bos_page)]
+        assert shown == [payer == "Ada", payer == "Bo"]
+
+
+async def test_a_reference_that_the_organizer_types_names_the_payer():
+    """Although the new holder owes the money."""
+    async with a_school() as house:
+        office, ada, _, _ = await transferred(house, invoiced=False)
+        body = {"amount_minor": 2500, "source": "transfer", "reference": ada["payment"]["reference"].lower()}
+        assert (await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=body)).is_success
+        await office.refund(ada)
+        assert [name for name, *_ in await office.owed()] == ["Ada"]
+
+
+async def test_a_reference_that_old_rules_showed_to_both_names_nobody():
+    """It stays the same after the update, and a later holder gets another."""
+    async with a_school(rules_version=10) as house:
+        office, ada, _, bos_page = await transferred(house, invoiced=False)
+        await house.pause()
+        house._rules_version = 11
+        await house.decide()
+        await house.adopted()
+        assert reference_on(await page(house, bos_page)) == ada["payment"]["reference"]
+        await office.import_transfer(ada, OTHER, 25, "Bo")
+        await office.refund(ada)
+        assert await office.owed() == [("Bo", 2500, OTHER, None)]
+
+
+@pytest.mark.parametrize("invoiced", [False, True])
+async def test_each_holder_reads_what_they_paid_themselves(invoiced):
+    """What the other has paid is a sum of its own, if it lowers the reader's debt."""
+    async with a_school() as house:
+        office, _, adas_page, bos_page = await transferred(house, invoiced=invoiced, paid_minor=1000)
+        bo = {"payment": {"reference": reference_on(await page(house, bos_page))}}
+        await office.import_transfer(bo, OTHER, 5, "Bo")
+        adas, bos = sums(await page(house, adas_page)), sums(await page(house, bos_page))
+        assert (bos["Paid"], bos["Paid by others"], bos["To pay"]) == ("€5.00", "€10.00", "€10.00")
+        assert (adas["Paid"], adas.get("Paid by others")) == ("€10.00", "€5.00" if invoiced else None)
+        assert "Somebody else paid for this ticket" not in await page(house, bos_page)
