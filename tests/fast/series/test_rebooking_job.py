@@ -14,7 +14,7 @@ from veltrix.domain.identifiers import received_id
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.series.occurrence_generator import series_api_key
 from veltrix.series.rebooking.job import RebookingJob
-from veltrix.series.rebooking.rebooking_legacy import LegacyParams
+from veltrix.series.rebooking.rebooking_legacy import LegacyParams, LegacyRebookingJob
 from veltrix.series.rebooking.replacement import Replacements
 from veltrix.web.problems import Problem
 
@@ -186,6 +186,23 @@ async def test_a_job_of_release_0_7_is_finished_under_the_current_rules():
             ("cancelled", 0, 0),
             ("confirmed", 2500, 2500),
         )
+
+
+async def test_under_rules_10_a_ticket_that_is_transferred_after_its_money_has_left_is_cancelled(monkeypatch):
+    """Its seat is already at the new occurrence."""
+    async with a_house(rules_version=10) as house:
+        link, path, events = await paid_ticket(house, 2)
+        move = LegacyRebookingJob._move_payments
+
+        async def transfer_afterwards(*arguments):
+            await move(*arguments)
+            assert (await house.organizer.post(f"{path}/transfer", json=BOB | {"seat": 2})).is_success
+
+        monkeypatch.setattr(LegacyRebookingJob, "_move_payments", transfer_afterwards)
+        new = (await rebook(house, link, events[1])).json()["link"]
+        ticket = await house.organizer.get(f"/v1/registrations/{received_id(path.rpartition('/')[2], 2)}")
+        assert await sums(house, new) == ("confirmed", 5000, 5000)
+        assert ticket.json()["registration"]["status"] == "cancelled"
 
 
 async def test_money_in_a_refund_file_does_not_pay_for_another_occurrence():

@@ -118,11 +118,14 @@ class Replacements:
 
     async def load(self, registration_id: str) -> Registration:
         """The latest version of a registration that exists. Raises `Problem` so that the step is retried."""
-        await self._ports.queries.barrier()
-        registration = await self._ports.queries.registration(registration_id)
+        registration = await self.find(registration_id)
         if registration is None:
             raise Problem("overloaded")
         return registration
+
+    async def find(self, registration_id: str) -> Registration | None:
+        await self._ports.queries.barrier()
+        return await self._ports.queries.registration(registration_id)
 
     async def add_to_booking(self, organizer: str, old: Registration, new: Registration) -> None:
         """Let the new registration lead to the rest of the old one's booking, if its buyer is rebooking."""
