@@ -27,7 +27,7 @@ _DOCUMENTS: Final = {
 }  # fmt: skip
 _MONEY: Final = {
     "date": _DAY, "event": _TEXT, "who": _TEXT, "number": _TEXT, "source": _TEXT, "reference": _TEXT,
-    "kind": _TEXT, "currency": _TEXT, "amount": _PRICE,
+    "currency": _TEXT, "amount": _PRICE,
 }  # fmt: skip
 _TAXES: Final = {
     "what": _TEXT, "currency": _TEXT, "rate": ColumnType.NUMBER, "net": _PRICE, "tax": _PRICE,
@@ -107,7 +107,6 @@ def _cash_row(report: MonthlyReport, line: CashLine, language: str) -> list[Any]
         ", ".join(report.invoice_names(line.orders)),
         words["sources"][line.entry.source],
         line.details.own_reference if is_internal else reference,
-        texts(language, "invoices")["books"][f"kind_{line.entry.kind}"],
         line.row.currency,
         line.amount_minor,
     ]

@@ -22,8 +22,8 @@ async def test_a_row_has_payer_reference_and_kind():
         _, payments, *_ = await workbook_rows(house, "2031-01")
         reference = ada["payment"]["reference"]
         assert [(row[2], *row[5:]) for row in payments] == [
-            ("Her Mother", reference, "Payment", "EUR", 25),
-            ("Her Mother", reference, "Refund", "EUR", -25),
+            ("Her Mother", reference, "EUR", 25),
+            ("Her Mother", reference, "EUR", -25),
         ]
 
 

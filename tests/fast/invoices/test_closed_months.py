@@ -262,8 +262,7 @@ async def test_every_cell_of_a_closed_month_stays(rules):
         await treasurer.post(dan, "cancel")
         assert await treasurer.books(FEBRUARY) == february
         (reversal,) = (await treasurer.books(MARCH)).payments
-        assert [reversal[column] for column in (1, 2, 5, 8)] == ["Ball", "Cleo", "receipt 7", -40]
-        assert reversal[6] == "Payment reversed"
+        assert [reversal[column] for column in (1, 2, 5, 7)] == ["Ball", "Cleo", "receipt 7", -40]
 
 
 async def test_an_erased_payer_has_no_name_in_a_closed_month():
