@@ -161,14 +161,40 @@ async def pay_by_bank(player: Player, choose: Chooser):
     row = BankTransfer(payer, name, payer.accounts[shared], player.transport.now().date(), amount_minor, text)
     # A row that is like an earlier one in everything is a new transfer only if the statement has both.
     overlapping = choose.chance(4) or row in bank.incoming
-    bank.incoming.append(row)
     player.world.paid_for[reference] = registration.id
     account = "a shared" if shared else "their own"
     player.say(
         f"{actor} transfers {euros(amount_minor)} from {account} account{' (full statement)' * overlapping}."
     )
+    await _import_transfer(player, registration.event.id, row, overlapping=overlapping)
+
+
+async def pay_after_transfer(player: Player, choose: Chooser):
+    """A previous holder pays with the reference that they had, from an account in another name: all that is
+    unpaid of their order, or else what they were asked for."""
+    payer, asked = choose(player.world.asked.items(), lambda option: option[0])
+    del player.world.asked[payer]
+    journal = {row["order"] for row in player.snapshot.journal}
+    orders = [order for order, buyer in player.world.buyers.items() if buyer is payer and order in journal]
+    unpaid_minor = 0
+    for order in orders:
+        unpaid_minor += (await player.read(f"/v1/orders/{order}"))["due_minor"]
+    reference, amount_minor = asked["payment"]["reference"], unpaid_minor or asked["payment"]["due_minor"]
+    require(amount_minor > 0)
+    day, text = player.transport.now().date(), f"{reference} earlier tickets"
+    player.world.paid_for[reference] = asked["id"]
+    player.say(
+        f"{payer} transfers {euros(amount_minor)} with the reference from before they passed tickets on."
+    )
+    row = BankTransfer(payer, "Kim", payer.accounts[1], day, amount_minor, text)
+    await _import_transfer(player, asked["event"], row, overlapping=False)
+
+
+async def _import_transfer(player: Player, event: str, row: BankTransfer, *, overlapping: bool) -> None:
+    bank = player.world.bank
+    bank.incoming.append(row)
     statement = bank.statement(len(bank.incoming) if overlapping else 1)
-    report = await player.act(None, f"/v1/events/{registration.event.id}/payments", statement)
+    report = await player.act(None, f"/v1/events/{event}/payments", statement)
     result = report.json["payments"][-1]["result"] if report.ok else "refused"
     player.lines[-1] += f" [{result}]"
     if result == "refused":  # the organizer has the bank return it

@@ -64,7 +64,9 @@ THEMES = {
 }
 """Steps that meet in faults. A story has one theme, whose steps it draws more often."""
 THEME_FACTOR = 4
-ACTIONS = {action.__name__: action for action in WEIGHTS}
+LAST_STEP = money_steps.pay_after_transfer
+"""Ends every story in which it is possible."""
+ACTIONS = {action.__name__: action for action in (*WEIGHTS, LAST_STEP)}
 KINDS = ("event", "event", "series", "series", "series", "series", "course", "pass", "pass")
 DRAWS_MAX = 300
 LATE_WORK_S = 30
@@ -138,6 +140,7 @@ def _draw(random: Random, story: Story) -> Iterator[tuple[Action, Chooser]]:
     for action in random.choices(list(WEIGHTS), weights, k=DRAWS_MAX):
         if len(story.steps) < length:
             yield action, Chooser(random)
+    yield LAST_STEP, Chooser(random)
 
 
 async def _play_step(player: Player, story: Story, action: Action, choose: Chooser) -> None:

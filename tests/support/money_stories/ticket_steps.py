@@ -188,6 +188,8 @@ async def transfer(player: Player, choose: Chooser):
     elif (offer := await player.act(actor.person, f"{actor.path}/offers", {"seat": ticket["number"]})).ok:
         await player.act(new_holder, f"/v1/offers/{offer.json['offer']}/accept", body)
 
+    if registration.payable:
+        player.world.asked[registration.holder] = registration.data
     snapshot = await player.observe()
     violations = list(position_is_unchanged("passing on", before, money_position(snapshot, purchase)))
     is_charged = any(row["registration"] == registration.id for row in snapshot.journal)

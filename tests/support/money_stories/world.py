@@ -155,7 +155,8 @@ class World:
     """`cards` has the payer of each completed Stripe session, and `open_pages` who has one before them.
     `compensations` are failed refunds that the organizer paid out in another way. `mistyped` are addresses
     that turned out to be a stranger's. `buyers` has, for each order, the first holder who was seen with it.
-    `paid_for` has the registration that each reference on a bank transfer was meant for."""
+    `paid_for` has the registration that each reference on a bank transfer was meant for. `asked` has the
+    registration that a person transferred before it was paid, as it was then."""
 
     stripe: StripeDouble
     domain: str
@@ -169,6 +170,7 @@ class World:
     mistyped: set[str] = field(default_factory=set)
     buyers: dict[str, Person] = field(default_factory=dict)
     paid_for: dict[str, str] = field(default_factory=dict)
+    asked: dict[Person, dict] = field(default_factory=dict)
 
     @property
     def people(self) -> list[Person]:
