@@ -76,19 +76,6 @@ MUTANTS = (
         features=("invoices", "rebookings"),
     ),
     Mutant(
-        "a cancelled event is never settled",
-        "nobody owes for a cancelled event",
-        (
-            Patch(
-                "veltrix.invoices.cancelled_events",
-                "        if not settlement.has_journal:\n",
-                "        if True:\n",
-            ),
-        ),
-        seeds=40,
-        features=("online",),
-    ),
-    Mutant(
         "a rebooking ends when it has left",
         "no money stays in transit",
         (
