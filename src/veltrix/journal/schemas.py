@@ -7,9 +7,9 @@ from collections.abc import Sequence
 import msgspec
 
 from veltrix.domain.account import MoneySource, Pot, RefundStatus
-from veltrix.domain.event import Event
+from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.journal import Charge, EntryKind
-from veltrix.domain.registration import Registration
+from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.statement import order_statement
 from veltrix.ports.journal import JournalRow
 from veltrix.schemas.registration_responses import format_timestamp
@@ -61,7 +61,7 @@ class JournalPage(msgspec.Struct):
 
 
 class OrderRegistrationOut(msgspec.Struct):
-    """A registration that has or had a part of an order."""
+    """A registration that has or had a part of an order. It is `cancelled` too if its event is."""
 
     id: str
     event: str
@@ -123,6 +123,11 @@ def journal_row_out(stored: JournalRow) -> JournalRowOut:
     )
 
 
+def _status(event: Event, registration: Registration) -> RegistrationStatus:
+    is_cancelled = event.status is EventStatus.CANCELLED and registration.status in ACTIVE
+    return RegistrationStatus.CANCELLED if is_cancelled else registration.status
+
+
 def order_out(order: str, registrations: Sequence[tuple[Event, Registration]]) -> OrderOut:
     statement = order_statement(order, registrations)
     return OrderOut(
@@ -137,7 +142,7 @@ def order_out(order: str, registrations: Sequence[tuple[Event, Registration]]) -
         sending_minor=statement.sending_minor,
         refunded_minor=statement.refunded_minor,
         registrations=[
-            OrderRegistrationOut(registration.id, event.id, registration.status)
+            OrderRegistrationOut(registration.id, event.id, _status(event, registration))
             for event, registration in registrations
         ],
         payments=[

@@ -48,6 +48,15 @@ async def test_an_order_has_its_sums_and_rows(rules):
         assert entry["entry"]["payment"] == order["payments"][0]["id"]
 
 
+async def test_an_order_shows_a_registration_for_a_cancelled_event_as_cancelled():
+    """It has no other field that says so."""
+    async with a_house() as house:
+        made = await bought(house, 2500)
+        assert (await house.organizer.post(f"/v1/events/{made['event']}/cancel")).is_success
+        order = (await house.organizer.get(f"/v1/orders/{made['order']}?consistency=strong")).json()
+        assert [registration["status"] for registration in order["registrations"]] == ["cancelled"]
+
+
 async def test_an_order_keeps_a_transferred_ticket():
     """It then spans two registrations, and its sums stay."""
     async with a_house() as house:
