@@ -4,8 +4,9 @@ A fact concerns the contact of its registration, and the attendees with their ow
 were registered with their own address, and those to whom a single ticket was transferred. Attendees whom the
 contact only named get no notices. A person who is contact and attendee gets the contact's notice.
 
-Money does not follow a transferred ticket: a refund concerns its payer, and an invoice its buyer. If
-that is a previous holder, they get the notice instead of the contact (`buyer_notices`).
+Money does not follow a transferred ticket: it concerns its payer, and an invoice its buyer. A previous holder
+gets one notice whenever the journal rows of a fact change what they have paid, are owed, have undecided or
+lose as a fee (`buyer_notices`). A cancelled event has no rows; its fan-out includes them.
 
 Refusals cause no notice, because the response already reported them. Neither do check-ins, because the person
 is present, nor the creation, opening, closing or end of an event.
@@ -13,7 +14,8 @@ is present, nor the creation, opening, closing or end of an event.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final, NamedTuple
@@ -90,6 +92,7 @@ class NoticeKind(StrEnum):
     TICKET_WITHDRAWN = "ticket_withdrawn"
     EVENT_CHANGED = "event_changed"
     EVENT_CANCELLED = "event_cancelled"
+    TRANSFERRED_EVENT_CANCELLED = "transferred_event_cancelled"
     REMINDER = "reminder"
     ADDON_CHOSEN = "addon_chosen"
     ADDON_PROMOTED = "addon_promoted"
@@ -97,6 +100,8 @@ class NoticeKind(StrEnum):
     PAYMENT_RECORDED = "payment_recorded"
     PAYMENT_TAKEN_BACK = "payment_taken_back"
     REFUND_OWED = "refund_owed"
+    REFUND_UNDECIDED = "refund_undecided"
+    REFUND_CANCELLED = "refund_cancelled"
     REFUNDED = "refunded"
     REFUND_FAILED = "refund_failed"
     MONEY_KEPT = "money_kept"
@@ -204,7 +209,7 @@ _BY_REASON: Final = {
 FOR_PAYER: Final = frozenset(
     {NoticeKind.REFUND_OWED, NoticeKind.REFUNDED, NoticeKind.REFUND_FAILED, NoticeKind.MONEY_KEPT}
 )
-_BOOKKEEPING: Final = frozenset({REFUND_PROGRESS, ACCOUNT_SETTLED, ERASURE})
+_OWED_POTS: Final = (Pot.OWED, Pot.SENDING)
 _HOLD_ENDED: Final = frozenset({FactKind.REGISTRATION_EXPIRED, FactKind.REGISTRATION_RELEASED})
 
 # For the same attendees: what happens to an add-on of their ticket.
@@ -252,39 +257,57 @@ def buyer_notices(fact: Fact) -> list[BuyerNotice]:
     ]
 
 
+def paying_previous_holders(registration: Registration) -> list[Buyer]:
+    """The previous holders who have paid for its present seats."""
+    account = registration.account
+    if account is UNSET or not account.buyers:
+        return []
+    seats = {seat.number for seat in registration.active_seats()}
+    payments = {funds.payment for funds in account.funds if funds.seat in seats}
+    payers = {payment.payer for payment in account.payments if payment.id in payments}
+    return [buyer for buyer in account.buyers if buyer.order in payers]
+
+
 def _kinds_by_payer(fact: Fact, registration: Registration, account: Account) -> dict[str, NoticeKind]:
     """What each payer is notified of. Refunds are read from the account, as practice has no entries."""
-    if fact.reason in _BOOKKEEPING:
-        return {}
     payers = {payment.id: refund_recipient(registration, account, payment) for payment in account.payments}
-    kinds = {
-        payers.get(entry.payment, entry.payer): kind
-        for entry in fact.entries
-        if (kind := _kind_of_entry(fact, entry))
-    }
+    entries = defaultdict[str, list[Entry]](list)
+    for entry in fact.entries:
+        entries[payers.get(entry.payment, entry.payer)].append(entry)
+    kinds = {payer: kind for payer, own in entries.items() if (kind := _kind_of_change(own))}
     if fact.reason in (REFUND, REFUND_FAILED) and account.refunds:
         kinds |= {payers[part.payment]: _BY_REASON[fact.reason] for part in account.refunds[-1].parts}
     return kinds
 
 
-def _kind_of_entry(fact: Fact, entry: Entry) -> NoticeKind | None:
-    """What a provider owes is not announced, because the refund follows at once."""
-    if entry.kind is EntryKind.REFUND:
-        return NoticeKind.REFUNDED
-    if entry.to_pot is Pot.OWED and entry.from_pot is not Pot.OWED:
-        return None if entry.source is MoneySource.PROVIDER else NoticeKind.REFUND_OWED
-    is_retained = entry.to_pot is Pot.FEE and fact.reason in (MONEY_KEPT, KEPT_TOGETHER)
-    return NoticeKind.MONEY_KEPT if is_retained else None
+def _kind_of_change(entries: Sequence[Entry]) -> NoticeKind | None:
+    """The most important net change of one payer's money; None if it only pays for other seats now.
+
+    What a provider owes is not announced, because the refund and its notice follow at once.
+    """
+    pots, announced_minor = Counter[Pot](), 0
+    for entry in entries:
+        for pot, change_minor in ((entry.from_pot, -entry.amount_minor), (entry.to_pot, entry.amount_minor)):
+            pots[pot] += change_minor
+            if pot in _OWED_POTS and entry.source is not MoneySource.PROVIDER:
+                announced_minor += change_minor
+    kinds, owed_minor = {entry.kind for entry in entries}, sum(pots[pot] for pot in _OWED_POTS)
+    notices = (
+        (NoticeKind.REFUNDED, EntryKind.REFUND in kinds),
+        (NoticeKind.REFUND_OWED, announced_minor > 0),
+        (NoticeKind.PAYMENT_RECORDED, EntryKind.PAYMENT in kinds),
+        (NoticeKind.PAYMENT_TAKEN_BACK, EntryKind.REVERSAL in kinds),
+        (NoticeKind.REFUND_UNDECIDED, pots[Pot.UNDECIDED] > 0),
+        (None, owed_minor > 0),
+        (NoticeKind.MONEY_KEPT, pots[Pot.FEE] > 0),
+        (NoticeKind.REFUND_CANCELLED, owed_minor + pots[Pot.UNDECIDED] < 0),
+    )
+    return next((kind for kind, applies in notices if applies), None)
 
 
-def _is_about_others_money(fact: Fact, registration: Registration) -> bool:
-    """Whether the fact changes only money of previous holders. Whoever pays for the seats concerns their
-    holder too."""
-    account = registration.account
-    if account is UNSET or all(payment.payer == account.order for payment in account.payments):
-        return False
-    if _BY_REASON.get(fact.reason or "") in FOR_PAYER:
-        return account.order not in _kinds_by_payer(fact, registration, account)
+def _is_others_payment(fact: Fact, account: Account) -> bool:
+    """Whether the fact records only money of previous holders. What pays for the seats concerns their holder
+    too."""
     return (
         fact.kind is FactKind.REGISTRATION_PAYMENT_RECORDED
         and bool(fact.entries)
@@ -296,10 +319,22 @@ def _is_about_others_money(fact: Fact, registration: Registration) -> bool:
 
 
 def _concerned(fact: Fact, registration: Registration) -> list[Addressee]:
+    """Where several people have paid, the holder gets no notice of what concerns only the others' money."""
+    account = registration.account
+    if account is not UNSET and any(payment.payer != account.order for payment in account.payments):
+        if _BY_REASON.get(fact.reason or "") in FOR_PAYER:
+            kind = _kinds_by_payer(fact, registration, account).get(account.order)
+            return [] if kind is None else [_contact(kind, registration)]
+        if _is_others_payment(fact, account):
+            return []
+    return _holders(fact, registration)
+
+
+def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
     if fact.kind is FactKind.REGISTRATION_TRANSFERRED:
         return _once(_transferred(fact, registration))
     kind = _CONTACT.get(fact.kind)
-    if kind is None or fact.reason in _SILENT or _is_about_others_money(fact, registration):
+    if kind is None or fact.reason in _SILENT:
         return []
     if registration.booking is not UNSET and fact.kind in _WHILE_BOOKING:
         return []

@@ -276,7 +276,8 @@ class InvoiceLine:
     rest is a donation. `kept`: the seat was given back, and this part of its price was not; if it is
     `undecided`, it may still go back. On an invoice for several occurrences, `day` is that of the line, and
     seats of the other ones have numbers from `OTHER_DATES` on. A seat keeps its number when it is transferred
-    or rebooked. `event` is set on lines of other registrations, since rules 11.
+    or rebooked. `event` is set on lines of other registrations, and `downgrade` on a `kept` fee for a change
+    to a cheaper ticket, both since rules 11.
     """
 
     title: str
@@ -289,6 +290,7 @@ class InvoiceLine:
     day: str | UnsetType = UNSET
     undecided: bool | UnsetType = UNSET
     event: str | UnsetType = UNSET
+    downgrade: bool | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)

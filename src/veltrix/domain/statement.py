@@ -211,6 +211,19 @@ def orders_statement(order_ids: Set[str], registrations: Iterable[tuple[Event, R
     return _statement(registrations, belongs)
 
 
+def refunds_previous_holder(event: Event, registration: Registration) -> bool:
+    """Whether money for seats that the present holder has or had is, or may be, refunded to somebody else."""
+    account = account_of(event.spec, registration)
+    seats = {seat.number for seat in registration.seats if not seat.is_of_former_holder}
+    parts = [funds for funds in account.funds if funds.pot in (Pot.UNDECIDED, *_PROMISED)]
+    parts += [part for refund in account.refunds for part in refund.parts]
+    refunded = {part.payment for part in parts if part.seat in seats}
+    return any(
+        payment.id in refunded and refund_recipient(registration, account, payment) != account.order
+        for payment in account.payments
+    )
+
+
 def recorded_amounts(registration: Registration) -> tuple[int, int]:
     """The total and the amount paid as of the registration's last fact, whatever became of its event."""
     account, payment = registration.account, registration.payment

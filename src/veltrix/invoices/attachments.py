@@ -23,7 +23,7 @@ from veltrix.domain.rules.billing import charged_to, open_invoice
 from veltrix.domain.rules.bridge.accounts import order_of_invoice
 from veltrix.formatting.formats import amount, format_day
 from veltrix.invoices.branding import looks_of
-from veltrix.invoices.content import InvoiceTexts, lacks_address, read_texts
+from veltrix.invoices.content import InvoiceTexts, kind_of, lacks_address, read_texts
 from veltrix.invoices.layout import sheet_of
 from veltrix.invoices.pdf import InvoiceRenderInput, Looks, draw
 from veltrix.observability.logging import get_logger
@@ -50,6 +50,7 @@ class _Wanted:
     event: Event
     registration: Registration
     invoices: Sequence[Invoice]
+    language: str
 
 
 class InvoiceAttachments:
@@ -74,7 +75,12 @@ class InvoiceAttachments:
         self._each_s = _EACH_S
 
     def find(
-        self, notice: str, event: Event, registration: Registration, invoices: Sequence[Invoice]
+        self,
+        notice: str,
+        event: Event,
+        registration: Registration,
+        invoices: Sequence[Invoice],
+        language: str,
     ) -> Sequence[Attachment] | float:
         """The files of a notice. If that takes too long, there are only links, because tickets are urgent."""
         if notice in self._drawn:
@@ -83,9 +89,9 @@ class InvoiceAttachments:
         wait_s = _FIRST_S + places.get(notice, len(places)) * self._each_s
         if wait_s > limits.INVOICES_MAILED_S:
             self._waiting.pop(notice, None)
-            return _undrawn(_Wanted(notice, event, registration, invoices))
+            return _undrawn(_Wanted(notice, event, registration, invoices, language))
         if notice not in self._waiting:
-            self._waiting[notice] = _Wanted(notice, event, registration, invoices)
+            self._waiting[notice] = _Wanted(notice, event, registration, invoices, language)
             if self._task is None or self._task.done():
                 self._task = asyncio.create_task(self._run(), name="notification/invoices")
         return wait_s
@@ -128,10 +134,11 @@ class InvoiceAttachments:
         looks = await looks_of(self._brandings, self._read_image, some[0].event, drawings)
         drawn = await self._drawings(looks, drawings)
         files: dict[str, list[Attachment]] = {each.notice: [] for each in some}
-        for (wanted, invoice, sheet), pdf in zip(sheets, drawn, strict=True):
+        for (wanted, invoice, _), pdf in zip(sheets, drawn, strict=True):
             name, notes = f"{invoice.name}.pdf", _notes(wanted, invoice, said_of[invoice.name])
+            title = f"{kind_of(invoice, said_of[invoice.name], wanted.language)} {invoice.name}"
             files[wanted.notice].append(
-                Attachment(sheet.data["title"], name, invoice.number, pdf, invoice.cancels is True, notes)
+                Attachment(title, name, invoice.number, pdf, invoice.cancels is True, notes)
             )
         return list(files.values())
 
@@ -151,10 +158,10 @@ def _notes(wanted: _Wanted, invoice: Invoice, said: InvoiceTexts | None = None) 
     order = order_of_invoice(wanted.registration, invoice)
     if invoice != open_invoice(wanted.registration, order):
         return []
-    words, values = texts(invoice.language, "invoices")["mail"], {"name": invoice.name}
-    values["amount"] = amount(invoice.total_minor(), invoice.currency, invoice.language)
+    words, values = texts(wanted.language, "invoices")["mail"], {"name": invoice.name}
+    values["amount"] = amount(invoice.total_minor(), invoice.currency, wanted.language)
     days = sorted({date.fromisoformat(line.day) for line in invoice.lines if line.day})
-    values["days"] = " · ".join(format_day(each, invoice.language) for each in days)
+    values["days"] = " · ".join(format_day(each, wanted.language) for each in days)
     keys = ["dates_receipt" if said is not None and said.receipt else "dates"] if days else []
     own = charged_to(order, wanted.event, wanted.registration, invoice.language)
     keys += ["settled"] if is_settled(invoice, own.paid_minor) else []

@@ -192,6 +192,12 @@ def lacks_address(invoice: Invoice, texts: InvoiceTexts) -> bool:
     return needed and bool(texts.buyer.missing()) and not texts.receipt and not invoice.cancels
 
 
+def kind_of(invoice: Invoice, said: InvoiceTexts, language: str) -> str:
+    """What the document is called: an invoice, a receipt, or the credit note for one."""
+    name = "receipt" if said.receipt else "invoice"
+    return str(texts_in(language, "invoices")[f"{name}_cancelled" if invoice.cancels else name])
+
+
 def title_of(line: InvoiceLine, language: str) -> str:
     """What a line is about, and whether it is only what is left of a cancelled ticket. On an invoice for
     several dates, it has its own."""
@@ -200,4 +206,5 @@ def title_of(line: InvoiceLine, language: str) -> str:
         title = f"{title}, {format_day(date.fromisoformat(line.day), language)}"
     if not line.kept:
         return title
-    return str(texts_in(language, "invoices")["undecided" if line.undecided else "kept"].format(title=title))
+    key = "downgrade" if line.downgrade else "undecided" if line.undecided else "kept"
+    return str(texts_in(language, "invoices")[key].format(title=title))

@@ -13,7 +13,7 @@ from msgspec import UNSET
 from veltrix.domain.money.invoicing import rate_sums
 from veltrix.domain.registration import Invoice, InvoiceLine
 from veltrix.formatting.formats import amount, format_day, format_percent
-from veltrix.invoices.content import InvoiceParty, InvoiceTexts, gift_minor, owed_minor, title_of
+from veltrix.invoices.content import InvoiceParty, InvoiceTexts, gift_minor, kind_of, owed_minor, title_of
 from veltrix.invoices.e_invoice import has_electronic, write_electronic
 from veltrix.invoices.pdf import InvoiceRenderInput
 from veltrix.schemas.countries import frozen_country_name
@@ -47,7 +47,7 @@ class _Sheet:
 
     def drawing(self) -> InvoiceRenderInput:
         invoice, said, words = self._invoice, self._said, self._words
-        kind, abroad = self._kind(), said.buyer.country != said.seller.country
+        kind, abroad = kind_of(invoice, said, invoice.language), said.buyer.country != said.seller.country
         seller = self._address(said.seller, with_country=abroad and said.look is not None)
         electronic = self.electronic()
         data: dict[str, Any] = {
@@ -77,10 +77,6 @@ class _Sheet:
         return InvoiceRenderInput(
             data, invoice.date, "" if electronic is None else electronic.decode(), said.look
         )
-
-    def _kind(self) -> str:
-        name = "receipt" if self._said.receipt else "invoice"
-        return str(self._words[f"{name}_cancelled" if self._invoice.cancels else name])
 
     def _amount(self, minor: int) -> str:
         return amount(minor, self._invoice.currency, self._invoice.language)

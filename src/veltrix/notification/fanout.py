@@ -11,6 +11,7 @@ from veltrix.domain import limits
 from veltrix.domain.notices import NoticeKind, concerned, everyone, had_part
 from veltrix.notification.metrics import NotificationMetrics
 from veltrix.notification.planner import NoticeMaker
+from veltrix.notification.previous_holders import payers_of_cancelled_event
 from veltrix.notification.wait import wait_for_wakeup
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import Fenced, PortError, Unavailable
@@ -85,6 +86,8 @@ class FanOuts:
         for registration in page:
             if had_part(registration, numbered):
                 people = everyone(registration, NoticeKind(job.kind))
+                if job.kind == NoticeKind.EVENT_CANCELLED:
+                    people += await payers_of_cancelled_event(self.queries, numbered.fact, registration)
                 made += await self.maker.for_people(numbered, people, made)
         last = len(page) < most
         if not last:

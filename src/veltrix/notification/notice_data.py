@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Final, NamedTuple
+from typing import Final
 
 from msgspec import UNSET
 
@@ -15,7 +15,7 @@ from veltrix.domain.account import Buyer
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.facts import ADDRESS_CORRECTED, Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import partition_of
-from veltrix.domain.money.orders import BuyerContact, buyer_in, order_of
+from veltrix.domain.money.orders import BuyerContact, buyer_in, order_of, orders_of_person
 from veltrix.domain.notices import FOR_PAYER, NoticeKind, awaits_transfer, buyer_notices
 from veltrix.domain.registration import ACTIVE, EncryptedPayload, Registration, RegistrationStatus, Seat
 from veltrix.domain.statement import holder_statement, statement_of
@@ -35,6 +35,7 @@ _NEW = frozenset(
 PRESENT: Final = (
     NoticeKind.EVENT_CHANGED,
     NoticeKind.EVENT_CANCELLED,
+    NoticeKind.TRANSFERRED_EVENT_CANCELLED,
     NoticeKind.REMINDER,
     NoticeKind.PAYMENT_DUE,
     NoticeKind.TICKETS,
@@ -42,16 +43,9 @@ PRESENT: Final = (
 )
 """These are about the registration as it is now, and not as the fact left it."""
 
+_ADDRESS_CHANGED: Final = "their address has changed since"
 _WITHOUT_FACT = frozenset({NoticeKind.TICKETS, NoticeKind.MESSAGE})
 _OF_BOOKING = frozenset({NoticeKind.CONFIRMED, NoticeKind.EXPIRED, NoticeKind.PAYMENT_RECORDED})
-
-
-class PreviousHolder(NamedTuple):
-    """A recipient who transferred the tickets and keeps their order. `event` is the one that the tickets are
-    for now; the message shows the one that the recipient knows."""
-
-    contact: BuyerContact
-    event: Event
 
 
 @dataclass(slots=True)
@@ -63,6 +57,8 @@ class NoticeData:
     their own data, or who passed a ticket on. `giver` is the key of the one who registered the recipient or
     passed the ticket on to them. `earlier` is an earlier registration of the same contact for the same event.
     `pass_is_gone`: the recipient no longer has the pass that they booked the occurrence with.
+    `previous_holder` is set for a recipient who transferred the tickets and keeps their order, and `rebooked`
+    for one whose order has gone on to another occurrence.
     """
 
     notice: Notice
@@ -75,7 +71,8 @@ class NoticeData:
     names: dict[str, str] = field(default_factory=dict)
     giver: str = ""
     earlier: Registration | None = None
-    previous_holder: PreviousHolder | None = None
+    previous_holder: BuyerContact | None = None
+    rebooked: BuyerContact | None = None
     pass_is_gone: bool = False
 
     @property
@@ -153,7 +150,8 @@ class _Encrypted:
     others: Sequence[EncryptedPayload] = ()
     giver: str = ""
     contact: str = ""
-    previous_holder: PreviousHolder | None = None
+    previous_holder: BuyerContact | None = None
+    rebooked: BuyerContact | None = None
 
 
 @dataclass(slots=True)
@@ -281,6 +279,8 @@ class NoticeDataLoader:
         kind = NoticeKind(notice.kind)
         if buyers := _possible_buyers(notice, numbered.fact):
             return await self._for_previous_holder(notice, numbered, buyers)
+        if kind is NoticeKind.TRANSFERRED_EVENT_CANCELLED:
+            return await self._for_payer_of_cancelled_event(notice, numbered)
         if registration is None:
             if kind in PRESENT:
                 registration = await self.queries.registration(notice.registration)
@@ -299,31 +299,57 @@ class NoticeDataLoader:
         outdated = _why_outdated(kind, numbered, registration, event)
         if outdated:
             return NoMessage(NoticeStatus.SUPPRESSED, outdated)
-        data = _Encrypted(numbered, registration, payload, event)
-        if kind is NoticeKind.HANDED_OVER and payload is registration.box:
-            after = numbered.fact.registration
+        return await self._with_related(_Encrypted(numbered, registration, payload, event), kind)
+
+    async def _with_related(self, data: _Encrypted, kind: NoticeKind) -> _Encrypted:
+        """Add where the recipient's link leads, and whom the message names."""
+        registration = data.registration
+        if kind is NoticeKind.HANDED_OVER and data.payload is registration.box:
+            after = data.numbered.fact.registration
             if after is not None and after.account and (contact := buyer_in(after, order_of(registration))):
-                data.previous_holder = PreviousHolder(contact, event)
+                data.previous_holder = contact
         elif kind is NoticeKind.RECEIVED or any(seat.box is not None for seat in registration.seats):
             await self._add_others(data, kind)
+        if kind is NoticeKind.INVOICE:
+            data.rebooked = await self._rebooked(registration)
         return data
+
+    async def _rebooked(self, registration: Registration) -> BuyerContact | None:
+        """The holder at the last occurrence that they have moved to; None if they have not moved."""
+        order, contact = order_of(registration), None
+        for _ in range(limits.TRANSFERS_FOLLOWED_MAX):
+            handover = registration.account and registration.account.rebooked
+            following = await self.queries.registration(handover.to) if handover else None
+            if following is None or (buyer := buyer_in(following, order)) is None:
+                break
+            registration, contact = following, buyer
+        return contact
+
+    async def _for_payer_of_cancelled_event(
+        self, notice: Notice, numbered: NumberedFact
+    ) -> _Encrypted | NoMessage:
+        registration = await self.queries.registration(notice.registration)
+        event = await self.events.get(numbered.fact.event)
+        if registration is None or event is None:
+            return _later(f"registration {notice.registration} or its event cannot be read")
+        contact = buyer_in(registration, next(orders_of_person(registration, notice.recipient), ""))
+        if contact is None:
+            return NoMessage(NoticeStatus.SUPPRESSED, _ADDRESS_CHANGED)
+        return _Encrypted(numbered, registration, contact.box, event, previous_holder=contact)
 
     async def _for_previous_holder(
         self, notice: Notice, numbered: NumberedFact, buyers: Sequence[Buyer]
     ) -> _Encrypted | NoMessage:
         fact = numbered.fact
         assert fact.registration is not None, "it has previous holders"
-        known_event, event = await self.events.get(notice.event), await self.events.get(fact.event)
-        if known_event is None or event is None:
-            return _later(f"event {notice.event} or {fact.event} cannot be read")
+        event = await self.events.get(fact.event)
+        if event is None:
+            return _later(f"event {fact.event} cannot be read")
         for buyer in buyers:
             contact = await find_previous_holder(self.queries, fact, buyer)
             if contact is not None and contact.person == notice.recipient:
-                recipient = PreviousHolder(contact, event)
-                return _Encrypted(
-                    numbered, fact.registration, contact.box, known_event, previous_holder=recipient
-                )
-        return NoMessage(NoticeStatus.SUPPRESSED, "their address has changed since")
+                return _Encrypted(numbered, fact.registration, contact.box, event, previous_holder=contact)
+        return NoMessage(NoticeStatus.SUPPRESSED, _ADDRESS_CHANGED)
 
     async def _latest(self, notice: Notice) -> NumberedFact | None:
         """Stands for the fact of a notice that has none: the registration as it is now. Its number is that of
@@ -431,7 +457,7 @@ def _decrypted(notice: Notice, data: _Encrypted, keys: dict[str, bytes]) -> Noti
     made = NoticeData(
         notice, numbered.seq, numbered.fact, data.registration, data.payload, data.event, person
     )
-    made.previous_holder = data.previous_holder
+    made.previous_holder, made.rebooked = data.previous_holder, data.rebooked
     if data.others:
         made.names = dict(_names(data.others, notice.event, keys))
         made.giver = data.contact if data.contact and person.of_contact else data.giver

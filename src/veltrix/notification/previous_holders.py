@@ -1,4 +1,4 @@
-"""Finds the previous holders who are notified of a refund or an invoice (`domain/notices.py`).
+"""Finds the previous holders who are notified of their money or invoice (`domain/notices.py`).
 
 Such a notice belongs to the registration that has its recipient's name and address. That may be another one
 than the fact's, even of another occurrence. So their erasure ends the notice, and that of the new holder does
@@ -12,8 +12,9 @@ from collections.abc import Sequence
 from veltrix.domain.account import Buyer
 from veltrix.domain.facts import Fact
 from veltrix.domain.money.orders import BuyerContact, buyer_in
-from veltrix.domain.notices import Addressee, buyer_notices
-from veltrix.ports.queries import Queries
+from veltrix.domain.notices import Addressee, NoticeKind, buyer_notices, concerned, paying_previous_holders
+from veltrix.domain.registration import Registration
+from veltrix.ports.queries import Filter, Queries
 
 
 async def previous_holder_addressees(
@@ -26,6 +27,21 @@ async def previous_holder_addressees(
         if contact is not None and all(
             other.recipient != contact.person for other in (*holders, *addressees)
         ):
+            addressees.append(Addressee(kind, contact.registration, contact.box.key_id, contact.person))
+    return addressees
+
+
+async def payers_of_cancelled_event(
+    queries: Queries, fact: Fact, registration: Registration
+) -> list[Addressee]:
+    """The previous holders who paid for a registration, unless they are notified as holders of another."""
+    addressees, statuses = [], concerned(NoticeKind.EVENT_CANCELLED)
+    for buyer in paying_previous_holders(registration):
+        contact = await find_previous_holder(queries, fact, buyer)
+        if contact and not await queries.registrations(
+            Filter(fact.event, statuses, person=contact.person), -1, 1
+        ):
+            kind = NoticeKind.TRANSFERRED_EVENT_CANCELLED
             addressees.append(Addressee(kind, contact.registration, contact.box.key_id, contact.person))
     return addressees
 

@@ -40,11 +40,12 @@ class SeriesChangedMail(DirectMail):
 
 
 class CancelledOccurrence(NamedTuple):
-    """`booked_with_pass`: the visit returns to the recipient's pass."""
+    """`booked_with_pass`: the visit returns to the recipient's pass. `transferred`: they only paid for it."""
 
     url: str
     when: str
     booked_with_pass: bool
+    transferred: bool = False
 
 
 @dataclass(frozen=True)
@@ -101,7 +102,10 @@ class SeriesUpdateMails:
 
 def _cancelled(occurrence: AttendeeOccurrence, language: str) -> CancelledOccurrence:
     return CancelledOccurrence(
-        occurrence.link, format_local_datetime(occurrence.before, language), occurrence.holds_pass
+        occurrence.link,
+        format_local_datetime(occurrence.before, language),
+        occurrence.holds_pass,
+        occurrence.transferred,
     )
 
 

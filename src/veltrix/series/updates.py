@@ -20,12 +20,16 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from veltrix.commands.booked_occurrences import holds_pass
+from veltrix.commands.buyers import find_buyer
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.commands import ReturnMoney
 from veltrix.domain.event import EventSpec, EventStatus, OfSeries, Told
+from veltrix.domain.money.orders import buyer_link
+from veltrix.domain.notices import paying_previous_holders
 from veltrix.domain.registration import ACTIVE, Registration
+from veltrix.encoding.encryption import Person
 from veltrix.events.copies import shift_event
 from veltrix.jobs.runner import Job, JobContext, JobKind, JobRunner
 from veltrix.ports.access import ApiKey
@@ -34,7 +38,7 @@ from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 from veltrix.schemas.event_parsing import parse_event_spec
 from veltrix.schemas.events import EventIn, editable_fields
-from veltrix.schemas.personal_data import decrypt_registrations
+from veltrix.schemas.personal_data import PersonalData, decrypt_payloads, decrypt_registrations
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.series.occurrence_generator import (
     OccurrenceGenerator,
@@ -118,7 +122,8 @@ class FirstOccurrenceUpdate(NamedTuple):
 class AttendeeOccurrence(NamedTuple):
     """An occurrence in a mail to one attendee, with the link to their ticket and its previous start
     (`before`). `guest`: the ticket is part of another person's `registration`. `refunds`: the payment is
-    being refunded. `holds_pass`: the attendee has the pass that it was booked with."""
+    being refunded. `holds_pass`: the attendee has the pass that it was booked with.
+    `transferred`: they paid and transferred it, and the link is to their order."""
 
     view: EventView
     link: str
@@ -127,6 +132,7 @@ class AttendeeOccurrence(NamedTuple):
     guest: bool = False
     refunds: bool = False
     holds_pass: bool = False
+    transferred: bool = False
 
 
 class SeriesChangeNotifier(Protocol):
@@ -437,38 +443,48 @@ class SeriesUpdates:
                 for registration, decrypted in zip(
                     page, await decrypt_registrations(self._vault, page), strict=True
                 ):
-                    signer, links = self._links.signer, self._links
-                    if decrypted.person is not None and decrypted.person.email:
-                        link = links.page(signer.link(registration.id, registration.holder))
-                        recipient = recipients.setdefault(
-                            decrypted.person.email.lower(),
-                            (decrypted.person.name, decrypted.person.locale, []),
-                        )
-                        recipient[2].append(
-                            AttendeeOccurrence(
-                                view,
-                                link,
-                                old_starts[occurrence.event],
-                                registration,
-                                refunds=refunds,
-                                holds_pass=await holds_pass(self._queries, self._vault, registration),
-                            )
-                        )
-                    for seat in registration.seats:
-                        guest = decrypted.seats.get(seat.number)
-                        if seat.active and guest is not None and guest.email:
-                            link = links.page(signer.seat_link(registration.id, seat.number, seat.holder))
+                    booked = AttendeeOccurrence(
+                        view, "", old_starts[occurrence.event], registration, refunds=refunds
+                    )
+                    people = await self._holders(booked, decrypted)
+                    if what is What.CANCEL:
+                        people += await self._previous_holders(booked)
+                    for person, theirs in people:
+                        if person.email:
                             recipient = recipients.setdefault(
-                                guest.email.lower(), (guest.name, guest.locale, [])
+                                person.email.lower(), (person.name, person.locale, [])
                             )
-                            recipient[2].append(
-                                AttendeeOccurrence(
-                                    view, link, old_starts[occurrence.event], registration, guest=True
-                                )
-                            )
+                            recipient[2].append(theirs)
         for email, (name, locale, occurrences) in recipients.items():
             await context.give_way()
             await mails.notify(context.organizer, email, name, locale, what, occurrences, context.id)
+
+    async def _holders(
+        self, booked: AttendeeOccurrence, decrypted: PersonalData
+    ) -> list[tuple[Person, AttendeeOccurrence]]:
+        """The contact and the guests, each with their own link."""
+        registration, signer, page = booked.registration, self._links.signer, self._links.page
+        people = []
+        if decrypted.person is not None:
+            link = page(signer.link(registration.id, registration.holder))
+            has_pass = await holds_pass(self._queries, self._vault, registration)
+            people.append((decrypted.person, booked._replace(link=link, holds_pass=has_pass)))
+        for seat in registration.active_seats():
+            if (guest := decrypted.seats.get(seat.number)) is not None:
+                link = page(signer.seat_link(registration.id, seat.number, seat.holder))
+                people.append((guest, booked._replace(link=link, guest=True, refunds=False)))
+        return people
+
+    async def _previous_holders(self, booked: AttendeeOccurrence) -> list[tuple[Person, AttendeeOccurrence]]:
+        """Those who paid for the registration, each with the link to their order."""
+        people = []
+        for buyer in paying_previous_holders(booked.registration):
+            if contact := await find_buyer(self._queries, booked.registration, buyer.order):
+                (person,) = await decrypt_payloads(self._vault, contact.registration.event, [contact.box])
+                link = self._links.page(buyer_link(self._links.signer, contact))
+                if person is not None:
+                    people.append((person, booked._replace(link=link, transferred=True)))
+        return people
 
     async def _active_registrations(self, event: str, after: int) -> list[Any]:
         query = Filter(event, ACTIVE)

@@ -350,6 +350,25 @@ async def test_under_old_rules_the_new_holder_names_the_account_for_a_bank_trans
     assert ("Not decided yet: €49.00" in text) == is_asked
 
 
+async def test_a_previous_holder_is_notified_when_the_hold_expires():
+    """Their part payment is undecided then."""
+    stage = await Stage().begin()
+    await stage.ask(AdoptRules(NEWEST_RULES))
+    desk = Desk(stage, await stage.event(SPEC))
+    made = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
+    await desk.mails()
+    await desk.ask(RecordPayment(made.id, person_of("Ada"), 1000))
+    await desk.mails()
+    box = await stage.box(desk.event, Person("Bob", address_of("Bob")))
+    await desk.ask(Transfer(made.id, person_of("Bob"), box, None))
+    await desk.mails()
+    stage.clock.ms += 15 * DAY_MS
+    await desk.ask(ExpireHold(made.id, 1), actor=Actor.SYSTEM)
+    mails = await desk.mails()
+    assert "Not decided yet: €10.00" in mails["Ada"].text
+    assert "€10.00" not in mails["Bob"].text
+
+
 @pytest.mark.parametrize("whole", [True, False])
 async def test_an_online_refund_is_announced_to_its_payer_alone(whole):
     """When it is sent and when it fails, with their own link. Setting the money aside causes no mail."""
@@ -365,7 +384,7 @@ async def test_an_online_refund_is_announced_to_its_payer_alone(whole):
     await desk.mails()
     bobs = made.id if whole else received_id(made.id, made.seats[0].number)
     await desk.ask(Cancel(bobs))
-    assert (await desk.mails()).keys() == {"Bob"}
+    assert "Not decided yet: €49.00" in (await desk.mails())["Ada"].text
     await desk.ask(ReturnMoney(bobs))
     refund = {"registration": bobs, "person": person_of("Bob"), "refund": "ref_1"}
     refund |= {"amount_minor": 4900, "source": MoneySource.PROVIDER, "reference": payment}
@@ -411,7 +430,7 @@ async def test_a_mail_says_what_is_kept_and_asks_for_the_account():
     for seat, lines in (
         (
             made.seats[0].number,
-            "Total: €73.50\r\nOf that, kept for tickets that were given back: €24.50\r\nPaid",
+            "Total: €73.50\r\nOf that, kept as a fee: €24.50\r\nPaid",
         ),
         (None, "The organizer keeps: €49.00\r\nPaid: €98.00\r\nYou get back: €49.00"),
     ):

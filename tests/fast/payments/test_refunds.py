@@ -85,7 +85,7 @@ async def test_the_total_says_what_is_kept_of_a_ticket():
         shown = re.findall(r"<dt>([^<]+)</dt><dd>(€[\d.]+)</dd>", page)
         assert shown[:2] == [
             ("Total", "€37.50"),
-            ("– of that, kept for tickets that were given back", "€12.50"),
+            ("– of that, kept as a fee", "€12.50"),
         ]
 
 

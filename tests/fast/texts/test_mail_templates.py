@@ -43,6 +43,7 @@ EXAMPLES = [
     InvitationMail("en", URL, TITLE),
     LowBookingsMail("en", TITLE, [DAY, DAY], URL),
     MyTicketsMail("en", "Club", [ListedRegistration(URL, TITLE, DAY, True, True, [(2, "Adult")], DAY)]),
+    MyTicketsMail("en", "Club", [ListedRegistration(URL, TITLE, DAY, False, False, [], DAY, True)]),
     PassWithdrawalMail("en", TITLE, DAY, URL),
     SignInMail("en", URL),
     booking.BookingCancelledMail("en", TITLE, [DAY], REFUND, URL),
@@ -63,6 +64,7 @@ EXAMPLES = [
     update_mails.SeriesCancelledMail("en", TITLE, [CANCELLED], refunded=True),
     update_mails.SeriesCancelledMail("en", TITLE, [CANCELLED], refunded=False),
     update_mails.SeriesCancelledMail("en", TITLE, [CANCELLED._replace(booked_with_pass=False)], False),
+    update_mails.SeriesCancelledMail("en", TITLE, [CANCELLED._replace(transferred=True)], False),
     update_mails.SeriesChangedMail("en", TITLE, [CHANGED, CHANGED._replace(paid_by_other=True)]),
 ]
 DIRECT = {example.template for example in EXAMPLES}

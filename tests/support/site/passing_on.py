@@ -31,7 +31,7 @@ EVENT = {
 class InvoiceLinks:
     """The port `Attachments`, without drawing: mails get only the links."""
 
-    def find(self, notice, event, registration, invoices):
+    def find(self, notice, event, registration, invoices, language):
         return [Attachment(invoice.name, f"{invoice.name}.pdf", invoice.number) for invoice in invoices]
 
 
@@ -41,7 +41,7 @@ class Scene:
     def __init__(self, house, event, service, mailbox):
         self.house, self.event, self.mailbox = house, event, mailbox
         self.seen = {"ada": [], "bo": []}
-        self._service, self._read = service, set()
+        self.has_sent_all, self._read = service.settled, set()
 
     async def mails(self):
         """The text of the mails since the last call, by recipient. Nobody may have got two.
@@ -49,7 +49,7 @@ class Scene:
         Those with only documents are just `seen`: a background job issues them if an order has several
         registrations.
         """
-        await eventually(self._service.settled)
+        await eventually(self.has_sent_all)
         texts = {}
         for notice, mail in list(self.mailbox.sent.items()):
             if notice not in self._read:

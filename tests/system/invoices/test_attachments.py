@@ -30,7 +30,7 @@ async def test_a_mail_gets_its_files_once():
         await invoiced(house, link)
         registration = await house.service.base.ports.queries.registration(registration)
         entry = await house.service.base.event_cache.find(event)
-        notice = "ntc_1", entry.event, registration, registration.invoices
+        notice = "ntc_1", entry.event, registration, registration.invoices, "en"
         good, bad = await files_of(house, Processes(1)), await files_of(house, Broken())
         assert isinstance(good.find(*notice), float)
         [file] = await found(good, *notice)
@@ -38,6 +38,8 @@ async def test_a_mail_gets_its_files_once():
         assert "PARTY-0001" in words(file.content)
         [link] = await found(bad, *notice)
         assert (link.title, link.content) == ("Invoice PARTY-0001", b"")
+        [german] = await found(bad, *notice[:-1], "de")
+        assert german.title == "Rechnung PARTY-0001", "in the language of the mail"
         for each in (good, bad):
             await each.close()
 
@@ -51,7 +53,7 @@ async def test_a_rush_gets_links(monkeypatch):
         registration = await house.service.base.ports.queries.registration(registration)
         entry = await house.service.base.event_cache.find(event)
         files = await files_of(house, Processes(1))
-        about = entry.event, registration, registration.invoices
+        about = entry.event, registration, registration.invoices, "en"
         assert isinstance(files.find("ntc_1", *about), float)
         [link] = files.find("ntc_2", *about)
         assert (link.title, link.content) == ("PARTY-0001", b"")
@@ -65,7 +67,7 @@ async def test_the_mail_with_an_invoice_for_several_dates_is_about_all():
         registration = await house.service.base.ports.queries.registration(first)
         event = (await house.service.base.event_cache.find(events[0])).event
         files = await files_of(house, Broken())
-        attached = await found(files, "ntc_1", event, registration, registration.invoices)
+        attached = await found(files, "ntc_1", event, registration, registration.invoices, "en")
         await files.close()
     event = replace(event, spec=replace(event.spec, venue=event.spec.title))
     data = notice_data(NoticeKind.INVOICE, about=registration, of=event)

@@ -7,12 +7,13 @@ id when tickets are transferred or rebooked. A new holder has an order of their 
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
 from msgspec import UNSET
 
 from veltrix.domain.account import Account, ReceivedPayment
+from veltrix.domain.credentials import Signer
 from veltrix.domain.identifiers import ORDER, PAYMENT, REFUND, received_id
 from veltrix.domain.registration import EncryptedPayload, Registration
 
@@ -82,6 +83,19 @@ def transferred_registration_ids(registration: Registration) -> list[str]:
         for seat in registration.seats
         if seat.passed_on is True and not seat.active and seat.addon is UNSET
     ]
+
+
+def buyer_link(signer: Signer, contact: BuyerContact) -> str:
+    """The link to their registration, or to their order if they transferred it."""
+    sign = signer.link if contact.is_holder else signer.order_link
+    return sign(contact.registration.id, contact.holder)
+
+
+def orders_of_person(registration: Registration, person: str) -> Iterator[str]:
+    """The orders that this person has as the registration's holder or as a former one."""
+    if registration.person == person:
+        yield order_of(registration)
+    yield from (former.order for former in registration.former_holders or () if former.person == person)
 
 
 def refund_recipient(registration: Registration, account: Account, payment: ReceivedPayment) -> str:

@@ -54,13 +54,20 @@ def charged_to(order: str, event: Event, registration: Registration, language: s
             for seat in registration.seats
             if not seat.price_minor and is_charged(registration, seat)
         ]
+    downgraded = {
+        seat.number
+        for seat in registration.seats
+        if seat.downgrade_fee_minor and is_charged(registration, seat)
+    }
     seats: dict[InvoiceLine, list[int]] = {}
     for charge in sorted(charges, key=lambda charge: charge.seat):
         for line in _lines_of(event.spec, charge, language):
             if charge.pot is Pot.PRICE and not is_cancelled:
                 seats.setdefault(line, []).append(charge.seat)
             else:
-                seats.setdefault(_retained(line, charge.pot), []).append(charge.seat)
+                is_downgrade = charge.pot is Pot.FEE and charge.seat in downgraded
+                retained = replace(_retained(line, charge.pot), downgrade=is_downgrade or UNSET)
+                seats.setdefault(retained, []).append(charge.seat)
     lines = tuple(replace(line, seats=tuple(numbers)) for line, numbers in seats.items())
     claims = {(charge.seat, charge.pot) for charge in charges}
     paying = [funds for funds in account.funds if funds.order == order and (funds.seat, funds.pot) in claims]

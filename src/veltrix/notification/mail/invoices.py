@@ -26,7 +26,7 @@ def mailed_invoices(data: NoticeData, *, shows_balance: bool = False) -> list[In
     registration, previous_holder = data.registration, data.previous_holder
     if not registration.invoices or data.is_for_attendee or data.notice.kind == NoticeKind.HANDED_OVER:
         return []
-    order = order_of(registration) if previous_holder is None else previous_holder.contact.order
+    order = order_of(registration) if previous_holder is None else previous_holder.order
     theirs = invoices_of(registration, order)
     kind = NoticeKind(data.notice.kind)
     found = [each for each in theirs if each.version == registration.version and kind not in PRESENT]

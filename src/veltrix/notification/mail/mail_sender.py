@@ -10,6 +10,7 @@ from typing import Final
 from veltrix.domain.notices import CATEGORIES, NoticeKind, category_of
 from veltrix.encoding.encryption import AddressHashes
 from veltrix.formatting.email_addresses import stored_email_forms
+from veltrix.formatting.formats import language_of
 from veltrix.notification.mail.invoices import mailed_invoices
 from veltrix.notification.mail.one_off_mails import is_test_mail, open_test_mail
 from veltrix.notification.mail.renderer import MailImpossible, Renderer
@@ -111,7 +112,8 @@ class MailSender:
         files: Sequence[Attachment] = ()
         invoices = mailed_invoices(data, shows_balance=self.renderer.messages.shows_balance(notice))
         if invoices and self.attachments is not None:
-            found = self.attachments.find(notice.id, data.event, data.registration, invoices)
+            language = language_of(data.person.locale, data.event.spec.title.default)
+            found = self.attachments.find(notice.id, data.event, data.registration, invoices, language)
             if isinstance(found, float):
                 return NoMessage(NoticeStatus.PENDING, "its invoice is being drawn", round(found * 1000))
             files = found

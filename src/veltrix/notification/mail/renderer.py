@@ -14,6 +14,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventSpec, EventStatus
 from veltrix.domain.facts import LATE_PAYMENT, Fact, FactKind
 from veltrix.domain.money.invoicing import other_lines
+from veltrix.domain.money.orders import buyer_link
 from veltrix.domain.notices import NoticeKind, choice_in, with_new_codes
 from veltrix.domain.passes import cards_of, has_visit
 from veltrix.domain.registration import (
@@ -102,7 +103,7 @@ class Renderer:
             for index, seat in enumerate(registration.seats)
             if seat.addon is UNSET and shows_seats and _shown(seat, data, single=single)
         ]
-        template = self._template(event, variant, custom)
+        template = self._template(event, variant, custom, self.brandings.find(notice.organizer, notice.event))
         deadline_ms = registration.hold_deadline_ms if template.layout.deadline else None
         if kind is NoticeKind.WITHDRAWN:  # it says when that arrived
             deadline_ms = notice.created_ms
@@ -112,6 +113,8 @@ class Renderer:
         if any(seat.addon is not UNSET for seat in registration.seats):
             lines = [line._replace(addons=_addons(line.number, data, kind)) for line in lines]
         link = self._reader_link(data, seats[0][1] if single else None) if template.has_link else ""
+        if data.rebooked is not None:
+            link = buyer_link(self.signer, data.rebooked)
         personal = PersonalValues(
             notice=notice.id,
             created_ms=notice.created_ms,
@@ -152,9 +155,7 @@ class Renderer:
             return self.signer.seat_link(registration.id, ticket.number, ticket.holder)
         if data.previous_holder is None:
             return self.signer.link(registration.id, registration.holder)
-        contact = data.previous_holder.contact
-        sign = self.signer.link if contact.is_holder else self.signer.order_link
-        return sign(contact.registration.id, contact.holder)
+        return buyer_link(self.signer, data.previous_holder)
 
     def _page(self, registration: Registration) -> str:
         return f"{self.sender.base_url}/r/{self.signer.link(registration.id, registration.holder)}"
@@ -190,8 +191,9 @@ class Renderer:
             found = self._locales[key] = locale_of(event, locale)
         return found
 
-    def _template(self, event: Event, variant: Variant, custom: CustomText | None) -> PreparedTemplate:
-        branding = self.brandings.find(event.organizer, event.id)
+    def _template(
+        self, event: Event, variant: Variant, custom: CustomText | None, branding: Branding
+    ) -> PreparedTemplate:
         key = (event.id, event.version, variant, custom, branding)
         template = self._templates.get(key)
         if template is None:
@@ -250,6 +252,8 @@ def _variant(
     """What the text of a mail depends on."""
     registration, person = data.registration, data.person
     variant = Variant(kind, registration.status, single, locale)
+    if kind is NoticeKind.INVOICE:
+        variant = variant._replace(for_dates=_is_for_dates(registration, files))
     if data.previous_holder is not None:
         status = registration.status if kind is NoticeKind.HANDED_OVER else RegistrationStatus.CANCELLED
         return variant._replace(status=status, transferred=True, details=_payment_details(kind, data))
@@ -264,13 +268,13 @@ def _variant(
         variant = variant._replace(details=_details(kind, data))
     if kind is NoticeKind.EVENT_CHANGED:
         variant = variant._replace(moved_from=_moved_from(data.fact))
-    elif kind is NoticeKind.INVOICE:
-        variant = variant._replace(for_dates=_is_for_dates(registration, files))
     return variant
 
 
 def _is_for_dates(registration: Registration, files: Sequence[Attachment]) -> bool:
-    """Whether the last of these invoices has other dates than that of the registration."""
+    """Whether the last of these invoices has other dates than that of the registration, or its order has."""
+    if registration.account and registration.account.rebooked:
+        return True
     last = max((each.number for each in files), default=0)
     return any(
         each.number == last and other_lines(each, registration) for each in registration.invoices or ()
@@ -392,8 +396,8 @@ def _valid(data: NoticeData, kind: NoticeKind) -> bool:
 
 def _balance(data: NoticeData, kind: NoticeKind, language: str) -> Balance | None:
     """The balance, with the refund that the mail is about unless it was the only one."""
-    buyer, event = data.previous_holder or (None, data.event)
-    balance = balance_of(data.registration, event, language, data.notice.created_ms, buyer)
+    buyer = data.previous_holder
+    balance = balance_of(data.registration, data.event, language, data.notice.created_ms, buyer)
     if balance is None:
         return None
     refunds = balance.statement.sent_refunds

@@ -11,7 +11,7 @@ from veltrix.domain.money.orders import BuyerContact
 from veltrix.domain.money.payment_reference import payment_reference, transfer_code
 from veltrix.domain.money.refunds import may_return_moved
 from veltrix.domain.registration import SEATED, PaymentMethod, Registration
-from veltrix.domain.statement import Statement, holder_statement, order_statement
+from veltrix.domain.statement import Statement, holder_statement, order_statement, refunds_previous_holder
 from veltrix.formatting.formats import NO_BREAK, amount, format_instant, format_percents, format_price
 from veltrix.formatting.qr_codes import qr_code, ticket_qr_code
 from veltrix.formatting.refund_terms import refund_terms_for
@@ -55,7 +55,8 @@ class AddOnLine(NamedTuple):
 class Balance(NamedTuple):
     """The recipient's statement, and how to pay. `deadline` and `reference` are those of a bank transfer, and
     `terms` the refund terms. `this_refund_minor` is set in a mail about one of several refunds. `booked`:
-    other occurrences may be unpaid too. `at_door`: it is paid there, and the event is not over."""
+    other occurrences may be unpaid too. `at_door`: it is paid there, and the event is not over.
+    `refunds_others`: a refund for the recipient's tickets goes to a previous holder."""
 
     statement: Statement
     method: PaymentMethod
@@ -63,6 +64,7 @@ class Balance(NamedTuple):
     reference: str = ""
     terms: str = ""
     at_door: bool = False
+    refunds_others: bool = False
     this_refund_minor: int = 0
     booked: bool = False
 
@@ -124,6 +126,7 @@ def balance_of(
         _reference(registration, buyer) if by_transfer else "",
         _terms(registration, event, language, now_ms) if statement.total_minor and has_tickets else "",
         payment.method is PaymentMethod.AT_DOOR and now_ms < event.spec.ends_ms() and buyer is None,
+        buyer is None and refunds_previous_holder(event, registration),
     )
 
 
@@ -262,7 +265,8 @@ class SeatLines:
             note = words["refund_mail_if" if statement.needs_refund_account else "owed_undecided"]
         elif statement.needs_refund_account and not note:
             note = words["refund_mail"]
-        self._say((note, balance.terms), text, html)
+        to_payer = words["back_rest_to_payer"] if balance.refunds_others else ""
+        self._say((note, to_payer, balance.terms), text, html)
 
     def _say(self, sentences: Sequence[str], text: list[str], html: list[str]) -> None:
         """A paragraph for each that is not empty."""

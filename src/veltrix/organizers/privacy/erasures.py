@@ -34,7 +34,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import REGISTRATION, is_id
-from veltrix.domain.money.orders import order_of
+from veltrix.domain.money.orders import orders_of_person
 from veltrix.domain.outcomes import Decision, split_keys
 from veltrix.domain.registration import EncryptedPayload, Registration
 from veltrix.domain.rules.billing import invoices_of
@@ -234,7 +234,7 @@ class ErasureOperations:
         for registration in registrations:
             await self._delete_invoice_request(registration)
         related = await self._with_transferred(entry.event, person, registrations)
-        orders = {order for registration in related for order in _orders_of(person, registration)}
+        orders = {order for registration in related for order in orders_of_person(registration, person)}
         erased.kept_invoices = self._kept_invoices(related, orders) or UNSET
         erased.not_returned = _refunds_due(entry.event, related, orders) or UNSET
         return json_response(erased, response.status, response.headers)
@@ -265,7 +265,7 @@ class ErasureOperations:
             Filter(entry.event.id, person=person), -1, limits.PAGE_MAX_ROWS
         )
         related = await self._with_transferred(entry.event, person, held)
-        orders = {order for registration in related for order in _orders_of(person, registration)}
+        orders = {order for registration in related for order in orders_of_person(registration, person)}
         return json_response(RefundsDue(_refunds_due(entry.event, related, orders)))
 
     async def _with_transferred(
@@ -436,12 +436,6 @@ def _refunds_due(event: Event, registrations: Sequence[Registration], orders: Se
         if amount_minor and not registration.is_practice:
             refunds.append(NotReturned(registration.id, amount_minor, statement.currency))
     return refunds
-
-
-def _orders_of(person: str, registration: Registration) -> Iterator[str]:
-    if registration.person == person:
-        yield order_of(registration)
-    yield from (former.order for former in registration.former_holders or () if former.person == person)
 
 
 def _without_attendee(person: Person, matches: EmailMatcher) -> Person:

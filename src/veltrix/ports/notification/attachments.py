@@ -13,9 +13,9 @@ from veltrix.domain.registration import Invoice, Registration
 
 @dataclass(frozen=True, slots=True)
 class Attachment:
-    """A PDF. `title` says what it is, in its language: “Invoice HC27-0001”. `number` is its place among the
-    event's invoices, and `cancels` says that it cancels one. `notes` are what the mail says about it. Without
-    `content` it could not be made, and the mail only has its link."""
+    """A PDF. `title` says what it is, in the mail's language: “Invoice HC27-0001”. `number` is its place
+    among the event's invoices, and `cancels` says that it cancels one. `notes` are what the mail says about
+    it. Without `content` it could not be made, and the mail only has its link."""
 
     title: str
     name: str
@@ -29,9 +29,14 @@ class Attachments(Protocol):
     """Makes the files of mails, in the background: mails without files do not wait."""
 
     def find(
-        self, notice: str, event: Event, registration: Registration, invoices: Sequence[Invoice]
+        self,
+        notice: str,
+        event: Event,
+        registration: Registration,
+        invoices: Sequence[Invoice],
+        language: str,
     ) -> Sequence[Attachment] | float:
-        """The files of a notice, once; or in how many seconds to ask again. Never raises an error."""
+        """The files of a mail in this language, once; or in how many seconds to ask again. Never raises."""
         ...
 
     async def close(self) -> None:

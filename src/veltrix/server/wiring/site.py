@@ -6,6 +6,7 @@ from veltrix.encoding.encryption import AddressHashes
 from veltrix.server.wiring.features import Features
 from veltrix.server.wiring.foundation import Foundation
 from veltrix.site.common.pages import Pages
+from veltrix.site.common.transferred_tickets import TransferredTickets
 from veltrix.site.event.embedding import EmbeddedPages
 from veltrix.site.event.event_list import PublicEventListPages
 from veltrix.site.event.event_page import EventPages, EventViews
@@ -29,7 +30,6 @@ from veltrix.site.registration.registration_page import (
     SectionLoader,
 )
 from veltrix.site.registration.transfer_page import TicketTransferPages
-from veltrix.site.registration.transferred_tickets import TransferredTickets
 from veltrix.site.series.booking_page import BookingPages, BookingPart
 from veltrix.site.series.pass_page import PassPages, PassPart
 from veltrix.site.series.rebooking_page import RebookingPages, RebookingPart
@@ -350,6 +350,7 @@ def address_pages(base: Foundation, features: Features, pages: Pages) -> list[ob
             base.stores.brandings,
             pages,
             mailer,
+            _transferred_tickets(base),
         ),
     ]
 

@@ -37,7 +37,7 @@ class PaymentView(NamedTuple):
     how the `refund` arrives and what is `undecided`, and `sent` has a sentence for each refund made.
     `only_by_transfer`: all of it is certain to be refunded by bank transfer. `to_payer` says that a refund
     goes to somebody else. `door_instead`: a bank transfer may not arrive in time. `dates` lists the
-    occurrences if the sums cover several.
+    occurrences if the sums cover several, or transferred tickets.
     """
 
     total: str

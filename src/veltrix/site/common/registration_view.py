@@ -30,7 +30,7 @@ from veltrix.domain.registration import (
     RegistrationStatus,
     Seat,
 )
-from veltrix.domain.statement import holder_statement
+from veltrix.domain.statement import holder_statement, refunds_previous_holder
 from veltrix.formatting.formats import format_instant, format_local_datetime, format_price
 from veltrix.formatting.refund_terms import refund_terms_for
 from veltrix.ports.queries import PoolView
@@ -101,7 +101,7 @@ class PermissionView(NamedTuple):
 class RegistrationPageView(NamedTuple):
     """A registration as its holder sees it. `terms` is the cancellation policy, and `back` the refund if all
     tickets are cancelled now. `waiting` has hints for the waitlist. `visit` says until when cancelling
-    returns the visit to the pass."""
+    returns the visit to the pass. `refunds_others`: a refund for the tickets goes to a previous holder."""
 
     status: str
     status_text: str
@@ -110,6 +110,7 @@ class RegistrationPageView(NamedTuple):
     email: str
     seats: list[SeatView]
     payment: PaymentView | None
+    refunds_others: bool
     arrival: str
     decided_at: str
     zone: str
@@ -204,6 +205,7 @@ class RegistrationViewBuilder:
             email=person.email if person else "",
             seats=seats,
             payment=None if only_seat is not None else self._payment_view(),
+            refunds_others=only_seat is None and refunds_previous_holder(self._event, registration),
             arrival=arrival_text(registration.arrival),
             decided_at=format_instant(registration.decided_ms, event.spec.time_zone, self._language),
             zone=event.spec.time_zone,

@@ -16,7 +16,7 @@ from veltrix.domain.statement import order_statement
 from veltrix.formatting.formats import amount
 from veltrix.payments.bank.refund_accounts import RefundAccounts, RefundAccountView, transfer_lines
 from veltrix.registrations.actions import RegistrationAccess
-from veltrix.site.registration.transferred_tickets import OrderPart
+from veltrix.site.common.transferred_tickets import OrderPart
 
 
 class RefundForm(NamedTuple):

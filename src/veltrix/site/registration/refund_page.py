@@ -7,9 +7,9 @@ from urllib.parse import quote
 from veltrix.payments.bank.refund_accounts import RefundAccounts
 from veltrix.payments.bank.refund_file_operations import account_of
 from veltrix.site.common.pages import Pages
+from veltrix.site.common.transferred_tickets import TransferredTickets
 from veltrix.site.registration.refund_form import RefundFormLoader
 from veltrix.site.registration.registration_page import RegistrationRenderer
-from veltrix.site.registration.transferred_tickets import TransferredTickets
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import html_page
 from veltrix.web.problems import Problem

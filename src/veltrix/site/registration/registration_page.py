@@ -39,10 +39,10 @@ from veltrix.site.common.registration_view import (
     can_change,
     offers_addons,
 )
+from veltrix.site.common.transferred_tickets import TransferredTickets, transferred_view
 from veltrix.site.event.recent_registrations import RecentRegistrationCookie
 from veltrix.site.registration.refund_form import RefundForm, RefundFormLoader
 from veltrix.site.registration.refund_status import RefundStatus
-from veltrix.site.registration.transferred_tickets import TransferredTickets, transferred_view
 from veltrix.site.tickets.ticket_page import should_show_tickets_first
 from veltrix.texts import texts
 from veltrix.wallets.device_detection import wallets_for_device

@@ -28,7 +28,7 @@ from veltrix.domain.passes import (
     withdrawal_ends_ms,
 )
 from veltrix.domain.registration import PaymentState, Registration, RegistrationStatus
-from veltrix.domain.statement import holder_statement, if_withdrawn
+from veltrix.domain.statement import holder_statement, if_withdrawn, refunds_previous_holder
 from veltrix.formatting.email_addresses import canonical_email
 from veltrix.formatting.formats import (
     amount,
@@ -347,7 +347,8 @@ class PassPages:
         person = personal_data.person
         defaults = {} if person is None else {"name": person.name, "email": person.email}
         admitted = await self._passes.visits.checked_in_early(event.organizer, visit_pass)
-        statement = holder_statement([(event, if_withdrawn(event, visit_pass, now_ms, admitted))])
+        withdrawn = if_withdrawn(event, visit_pass, now_ms, admitted)
+        statement = holder_statement([(event, withdrawn)])
         return self._pages.render_form(
             request,
             "withdraw.html",
@@ -359,6 +360,7 @@ class PassPages:
             if statement.paid_minor
             else "",
             kept=amount(statement.fee_minor, statement.currency, language) if statement.fee_minor else "",
+            refunds_others=refunds_previous_holder(event, withdrawn),
             key=(values or {}).get("key") or self._pages.new_idempotency_key(),
         )
 

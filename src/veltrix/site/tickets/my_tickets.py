@@ -16,7 +16,12 @@ from typing import Final, NamedTuple
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.facts import FactKind
+from veltrix.domain.identifiers import REGISTRATION, is_id, received_id
+from veltrix.domain.money.orders import BuyerContact, buyer_in, buyer_link, orders_of_person
 from veltrix.domain.registration import ACTIVE, PaymentState, Registration, RegistrationStatus
+from veltrix.domain.rules.billing import invoices_of
+from veltrix.domain.statement import orders_statement
 from veltrix.encoding.encryption import KeyedHashes
 from veltrix.formatting.formats import format_instant, format_time_span, language_of
 from veltrix.messaging.direct_mail_rendering import DirectMail
@@ -27,10 +32,11 @@ from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 from veltrix.records.brandings import BrandingStore
-from veltrix.schemas.personal_data import decrypt_registrations
+from veltrix.schemas.personal_data import decrypt_payloads
 from veltrix.schemas.registration_requests import email_spellings
 from veltrix.site.common.forms import read_form
 from veltrix.site.common.pages import FORM_MEDIA_TYPES, RERENDER_FIELD, Pages
+from veltrix.site.common.transferred_tickets import OrderPart, TransferredTickets, present_events
 from veltrix.site.tickets.resend_tickets import TICKETS_DECODER, TicketsBody
 from veltrix.web.authorization import Audience
 from veltrix.web.links import Links
@@ -55,9 +61,18 @@ class _CurrentEvent(NamedTuple):
     hashes: KeyedHashes
 
 
+class _Match(NamedTuple):
+    """A link of the person. `buyer` is set if it leads to an order whose tickets they have transferred."""
+
+    event: Event
+    registration: Registration
+    link: str
+    buyer: BuyerContact | None = None
+
+
 class ListedRegistration(NamedTuple):
     """A registration in the mail. If it is `one_of_several` for its event, `tickets` (counts and names of
-    ticket types) and `registered_at` distinguish it from the others."""
+    ticket types) and `registered_at` distinguish it from the others. `transferred`: it is only an order."""
 
     url: str
     title: str
@@ -66,6 +81,7 @@ class ListedRegistration(NamedTuple):
     one_of_several: bool
     tickets: Sequence[tuple[int, str]]
     registered_at: str
+    transferred: bool = False
 
 
 @dataclass(frozen=True)
@@ -88,6 +104,7 @@ class MyTicketsOperations:
         brandings: BrandingStore,
         pages: Pages,
         mailer: DirectMailer,
+        transferred: TransferredTickets,
     ) -> None:
         self._queries = queries
         self._vault = vault
@@ -97,6 +114,7 @@ class MyTicketsOperations:
         self._brandings = brandings
         self._pages = pages
         self._mailer = mailer
+        self._transferred = transferred
         self._tasks: set[asyncio.Task[None]] = set()
         self._lookup_lock = asyncio.Lock()
         self._current_events: dict[str, list[_CurrentEvent]] = {}
@@ -170,9 +188,9 @@ class MyTicketsOperations:
             except PortError as error:
                 _log.warning("tickets_not_mailed", error=str(error))
 
-    async def _find_for_organizer(self, organizer: str, email: str) -> list[tuple[Event, Registration, str]]:
+    async def _find_for_organizer(self, organizer: str, email: str) -> list[_Match]:
         """This person's registrations for the organizer's current events, each with its event and link."""
-        events, matches = self._current_events[organizer], list[tuple[Event, Registration, str]]()
+        events, matches = self._current_events[organizer], list[_Match]()
         for start in range(0, len(events), _CONCURRENT_QUERIES):
             lookups = [
                 self._find_for_event(event, email) for event in events[start : start + _CONCURRENT_QUERIES]
@@ -182,9 +200,7 @@ class MyTicketsOperations:
             await asyncio.sleep(0)  # a file-based ledger never suspends, so yield to other requests
         return matches
 
-    async def _find_for_event(
-        self, current_event: _CurrentEvent, email: str
-    ) -> list[tuple[Event, Registration, str]]:
+    async def _find_for_event(self, current_event: _CurrentEvent, email: str) -> list[_Match]:
         """This person's registrations for one event."""
         queries, person = self._queries, current_event.hashes.person(email)
         links: list[tuple[Registration, str]] = []
@@ -199,8 +215,51 @@ class MyTicketsOperations:
                 links += [
                     (match, link) for link in self._links(match, person, guest=query_filter.guest is not None)
                 ]
-        view = await queries.event(current_event.event) if links else None
-        return [] if view is None else [(view.event, registration, link) for registration, link in links]
+        buyers = await self._previous_holdings(current_event.event, person)
+        view = await queries.event(current_event.event) if links or buyers else None
+        if view is None:
+            return []
+        matches = {link: _Match(view.event, registration, link) for registration, link in links}
+        for buyer in buyers:
+            if order := await self._order_with_money(view.event, buyer):
+                matches.setdefault(order.link, order)
+        return list(matches.values())
+
+    async def _previous_holdings(self, event: str, person: str) -> list[BuyerContact]:
+        """Where this person has transferred a registration, or the last of its tickets."""
+        registration_ids = []
+        for decision, numbered in await self._queries.history(event, person, -1, limits.PAGE_MAX_ROWS):
+            fact = None if numbered is None else numbered.fact
+            if is_id(REGISTRATION, decision.subject):
+                registration_ids.append(decision.subject)
+                if fact and fact.kind is FactKind.REGISTRATION_TRANSFERRED and fact.seat is not None:
+                    registration_ids.append(received_id(decision.subject, fact.seat))
+        buyers = []
+        for registration_id in dict.fromkeys(registration_ids):
+            if registration := await self._queries.registration(registration_id):
+                buyers += [buyer_in(registration, order) for order in orders_of_person(registration, person)]
+        return [
+            buyer
+            for buyer in buyers
+            if buyer and not (buyer.is_holder and buyer.registration.status in ACTIVE)
+        ]
+
+    async def _order_with_money(self, event: Event, buyer: BuyerContact) -> _Match | None:
+        """The buyer's order, if its transferred tickets have money, a charge or an invoice."""
+        parts = await self._transferred.of_order(OrderPart(event, buyer.registration, buyer.order))
+        statement = orders_statement({part.order for part in parts}, [part[:2] for part in parts])
+        if not parts or not (
+            statement.total_minor
+            or statement.payments
+            or statement.arrivals
+            or invoices_of(buyer.registration, buyer.order)
+        ):
+            return None
+        (person,) = await decrypt_payloads(self._vault, event.id, [buyer.box])
+        if person is None or not person.email:  # erased
+            return None
+        link = buyer_link(self._link_builder.signer, buyer)
+        return _Match(next(iter(present_events(parts)), event), buyer.registration, link, buyer)
 
     async def _refresh_current_events(self) -> None:
         """Reload the current events of the first `PAGE_MAX_ROWS` organizers, unless the cache is fresh."""
@@ -239,18 +298,18 @@ class MyTicketsOperations:
         self,
         organizer: str,
         email: str,
-        matches: Sequence[tuple[Event, Registration, str]],
+        matches: Sequence[_Match],
         language: str | None,
     ) -> None:
-        (personal_data,) = await decrypt_registrations(self._vault, [matches[0][1]])
-        default_locale = (
-            matches[0][0].spec.title.default if personal_data.person is None else personal_data.person.locale
-        )
+        first = matches[0]
+        box = first.registration.box if first.buyer is None else first.buyer.box
+        (person,) = await decrypt_payloads(self._vault, first.registration.event, [box])
+        default_locale = first.event.spec.title.default if person is None else person.locale
         locale = language or default_locale
         language = language_of(locale)
         branding = await self._brandings.find(organizer)
-        per_event = Counter(event.id for event, _, _ in matches)
-        earliest_first = sorted(matches, key=lambda entry: entry[0].spec.starts_ms())
+        per_event = Counter(match.event.id for match in matches if match.buyer is None)
+        earliest_first = sorted(matches, key=lambda match: match.event.spec.starts_ms())
         registrations = [
             ListedRegistration(
                 url=self._link_builder.page(link),
@@ -258,12 +317,13 @@ class MyTicketsOperations:
                 when=format_time_span(
                     event.spec.starts_ms(), event.spec.ends_ms(), event.spec.time_zone, language
                 ),
-                refund_owed=registration.status not in ACTIVE,
-                one_of_several=per_event[event.id] > 1,
+                refund_owed=buyer is None and registration.status not in ACTIVE,
+                one_of_several=buyer is None and per_event[event.id] > 1,
                 tickets=_ticket_counts(event, registration, language),
                 registered_at=format_instant(registration.decided_ms, event.spec.time_zone, language),
+                transferred=buyer is not None,
             )
-            for event, registration, link in earliest_first[: limits.MY_TICKETS_LINKS_MAX]
+            for event, registration, link, buyer in earliest_first[: limits.MY_TICKETS_LINKS_MAX]
         ]
         mail = MyTicketsMail(language, branding.name or organizer, registrations)
         period = self._clock.now_ms() // 1000 // limits.TICKETS_AGAIN_S

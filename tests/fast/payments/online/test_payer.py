@@ -102,7 +102,7 @@ async def test_the_page_of_who_paid_says_what_became_of_the_money():
         await house.organizer.post(f"/v1/registrations/{holder}/cancel")
         await refund_recorded(house, provider, payment, 1250)  # as was promised
         text = html.unescape((await house.public.get(page)).text)
-        assert "Tickets that you passed on" in text
+        assert "What you passed on" in text
         assert "<dt>Not decided yet</dt><dd>€12.50</dd>" in text
         returned = await house.organizer.post(f"/v1/registrations/{holder}/money-returns", json={})
         assert returned.status_code == 200, returned.text

@@ -10,6 +10,7 @@ import pytest
 from tests.support.console.browsing import mails
 from tests.support.house import House, a_house, person, quick, strong_key
 from tests.support.site.links import link_in
+from tests.support.site.my_tickets import tickets_mailed
 from veltrix.domain import limits
 from veltrix.domain.notices import addressees
 from veltrix.messaging.suppressions import email_hashes
@@ -298,15 +299,6 @@ async def test_a_friend_s_ticket_that_came_back_is_sent_to_another_address():
         assert house.signer.ticket(event, numbers[1], 2) in done.text
 
 
-async def settled(house: House) -> None:
-    """Until all mails that people asked for are written."""
-    for handler in house.service.app.paths.endpoints:
-        for operation in handler.operations.values():
-            if operation.name == "sendMyTickets":
-                for task in [*operation.handler.__self__._tasks]:
-                    await task
-
-
 async def test_one_mail_has_the_links_to_all_registrations():
     """The answer is the same for everybody. Asking again sends no second mail for a while."""
     async with a_house() as house:
@@ -318,7 +310,7 @@ async def test_one_mail_has_the_links_to_all_registrations():
             page = await house.public.post("/tickets", data={"email": email})
             answers.append((page.status_code, page.headers["location"]))
             assert (await house.public.post("/v1/tickets", json={"email": email})).status_code == 204
-            await settled(house)
+            await tickets_mailed(house)
         assert len({*answers}) == 1
         ((recipient, mail),) = mails(house)
         assert recipient == "ada@example.org"
@@ -336,7 +328,7 @@ async def test_several_registrations_for_an_event_are_told_apart():
             assert (await house.register(event, person("Ada", seats))).status_code == 201
         sent = await house.public.post("/tickets?lang=fr", data={"email": "ada@example.org"})
         assert sent.status_code == 303
-        await settled(house)
+        await tickets_mailed(house)
         ((_, mail),) = mails(house)
         text = mail.get_body(("plain",)).get_content()
         assert "1 × Standard" in text and "2 × Standard" in text and "inscription du" in text
@@ -356,7 +348,7 @@ async def test_the_mail_leads_to_money_that_is_still_owed():
             assert (await house.public.post(f"/v1/registrations/{link}/cancel")).status_code == 200
         for email in ("ada@example.org", "eve@example.org"):
             assert (await house.public.post("/v1/tickets", json={"email": email})).status_code == 204
-            await settled(house)
+            await tickets_mailed(house)
         ((recipient, mail),) = mails(house)
         text = mail.get_body(("plain",)).get_content()
         assert (recipient, re.findall(r"/r/(\w+)", text)) == ("ada@example.org", [paid])

@@ -56,7 +56,7 @@ async def test_neither_sees_anything_of_the_other(way, by):
         assert f"You get back: {'€57.00' if way == 'all' else '€20.00'}" in mails["ada"]
         assert link_in(mails["ada"]) == adas
         await scene.document_mailed(adas, 6 if way == "all" else 8)
-        assert "Tickets that you passed on" in await scene.page("ada", adas)
+        assert "What you passed on" in await scene.page("ada", adas)
 
         saved = await public.post(f"/r/{adas}/refund-account", data=ADAS_ACCOUNT)
         assert saved.status_code == 303
@@ -107,7 +107,7 @@ async def test_an_unpaid_ticket_stays_the_buyers_to_pay_only_with_an_invoice(way
 
 @pytest.mark.parametrize("way", ["seat", "all"])
 async def test_the_payer_is_found_after_the_new_holder_took_another_date(way):
-    """Their mail and page show the refund, with the date that they know."""
+    """Their mail and page show the refund, with the present date."""
     async with a_scene() as scene:
         _, (scene.event, other_date, *_) = await a_course(scene.house, **EVENT)
         registration, link = await scene.register("std", invoice=False)
@@ -118,7 +118,7 @@ async def test_the_payer_is_found_after_the_new_holder_took_another_date(way):
         await scene.page("bo", bos)
         await scene.post(bos, "cancel")
         mail = (await scene.mails())["ada"]
-        assert ("You get back: €20.00" in mail, "18 March 2031" in mail, link_in(mail)) == (True, True, adas)
+        assert ("You get back: €20.00" in mail, "25 March 2031" in mail, link_in(mail)) == (True, True, adas)
         assert (
             await scene.house.public.post(f"/r/{adas}/refund-account", data=ADAS_ACCOUNT)
         ).status_code == 303

@@ -190,7 +190,7 @@ async def test_whoever_passed_on_everything_reads_so():
         assert url is not None
         await press(house, url[1], name="Fay", email="fay@example.org")
         text = await read(house, path)
-        assert "You passed on your tickets." in text
+        assert "What you passed on belongs to others now." in text
         assert "Cancelled" not in text
 
 

@@ -12,10 +12,11 @@ from veltrix.commands.booked_occurrences import BookingLookup
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
 from veltrix.domain.event import Event, EventStatus
-from veltrix.domain.money.orders import transferred_registration_ids
+from veltrix.domain.money.orders import order_of, transferred_registration_ids
 from veltrix.domain.registration import Registration
 from veltrix.domain.rules.bridge.accounts import is_first_buyer, previous_order
 from veltrix.domain.statement import orders_statement
+from veltrix.formatting.formats import format_event_time
 from veltrix.ports.queries import Queries
 from veltrix.registrations.actions import RegistrationAccess
 from veltrix.site.common.payment_view import PaymentView, bank_transfer_view, payment_view
@@ -37,10 +38,16 @@ class TransferredTickets:
 
     async def of(self, subject: RegistrationAccess) -> list[OrderPart]:
         """The registrations of other holders in which the reader's order has or had tickets."""
-        if subject.seat is not None or subject.registration.payment is UNSET:
+        if subject.seat is not None:
             return []
-        origin = OrderPart(subject.entry.event, subject.registration, subject.order)
-        parts = [origin] if subject.former_holder else await self._split_from(origin, is_origin=True)
+        return await self.of_order(OrderPart(subject.entry.event, subject.registration, subject.order))
+
+    async def of_order(self, origin: OrderPart) -> list[OrderPart]:
+        """The same for the buyer of an order, who holds the registration `origin` or transferred it."""
+        if origin.registration.payment is UNSET:
+            return []
+        is_holder = origin.order == order_of(origin.registration)
+        parts = await self._split_from(origin, is_origin=True) if is_holder else [origin]
         for part in parts:
             if len(parts) < limits.TRANSFERS_FOLLOWED_MAX:
                 is_origin = part is origin
@@ -75,6 +82,16 @@ class TransferredTickets:
         return [OrderPart((await self._event_cache.find(rebooked.event)).event, rebooked, order)]
 
 
+def present_events(parts: Sequence[OrderPart]) -> list[Event]:
+    """The events that these tickets are for now, each once."""
+    events = {
+        part.event.id: part.event
+        for part in parts
+        if not (part.registration.account and part.registration.account.rebooked)
+    }
+    return list(events.values())
+
+
 def transferred_view(
     subject: RegistrationAccess, parts: Sequence[OrderPart], language: str
 ) -> PaymentView | None:
@@ -87,7 +104,11 @@ def transferred_view(
     )
     awaits_decision = cancelled.total_minor > cancelled.fee_minor
     view = payment_view(statement, spec.time_zone, language, awaits_decision=awaits_decision)
-    if view is None or not view.due:
+    if view is None:
+        return None
+    events = [event for event in present_events(parts) if not event.spec.sells_cards]
+    view = view._replace(dates=tuple(format_event_time(event.spec, language) for event in events))
+    if not view.due:
         return view
     deadline_ms = min(filter(None, (part.registration.hold_deadline_ms for part in parts)), default=None)
     transfer = bank_transfer_view(spec, subject.registration, subject.order, deadline_ms, language)

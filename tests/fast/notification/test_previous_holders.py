@@ -1,0 +1,192 @@
+"""A payer gets one mail whenever their money changes, also after they have transferred the tickets."""
+
+import pytest
+
+from tests.support.console.browsing import mails
+from tests.support.house import strong_key
+from tests.support.payments.shop import eventually
+from tests.support.series.changes import letters
+from tests.support.series.date_changes import a_course, take
+from tests.support.series.passes import a_card, a_sale
+from tests.support.series.series import settled
+from tests.support.site.my_tickets import tickets_mailed
+from tests.support.site.passing_on import ADA, BO, EVENT, a_scene, link_in
+from veltrix.invoices.content import title_of
+
+pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+BOTH_WAYS = pytest.mark.parametrize("way", ["seat", "all"])
+TO_PAYER = "The refund of what somebody else paid goes to them, not to you."
+
+
+async def transferred(scene, way, paid_minor=4000, *, invoice=False):
+    """Bo's registration id, Ada's link and Bo's link."""
+    registration, link = await scene.register("std", invoice=invoice)
+    if paid_minor:
+        await scene.pay(registration, paid_minor)
+    return await scene.pass_on(way, link)
+
+
+async def mail_to_ada(scene, adas):
+    """It has only her link, and nothing of Bo."""
+    mail = (await scene.mails())["ada"]
+    assert (link_in(mail), BO["name"] in mail) == (adas, False)
+    return mail
+
+
+@BOTH_WAYS
+async def test_the_payer_follows_a_cancelled_occurrence_and_its_rebooking(way):
+    """They are notified of the cancellation, of the refund, and that it pays for another occurrence."""
+    async with a_scene() as scene:
+        _, (scene.event, other_date, *_) = await a_course(scene.house, **EVENT)
+        _, adas, bos = await transferred(scene, way)
+        assert (await scene.house.organizer.post(f"/v1/events/{scene.event}/cancel")).is_success
+        assert "The organizer has cancelled" in await mail_to_ada(scene, adas)
+        body = {"action": "return_money", "at_once": True}
+        path, headers = f"/v1/events/{scene.event}/actions", {"idempotency-key": strong_key()}
+        assert (await scene.house.organizer.post(path, json=body, headers=headers)).is_success
+
+        async def is_owed():
+            return "You get back" in await scene.page("ada", adas)
+
+        await eventually(is_owed)
+        assert "You get back: €40.00" in await mail_to_ada(scene, adas)
+        await take(scene.house, bos, other_date)
+        sent = await scene.mails()
+        assert "This date replaces the one on" in sent["bo"]
+        assert ("pays for tickets again" in sent["ada"], link_in(sent["ada"])) == (True, adas)
+
+
+@BOTH_WAYS
+async def test_the_payer_is_notified_when_all_later_occurrences_are_cancelled(way):
+    """The mail about the series leads to their order, and does not offer them another occurrence."""
+    async with a_scene() as scene:
+        series, (scene.event, *_) = await a_course(scene.house, **EVENT)
+        _, adas, _ = await transferred(scene, way)
+        body = {"event": scene.event, "what": "cancel"}
+        assert (await scene.house.organizer.post(f"/v1/series/{series}/changes", json=body)).is_success
+        await settled(scene.house, series)
+        (text,) = [text for to, _, text in letters(scene.house) if to == ADA["email"]]
+        assert (link_in(text), "another date" in text) == (adas, False)
+
+
+async def test_a_buyer_who_kept_a_ticket_gets_only_the_holders_mail_about_a_cancelled_event():
+    """A previous holder who never paid gets none."""
+    async with a_scene() as scene:
+        await transferred(scene, "all")
+        await scene.register("std", invoice=False)
+        await scene.house.organizer.post(f"/v1/events/{scene.event}/cancel")
+        assert "Your registration ends with it" in (await scene.mails())["ada"]
+    async with a_scene() as scene:
+        await transferred(scene, "all", 0)
+        await scene.house.organizer.post(f"/v1/events/{scene.event}/cancel")
+        assert (await scene.mails()).keys() == {"bo"}
+
+
+@BOTH_WAYS
+async def test_the_payer_is_notified_of_undecided_money_and_the_holder_of_who_gets_it(way):
+    """Without refund terms, the organizer decides."""
+    async with a_scene(refund_steps=[]) as scene:
+        _, adas, bos = await transferred(scene, way)
+        await scene.post(bos, "cancel")
+        sent = await scene.mails()
+        assert ("Not decided yet: €40.00" in sent["ada"], link_in(sent["ada"])) == (True, adas)
+        assert (TO_PAYER in sent["bo"], TO_PAYER in sent["ada"]) == (True, False)
+        assert TO_PAYER in await scene.page("bo", bos)
+
+
+@BOTH_WAYS
+async def test_the_payer_is_notified_of_their_later_payment(way):
+    """The new holder gets the confirmation."""
+    async with a_scene() as scene:
+        registration, link = await scene.register("std")
+        _, adas, _ = await scene.pass_on(way, link)
+        await scene.post(registration, "payments", {"amount_minor": 4000})
+        assert "A payment was recorded" in await mail_to_ada(scene, adas)
+
+
+@BOTH_WAYS
+async def test_the_order_page_has_the_present_occurrence(way):
+    """The invoice has it too."""
+    async with a_scene() as scene:
+        _, (scene.event, other_date, *_) = await a_course(scene.house, **EVENT)
+        _, adas, bos = await transferred(scene, way)
+        await take(scene.house, bos, other_date)
+        page = await scene.page("ada", adas)
+        assert "25 March 2031" in page
+        assert way == "seat" or "18 March 2031" not in page
+
+
+async def test_a_credit_note_leads_to_the_present_registration():
+    """Its mail does not show the occurrence that was left."""
+    async with a_scene() as scene:
+        _, (scene.event, other_date, *_) = await a_course(scene.house, **EVENT)
+        registration, link = await scene.register("std")
+        await scene.pay(registration, 4000)
+        present = link_in((await take(scene.house, link, other_date)).headers["location"])
+        await scene.document_mailed(link, 3)
+        await scene.post(present, "cancel")
+        await scene.document_mailed(link, 4)
+        mail = next(mail for mail in scene.seen["ada"] if "/invoices/4/" in mail)
+        assert (link_in(mail), "18 March" in mail) == (present, False)
+        assert "/invoices/4/" in (await scene.house.public.get(f"/r/{present}")).text
+
+
+async def test_a_transferred_pass_is_called_a_card_and_its_refund_goes_to_the_payer():
+    """A pass has neither a code for the door nor a date."""
+    async with a_scene() as scene:
+        _, scene.event = await a_sale(scene.house)
+        link = await a_card(scene.house, scene.event)
+        await eventually(scene.has_sent_all)
+        scene.mailbox.sent.clear()
+        _, adas, bos = await scene.pass_on("all", scene.house.signer.read_link(link).registration)
+        assert "has passed a card on to you" in scene.seen["bo"][-1]
+        assert "ticket code" not in scene.seen["bo"][-1] + scene.seen["ada"][-1]
+        page = await scene.page("ada", adas)
+        assert ("2031" in page, "ickets" in page) == (False, False), page
+        assert TO_PAYER in (await scene.house.public.get(f"/r/{bos}/withdraw?lang=en")).text
+        await scene.house.public.post(f"/r/{bos}/withdraw", data=BO | {"key": strong_key()})
+        assert TO_PAYER in (await scene.mails())["bo"]
+
+
+async def my_tickets(house, person):
+    await house.public.post("/v1/tickets", json={"email": person["email"]})
+    await tickets_mailed(house)
+    return [mail.get_body(("plain",)).get_content() for to, mail in mails(house) if to == person["email"]]
+
+
+@BOTH_WAYS
+@pytest.mark.parametrize(("paid_minor", "invoice"), [(4000, False), (0, True), (0, False)])
+async def test_my_tickets_has_an_order_with_money_or_an_invoice(way, paid_minor, invoice):
+    """It has nothing of the new holder."""
+    async with a_scene() as scene:
+        _, adas, _ = await transferred(scene, way, paid_minor, invoice=invoice)
+        links = [link_in(text) for text in await my_tickets(scene.house, ADA)]
+        assert links == ([adas] if paid_minor or invoice else [])
+
+
+@BOTH_WAYS
+async def test_my_tickets_has_the_order_of_a_holder_in_between(way):
+    """Bo paid for the ticket that he got, and transferred it again."""
+    async with a_scene() as scene:
+        received, _, bos = await transferred(scene, way, 0)
+        await scene.pay(received, 4000)
+        await scene.post(bos, "transfer", {"contact": {"name": "Cy", "email": "cy@example.org"}})
+        order_link = link_in((await scene.mails())["bo"])
+        assert [link_in(text) for text in await my_tickets(scene.house, BO)] == [order_link]
+
+
+async def test_an_invoice_calls_the_fee_for_a_cheaper_ticket_so():
+    """Nothing was cancelled, until the ticket is."""
+    async with a_scene() as scene:
+        registration, link = await scene.register("box")
+        await scene.pay(registration, 7400)
+
+        async def titles():
+            invoice = (await scene.house.ledger.registration(registration)).invoices[-1]
+            return [title_of(line, "en") for line in invoice.lines]
+
+        await scene.post(link, "move", {"seat": 1, "category": "std"})
+        assert "Of that, kept as a fee: €17.00" in (await scene.mails())["ada"]
+        assert await titles() == ["Standard", "Standard (fee for changing to a cheaper ticket)"]
+        await scene.post(link, "cancel")
+        assert await titles() == ["Standard (cancelled, amount kept)"]
