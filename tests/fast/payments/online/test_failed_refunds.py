@@ -359,14 +359,11 @@ async def test_a_half_done_refund_is_finished_after_the_update(monkeypatch):
 async def test_commands_that_were_translated_just_before_the_update(monkeypatch):
     """Rules 11 decide them. The failure is not entered a second time, with other money."""
 
-    async def has_no_journal(_partition):
-        return False
-
     async with a_purchase(NEWEST_RULES) as ada:
-        gateway = ada.house.service.base.submitter.gateway
+        progress = ada.house.service.base.submitter.gateway.progress[0]
         with monkeypatch.context() as patch:
-            patch.setattr(gateway.progress[0], "has_journal", False)
-            patch.setattr(gateway, "has_journal", has_no_journal)
+            patch.setattr(progress, "rules_version", 10)
+            patch.setattr(type(progress), "adopted", lambda _self, _version: None)
             await ada.refund_seat()
             await ada.fail()
         await give_back(ada.house, ada.link)
