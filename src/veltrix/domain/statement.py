@@ -126,11 +126,6 @@ class Statement:
         return sum(line.refundable_minor for line in self.payments)
 
     @property
-    def received_minor(self) -> int:
-        """All that was paid, including what has been refunded."""
-        return self.paid_minor + self.refunded_minor
-
-    @property
     def sent_refunds(self) -> list[Refund]:
         return [refund for refund in self.refunds if refund.status is RefundStatus.SENT]
 

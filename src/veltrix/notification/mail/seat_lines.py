@@ -81,7 +81,8 @@ class Balance(NamedTuple):
         return {
             "kept" if is_only_fee else "total": statement.total_minor,
             "kept_part": 0 if is_only_fee else statement.fee_minor,
-            "paid": statement.received_minor,
+            "paid": statement.own_minor,
+            "paid_by_others": statement.others_minor,
             "returned": statement.refunded_minor,
             "refunded": self.this_refund_minor,
             "refund": statement.owed_minor + statement.sending_minor,
@@ -252,7 +253,7 @@ class SeatLines:
         # The amount and reference of one occurrence are not those for a whole booking, which its page shows.
         pays_together = balance.booked and statement.due_minor > 0
         for label, minor in sums.items():
-            if minor and (label in ("paid", "returned") or not pays_together):
+            if minor and (label in ("paid", "paid_by_others", "returned") or not pays_together):
                 self._sum(label, amount(minor, statement.currency, self._language), text, html)
         terms, note = self._event.spec.payment, ""
         if pays_together:

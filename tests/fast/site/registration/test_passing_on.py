@@ -37,6 +37,7 @@ async def test_neither_sees_anything_of_the_other(way, by):
         assert "You get back €37.00" in await scene.page("ada", adas)
         page = await scene.page("bo", bos)
         assert "Total €40.00 Paid by others €40.00" in page
+        assert "Paid by others: €40.00" in scene.seen["bo"][0]
         assert "Somebody else paid for this ticket: the money goes to them, not to you." in page
         assert "refund-account" not in scene.seen["bo"][-1]
 
