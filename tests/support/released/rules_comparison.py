@@ -18,6 +18,8 @@ _CHOSEN_PRICES = re.compile(rb',"prices":\[[^]]*\]')
 _ABOUT_MONEY = re.compile(
     rb'"kind":"(\w+_(payment|refund|invoice|money|occurrence|account))"|"order":"|"invoiced":'
 )
+_CHANGED_ON_PURPOSE = (".ended_before_transfer", ".renewed", ".invoice_wish")
+"""What a transfer hides from the new holder, the links that a correction ends, and the buyer's invoice."""
 
 
 def recorded_logs(rules_version: int) -> list[Log]:
@@ -53,7 +55,10 @@ def compare(log: Log, earlier_version: int, start: int = 0) -> int:
         where = f"Log {log.source!r}, offset {offset}: {value[:1_500]!r}"
         assert earlier is not None and current is not None, f"Only one version quarantines. {where}"
         if earlier != current:
-            raise AssertionError(f"{list(differences(earlier, current))}\n{where}")
+            changed = list(differences(earlier, current))
+            unexpected = [change for change in changed if not change[0].endswith(_CHANGED_ON_PURPOSE)]
+            assert changed, f"The facts have the same values, but other bytes. {where}"
+            assert not unexpected, f"{unexpected}\n{where}"
         compared += 1
     return compared
 

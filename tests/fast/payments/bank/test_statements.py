@@ -20,7 +20,7 @@ from veltrix.spreadsheets.reader_protocol import FileOverview
 
 EVENT = "evt_" + "a" * 32
 ADA, BOB = (
-    payment_reference(SimpleNamespace(event=EVENT, seats=[SimpleNamespace(number=number)]))
+    payment_reference(SimpleNamespace(event=EVENT, seats=[SimpleNamespace(number=number)], former_holders=()))
     for number in (1, 2)
 )
 
@@ -160,7 +160,9 @@ def test_references_to_all_events_are_found():
         twin = f"evt_{number:032x}"
         if (first := by_key.setdefault(event_key(twin), twin)) != twin:
             break
-    reference = payment_reference(SimpleNamespace(event=twin, seats=[SimpleNamespace(number=7)]))
+    reference = payment_reference(
+        SimpleNamespace(event=twin, seats=[SimpleNamespace(number=7)], former_holders=())
+    )
     events = dict.fromkeys([EVENT, twin, *by_key.values()], "EUR")
     (row,) = payments(camt(f"{ADA} {reference} {BOB}"), events=events)
     assert row.references == {EVENT: [1, 2], first: [7], twin: [7]}
