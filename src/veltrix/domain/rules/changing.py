@@ -49,6 +49,9 @@ def move(context: Context, body: Move) -> Decided:
         return accepted()
     if conflict := move_conflict(context, registration, ticket, seat, body.category):
         return refused(Refusal.ADDON_NOT_ALLOWED, conflict)
+    is_event_locked = context.by_registrant and "" in context.event.locked
+    if is_event_locked and code is not None and not code.opens((body.category,)):
+        return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for this category")
     moved = _moved_seat(context, registration, seat, body.category, code)
     if isinstance(moved, Decided):
         return moved
