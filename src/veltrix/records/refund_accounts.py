@@ -190,7 +190,7 @@ class RefundAccountStore:
         self, organizer: str, registration: Registration, account: BankAccount, now_ms: int, *, entered: bool
     ) -> None:
         """Store the present holder's account as releases up to 0.7.0 read it. The first account that paid
-        stays."""
+        stays, and that of a previous holder until the present one pays."""
         new = await self.encrypt(
             account, registration, registration.box.key_id, registration.holder, entered=entered
         )
@@ -199,7 +199,10 @@ class RefundAccountStore:
             old = {
                 stored.entered: stored
                 for stored in (() if record is None else (record.value, record.value.paid_from))
-                if stored is not None and _belongs_to(stored, registration, registration.holder)
+                if stored is not None
+                and (
+                    (entered and not stored.entered) or _belongs_to(stored, registration, registration.holder)
+                )
             }
             paid_from = old.get(False) if entered else old.get(False, new)
             typed = new if entered else old.get(True)

@@ -2,7 +2,8 @@
 
 The money of a payment is refunded to its payer: on the account that they entered, else on the one that it
 came from, else on another one that they paid from. Rules 10 and earlier did not record who transferred a
-ticket, so there the present holder takes the payer's place.
+ticket. There the money goes to the account that paid; only if that is unknown, the present holder takes the
+payer's place.
 """
 
 from __future__ import annotations
@@ -20,11 +21,13 @@ from veltrix.domain.account import MoneySource
 from veltrix.domain.currencies import SEPA_CURRENCY
 from veltrix.domain.money.orders import buyer_orders, order_of
 from veltrix.domain.registration import Registration
+from veltrix.domain.rules.bridge.accounts import is_first_buyer
 from veltrix.domain.statement import PaymentLine, statement_of
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.email_addresses import same_email
 from veltrix.formatting.name_matching import contains_name
 from veltrix.payments.bank.refund_file_records import PendingEntry, RefundFileEntry, RefundFileStore
+from veltrix.payments.operations import is_imported_reference
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
@@ -52,7 +55,18 @@ class RefundRoute(NamedTuple):
     paid_from: BankAccount | None
 
     @property
+    def has_unknown_payer(self) -> bool:
+        """Whether `payer` is only the present holder, in place of a previous one."""
+        return self.payer.contact.order != self.line.payment.payer
+
+    @property
+    def bypasses_holder(self) -> bool:
+        return self.has_unknown_payer and self.paid_from is not None
+
+    @property
     def account(self) -> BankAccount | None:
+        if self.has_unknown_payer:
+            return self.paid_from or self.payer.entered or self.payer.paid_from
         return self.payer.entered or self.paid_from
 
 
@@ -63,6 +77,7 @@ class RefundDestination(NamedTuple):
     account: BankAccount | None
     amount_minor: int
     paid_from: list[BankAccount]
+    is_other_account: bool
     file: str = ""
     is_outdated: bool = False
 
@@ -71,13 +86,15 @@ class RefundAccountView(NamedTuple):
     """Where a payer's money goes, what is in files first. `account` is that of the first destination.
 
     `is_needed`: some of the money is refundable, and the destinations are only for that. `is_fixed`: all of
-    that is in a file for the bank, so the account cannot be changed.
+    that is in a file for the bank, so the account cannot be changed. `refunds_others`: money that is listed
+    under this buyer goes to a previous holder's account; the view leaves it out.
     """
 
     account: BankAccount | None
     destinations: list[RefundDestination]
     is_needed: bool
     is_fixed: bool
+    refunds_others: bool = False
 
 
 class RefundAccounts:
@@ -107,6 +124,16 @@ class RefundAccounts:
         contact = await self._buyer(registration, order)
         occurrences = await self._summed(registration, contact)
         routes = await self._routes_of(contact, registration, occurrences)
+        view = await self._view(
+            contact, occurrences, [route for route in routes if not route.bypasses_holder]
+        )
+        return view._replace(
+            refunds_others=any(route.bypasses_holder and route.line.refundable_minor for route in routes)
+        )
+
+    async def _view(
+        self, contact: BuyerContact, occurrences: Sequence[BookedOccurrence], routes: Sequence[RefundRoute]
+    ) -> RefundAccountView:
         if not routes:
             (payer,) = await self._payers(occurrences[0].event.organizer, [contact])
             return RefundAccountView(payer.entered or payer.paid_from, [], False, False)
@@ -141,6 +168,7 @@ class RefundAccounts:
                 account,
                 sum(item.entry.amount_minor for item, _ in parts),
                 other_accounts(account, (route for _, included in parts for route in included)),
+                is_other_account(account, [route for _, included in parts for route in included]),
                 first.file.id,
                 account is None or await self.has_ended(first.entry),
             )
@@ -173,7 +201,8 @@ class RefundAccounts:
         (person,) = await decrypt_payloads(self._vault, contact.registration.event, [contact.box])
         if person is None:
             raise Problem("person_erased")
-        paid_from = other_accounts(account, await self._routes_of(contact, registration, occurrences))
+        routes = await self._routes_of(contact, registration, occurrences)
+        paid_from = other_accounts(account, (route for route in routes if not route.bypasses_holder))
         may_roll_back = await self._may_roll_back(registration)
         entered = EnteredAccount(
             account, person.email, tuple(other.iban for other in paid_from), by_organizer, may_roll_back
@@ -242,13 +271,27 @@ class RefundAccounts:
         of_order = {
             contact.order: paying[line.payment.reference]
             for line, contact in lines
-            if line.payment.reference in paying
+            if line.payment.reference in paying and contact.order == line.payment.payer
         }
         routes = []
         for (line, contact), payer in zip(lines, payers, strict=True):
-            paid_from = paying.get(line.payment.reference) or payer.paid_from or of_order.get(contact.order)
+            paid_from = paying.get(line.payment.reference)
+            if contact.order == line.payment.payer:
+                paid_from = paid_from or payer.paid_from or of_order.get(contact.order)
+            elif paid_from is None:
+                paid_from = await self._first_buyers_account(organizer, contact.registration, line)
             routes.append(RefundRoute(line, payer, None if payer.person is None else paid_from))
         return routes
+
+    async def _first_buyers_account(
+        self, organizer: str, registration: Registration, line: PaymentLine
+    ) -> BankAccount | None:
+        """The account of a payment that a release up to 0.7.0 imported for the first holder."""
+        payment = line.payment
+        if not is_imported_reference(payment.reference) or not is_first_buyer(registration, payment.payer):
+            return None
+        (stored,) = await self._accounts.of_registrations(organizer, [(registration, 1)])
+        return stored.paid_from
 
     async def payer_of(self, registration: Registration, order: str) -> BuyerContact:
         """The buyer of an order; the present holder if they are not known."""
@@ -348,6 +391,12 @@ def other_accounts(account: BankAccount | None, routes: Iterable[RefundRoute]) -
     return [other for iban, other in paying.items() if account is not None and iban != account.iban]
 
 
+def is_other_account(account: BankAccount | None, routes: Sequence[RefundRoute]) -> bool:
+    """Whether some of the money came from another account, or from somebody else's that is not known."""
+    is_unverified = any(route.has_unknown_payer and route.paid_from is None for route in routes)
+    return account is not None and (is_unverified or bool(other_accounts(account, routes)))
+
+
 def _by_account(amounts: Iterable[tuple[RefundRoute, int]]) -> list[RefundDestination]:
     by_iban = dict[str, list[tuple[RefundRoute, int]]]()
     for route, amount_minor in amounts:
@@ -359,6 +408,7 @@ def _by_account(amounts: Iterable[tuple[RefundRoute, int]]) -> list[RefundDestin
             parts[0][0].account,
             sum(amount_minor for _, amount_minor in parts),
             other_accounts(parts[0][0].account, (route for route, _ in parts)),
+            is_other_account(parts[0][0].account, [route for route, _ in parts]),
         )
         for parts in by_iban.values()
     ]

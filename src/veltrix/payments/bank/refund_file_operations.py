@@ -74,6 +74,7 @@ class RefundDestinationOut(msgspec.Struct):
     account: BankAccountOut | None
     amount_minor: int
     paid_from: list[BankAccountOut]
+    other_account: bool
     file: str | None
     outdated: bool
 
@@ -102,6 +103,8 @@ class TransferRefund(msgspec.Struct):
     date_count: int
     order: str
     previous_holder: bool
+    unknown_payer: bool
+    other_account: bool
     paid_from: list[BankAccountOut]
 
 
@@ -445,7 +448,7 @@ class RefundFileOperations:
         if account is None or None in others:
             return True
         for entry in entries:
-            if not await self._files.is_still_owed(entry) or await self._accounts.has_ended(entry):
+            if not await self._files.is_still_owed(record.id, entry) or await self._accounts.has_ended(entry):
                 return True
         return False
 
@@ -513,6 +516,8 @@ def _refund_out(refund: BankRefund) -> TransferRefund:
         len({other.occurrence.registration.id for other in refund.parts}),
         part.payer.contact.order,
         part.is_for_previous_holder,
+        refund.has_unknown_payer,
+        refund.is_to_other_account,
         [_account_out(account) for account in refund.paid_from],
     )
 
@@ -522,6 +527,7 @@ def _destination_out(destination: RefundDestination) -> RefundDestinationOut:
         None if destination.account is None else _account_out(destination.account),
         destination.amount_minor,
         [_account_out(account) for account in destination.paid_from],
+        destination.is_other_account,
         destination.file or None,
         destination.is_outdated,
     )

@@ -29,7 +29,7 @@ from veltrix.domain.money.orders import order_of, refund_id
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import Registration
 from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
-from veltrix.domain.statement import PaymentLine, statement_of
+from veltrix.domain.statement import PaymentLine
 from veltrix.observability.logging import get_logger
 from veltrix.payments.bank.refund_accounts import transfer_lines
 from veltrix.payments.bank.refund_file_records import FileState, RefundFile, RefundFileEntry, RefundFileStore
@@ -139,14 +139,13 @@ class RefundFiles:
             if entry.registration == registration.id
         )
 
-    async def is_still_owed(self, entry: RefundFileEntry) -> bool:
-        """Whether the bank may send an entry: its money is set aside or, under rules 10, still refundable."""
+    async def is_still_owed(self, file: str, entry: RefundFileEntry) -> bool:
+        """Whether the bank may send an entry: its money is set aside, or else still refundable."""
         if entry.reserved:
             return True
         occurrence = await self._occurrence(entry)
-        if await self._has_journal(occurrence.event.id):
-            return False
-        return sum(line.refundable_minor for line in _lines(entry, occurrence)) >= entry.amount_minor
+        free_minor = sum(line.refundable_minor - line.sending_minor for line in _lines(entry, occurrence))
+        return free_minor >= entry.amount_minor or _has_begun(file, entry, occurrence)
 
     async def run(self) -> None:
         """Call `catch_up` regularly, until cancelled."""
@@ -194,7 +193,7 @@ class RefundFiles:
             for part in refund.parts:
                 assert part.account is not None, "the caller has checked it"
                 registration, contact = part.occurrence.registration, part.payer.contact
-                is_entered = part.payer.entered is not None
+                is_entered = part.account == part.payer.entered
                 account = await self._accounts.encrypt(
                     part.account, registration, contact.box.key_id, contact.holder, entered=is_entered
                 )
@@ -250,7 +249,7 @@ class RefundFiles:
         if not await self._has_journal(event.id):
             return
         identity, lines = _refund_id(file, entry), _lines(entry, occurrence)
-        if any(refund.id == identity for refund in statement_of(event, registration).refunds):
+        if _has_begun(file, entry, occurrence):
             entry.reserved = True
             return
         owed_minor = sum(line.owed_minor for line in lines)
@@ -351,6 +350,10 @@ def _name(file: str, entry: RefundFileEntry) -> str:
 
 def _refund_id(file: str, entry: RefundFileEntry) -> str:
     return refund_id(entry.registration, _name(file, entry))
+
+
+def _has_begun(file: str, entry: RefundFileEntry, occurrence: BookedOccurrence) -> bool:
+    return any(refund.id == _refund_id(file, entry) for refund in occurrence.statement.refunds)
 
 
 def _recorded_refund(file: str, entry: RefundFileEntry, occurrence: BookedOccurrence) -> str:

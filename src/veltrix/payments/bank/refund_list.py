@@ -19,6 +19,7 @@ from veltrix.payments.bank.refund_accounts import (
     RefundAccounts,
     RefundRoute,
     entries_with,
+    is_other_account,
     other_accounts,
 )
 from veltrix.payments.bank.refund_file_records import PendingEntry, RefundFileStore
@@ -67,6 +68,16 @@ class BankRefund(NamedTuple):
     def paid_from(self) -> list[BankAccount]:
         """The accounts that paid, if the refund goes to another one."""
         return other_accounts(self.parts[0].account, (route for part in self.parts for route in part.routes))
+
+    @property
+    def has_unknown_payer(self) -> bool:
+        return any(route.has_unknown_payer for part in self.parts for route in part.routes)
+
+    @property
+    def is_to_other_account(self) -> bool:
+        return is_other_account(
+            self.parts[0].account, [route for part in self.parts for route in part.routes]
+        )
 
 
 class BankRefundList:

@@ -22,13 +22,15 @@ from veltrix.site.common.transferred_tickets import OrderPart
 class RefundForm(NamedTuple):
     """`registration` has the money. `amounts_minor` has its parts by masked IBAN, and is empty if an account
     is unknown. `is_needed`: some of the money is refundable. `is_fixed`: the account cannot be changed any
-    more. `is_own`: the reader holds that registration."""
+    more. `is_own`: the reader holds that registration. `refunds_others`: some money goes to a previous
+    holder's account instead."""
 
     registration: Registration
     amounts_minor: dict[str, int]
     is_needed: bool
     is_fixed: bool
     is_own: bool
+    refunds_others: bool
 
     @property
     def iban(self) -> str:
@@ -57,7 +59,14 @@ class RefundFormLoader:
         for registration, is_own in registrations:
             view = await self._accounts.view(registration, subject.order)
             forms.append(
-                RefundForm(registration, _amounts_minor(view), view.is_needed, view.is_fixed, is_own)
+                RefundForm(
+                    registration,
+                    _amounts_minor(view),
+                    view.is_needed,
+                    view.is_fixed,
+                    is_own,
+                    view.refunds_others,
+                )
             )
         return min(forms, key=lambda form: (not form.is_needed, form.is_fixed, bool(form.iban)), default=None)
 

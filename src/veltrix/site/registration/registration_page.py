@@ -207,6 +207,8 @@ class RegistrationRenderer:
         )
         viewer.refund_ibans = [] if refund_form is None else list(refund_form.amounts_minor)
         view, trouble = viewer.view(), DeliveryProblem.NONE
+        if refund_form is not None and refund_form.refunds_others:
+            view = view._replace(refunds_others=True)
         if view.email:
             trouble = await self._mail_reach.mail_trouble(event.organizer, view.email)
         return {

@@ -12,6 +12,7 @@ from tests.support.series.date_changes import a_course, take
 from veltrix.domain.commands import BeginRefund, EndRefund
 from veltrix.domain.statement import statement_of
 from veltrix.encoding.encryption import decrypt_secret
+from veltrix.ports.documents import Selection
 from veltrix.records.store import RecordStore
 from veltrix.web.problems import Problem
 
@@ -339,3 +340,48 @@ async def test_two_registrations_on_one_date_are_listed_once():
         path = f"{office.path}/transfer-refunds"
         cursor = (await house.organizer.get(path, params={"limit": 1})).json()["next_cursor"]
         assert (await house.organizer.get(path, params={"cursor": cursor})).json()["items"] == []
+
+
+async def test_a_file_of_the_old_rules_is_not_outdated_before_it_is_set_aside():
+    """Unless its money was refunded in another way."""
+    async with a_house(rules_version=10) as house:
+        office = await an_office(house)
+        ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo", OTHER)
+        await office.refund(ada, bo)
+        await office.make()
+        await office.pay(bo, -2500)
+        await adopt_journal(house)
+        for _ in range(2):
+            (file,) = (await house.organizer.get(f"{office.path}/refund-files")).json()["items"]
+            assert file["outdated"] == [bo["id"]]
+            await house.service.features.bank_refunds.files.catch_up()
+
+
+@pytest.mark.parametrize("entered_under", [10, 11])
+@pytest.mark.parametrize("paid_from", [IBAN, ""])
+async def test_a_refund_for_a_registration_that_0_7_transferred(paid_from, entered_under):
+    """It goes to the account that paid. If that is unknown, the holder's account is marked."""
+    async with a_console(rules_version=10) as (house, _, browser):
+        office = await an_office(house)
+        ada = await office.paid("Ada", paid_from)
+        path = f"/v1/registrations/{ada['id']}"
+        for document in await house.documents.documents(Selection("acme", "paying-account"), 10):
+            await house.documents.remove("acme", document.kind, document.id)
+        await house.organizer.post(f"{path}/transfer", json={"contact": person("Bo")["contact"]})
+        if entered_under == 10:
+            await enter(house, await link_of(house, ada), OTHER)
+        await adopt_journal(house)
+        await office.refund(ada)
+        bo = await link_of(house, ada)
+        if entered_under == 11:
+            await enter(house, bo, OTHER)
+        (refund,) = await office.refunds()
+        assert (refund["unknown_payer"], refund["other_account"]) == (True, not paid_from)
+        text = await (await browser()).open(f"/console/events/{office.event}/payments/refunds")
+        assert "Paid by a previous holder" in text
+        assert ("Not the account that paid" in text) == (not paid_from)
+        text = await (await browser()).open(f"/console/events/{office.event}/people/{ada['id']}")
+        assert ("Not the account that paid" in text) == (not paid_from)
+        text = (await house.public.get(f"/r/{bo}")).text
+        assert ("… 3000" in text, "goes to them, not to you" in text) == (False, bool(paid_from))
+        assert await office.transfers(await office.make()) == [(paid_from or OTHER, "25.00")]
