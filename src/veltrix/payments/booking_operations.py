@@ -242,9 +242,9 @@ class BookingPaymentOperations:
         if registration.id not in lines or reversible_minor < -body.amount_minor:
             raise Problem(Refusal.PAYMENT_REFUSED.value)
         await self._submitter.gateway.require_rules(subject.entry.partition, JOURNAL_RULES)
-        payment = lines[registration.id].payment
-        if is_imported_reference(payment.reference):
-            await self._transfers.reopen(subject.entry.event, payment, -body.amount_minor, identity)
+        line = lines[registration.id]
+        if is_imported_reference(line.payment.reference):
+            await self._transfers.reopen(subject.entry.event, line, -body.amount_minor, identity)
         return reversal
 
     def _idempotency_key(self, request: HttpRequest) -> str:

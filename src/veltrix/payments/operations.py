@@ -15,7 +15,6 @@ from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, fingerprint_content
 from veltrix.domain import limits
-from veltrix.domain.account import ReceivedPayment
 from veltrix.domain.commands import RecordPayment, RecordRefund, ReturnMoney, ReversePayment
 from veltrix.domain.event import Event
 from veltrix.domain.money.refunds import bought_ms
@@ -60,7 +59,7 @@ class PaymentBody(msgspec.Struct, forbid_unknown_fields=True):
 class TransferReopener(Protocol):
     """Implemented by `ReversedTransfers` in `payments/bank`."""
 
-    async def reopen(self, event: Event, payment: ReceivedPayment, amount_minor: int, command: str) -> None:
+    async def reopen(self, event: Event, line: PaymentLine, amount_minor: int, command: str) -> None:
         """Ask the organizer about so much of an imported transfer, from when the reversal with this command
         id is accepted. Call it before that is submitted, so that no crash can lose the money."""
 
@@ -225,7 +224,7 @@ class ManualPaymentOperations:
         if is_imported or (body.payment and line is not statement.reversible):
             await gateway.require_rules(entry.partition, JOURNAL_RULES)
         if is_imported:
-            await self._transfers.reopen(entry.event, line.payment, command.amount_minor, envelope.id)
+            await self._transfers.reopen(entry.event, line, command.amount_minor, envelope.id)
         return replace(command, payment=line.payment.id)
 
     @Operation(

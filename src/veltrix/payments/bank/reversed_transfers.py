@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from veltrix.domain.account import ReceivedPayment
 from veltrix.domain.event import Event
+from veltrix.domain.statement import PaymentLine
 from veltrix.formatting.formats import local_day
 from veltrix.payments.bank.statement_scope import currency_of
 from veltrix.payments.bank.unmatched_payments import (
@@ -23,9 +23,9 @@ class ReversedTransfers:
         self._accounts = accounts
         self._questions = questions
 
-    async def reopen(self, event: Event, payment: ReceivedPayment, amount_minor: int, command: str) -> None:
+    async def reopen(self, event: Event, line: PaymentLine, amount_minor: int, command: str) -> None:
         """Of a transfer that a release up to 0.7.0 recorded, only amount and day are known."""
-        now_ms, identity = self._clock.now_ms(), question_id(event.id, command)
+        payment, now_ms, identity = line.payment, self._clock.now_ms(), question_id(event.id, command)
         transfers = await self._accounts.transfers(event.organizer, [payment.reference])
         transfer = transfers.get(payment.reference, ImportedTransfer("", ""))
         recorded_day = local_day(payment.at_ms or now_ms, event.spec.time_zone).isoformat()
@@ -36,6 +36,7 @@ class ReversedTransfers:
             transfer.day or payment.day or recorded_day,
             payment_key=transfer.payment_key,
             reversal=command,
+            taken_from=line.registration,
             orders=[payment.payer],
         )
         payer = BankPayerDetails(transfer.text, transfer.holder, transfer.iban)

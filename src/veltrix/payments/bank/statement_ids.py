@@ -17,8 +17,13 @@ from typing import NamedTuple
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Decision, Outcome
 from veltrix.payments.bank.statement_history import SeenPayment, unordered_day
-from veltrix.payments.bank.statements.reader import StatementPayment
-from veltrix.payments.bank.unmatched_payments import QuestionIndex, question_id
+from veltrix.payments.bank.statements.reader import StatementPayment, sender_of
+from veltrix.payments.bank.unmatched_payments import (
+    BankPayerDetails,
+    QuestionIndex,
+    UnmatchedPayment,
+    question_id,
+)
 from veltrix.ports.queries import Queries
 
 
@@ -36,6 +41,15 @@ class IdGroup(NamedTuple):
         return cls(
             event, registration, (subject, payment.amount_minor, payment.currency, unordered_day(payment.day))
         )
+
+    @classmethod
+    def of_question(cls, question: UnmatchedPayment, payer: BankPayerDetails, event: str) -> IdGroup:
+        """The group of a payment without a reference."""
+        sender = sender_of(payer.name, payer.text)
+        return cls(event, "", (sender, question.amount_minor, question.currency, unordered_day(question.day)))
+
+    def key(self, position: int) -> str:
+        return blake2b(repr((self.traits, position)).encode(), digest_size=16).hexdigest()
 
 
 class PaymentIds(NamedTuple):
@@ -74,7 +88,7 @@ class IdAllocator:
         return command_id((self._organizer, "bank payment", group.event, group.registration, key))
 
     def at(self, group: IdGroup, position: int) -> PaymentIds:
-        key = blake2b(repr((group.traits, position)).encode(), digest_size=16).hexdigest()
+        key = group.key(position)
         return PaymentIds(
             self.command_id(group, key) if group.registration else "", question_id(group.event, key)
         )

@@ -32,6 +32,7 @@ from veltrix.payments.bank.statements.reader import (
     read_bank_file,
     read_bank_file_columns,
 )
+from veltrix.payments.bank.unmatched_legacy import close_leftover_questions
 from veltrix.payments.bank.unmatched_payments import PAYMENTS_LOCK, UnmatchedPayment, UnmatchedPaymentStore
 from veltrix.ports.isolation import Isolation, Limits, Task, TaskFailed
 from veltrix.ports.queries import Queries
@@ -140,7 +141,10 @@ class StatementImporter:
     async def _apply(
         self, request: HttpRequest, planned: StatementPlan, reports: dict[str, BankPayment]
     ) -> None:
-        plans = planned.plans
+        plans, waiting = planned.plans, list(planned.questions.open.values())
+        await close_leftover_questions(
+            self._questions, self._recorder, request, waiting, self._clock.now_ms()
+        )
         seen = {plan.payment.key: plan.seen for plan in plans if plan.seen.command or plan.seen.questions}
         await self._history.save(request.organizer_key.organizer, seen, planned.history, self._clock.now_ms())
         for key, payment in seen.items():

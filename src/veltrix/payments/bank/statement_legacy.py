@@ -40,7 +40,7 @@ class LegacyImports:
     async def recognize(self, plans: Sequence[Plan]) -> None:
         """Add the ids that these payments claim to their `seen`, or make them `doubtful`."""
         await run_concurrently(self._claim_old_key, plans)
-        events = [event for event in sorted(self._questions.legacy_events) if self._scope.includes(event)]
+        events = sorted(self._questions.legacy_events)
         groups: dict[IdGroup, list[Plan]] = defaultdict(list)
         for plan in plans:
             if not await self._ids.is_recorded(plan.seen.command):
@@ -49,12 +49,18 @@ class LegacyImports:
         await run_concurrently(lambda group: self._claim_ids(group, groups[group]), groups)
 
     def _groups_of(self, plan: Plan, events_with_questions: Sequence[str]) -> list[IdGroup]:
-        """A payment without a match was a question in each event to which its file was sent."""
+        """A payment without a match was a question in each event to which its file was sent. Outside the
+        scope, it counts only if it was recorded."""
         if plan.matches:
             named = {match.named.event: match.named.id for match in reversed(plan.matches)}
             return [IdGroup.of(plan.payment, event, registration) for event, registration in named.items()]
         groups = (IdGroup.of(plan.payment, event) for event in events_with_questions)
-        return [group for group in groups if self._ids.at(group, 1).question in self._questions]
+        return [
+            group
+            for group in groups
+            if (first := self._ids.at(group, 1).question) in self._questions
+            and (self._scope.includes(group.event) or self._questions.is_recorded([first]))
+        ]
 
     async def _claim_old_key(self, plan: Plan) -> None:
         """The keys of releases before 0.2 cover the whole row, so they leave no doubt."""

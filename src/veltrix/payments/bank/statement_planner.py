@@ -147,6 +147,8 @@ def _apply_questions(plan: Plan, scope: StatementScope, questions: QuestionIndex
             plan.partial |= len(rest) < len(plan.matches)
             plan.matches = rest
             return
+    elif questions.is_recorded(asked):
+        waiting = []
     else:
         waiting = [record for record in waiting if scope.includes(record.document.event)]
         if not waiting and not questions.is_settled(asked, scope.home):

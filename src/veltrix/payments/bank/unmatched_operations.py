@@ -18,6 +18,7 @@ from veltrix.domain.event import Event
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.orders import only_payer
 from veltrix.domain.registration import Registration
+from veltrix.domain.statement import payable_minor
 from veltrix.payments.bank.booking_payments import BookingTransferAllocator, payable_amounts
 from veltrix.payments.bank.match_suggestions import still_suggested
 from veltrix.payments.bank.statement_history import SeenPaymentStore
@@ -27,6 +28,7 @@ from veltrix.payments.bank.statement_recording import (
     transfer_command,
 )
 from veltrix.payments.bank.statement_scope import EventScope, currency_of, event_scope
+from veltrix.payments.bank.unmatched_legacy import close_leftover_questions
 from veltrix.payments.bank.unmatched_payments import (
     PAYMENTS_LOCK,
     PREFIX,
@@ -99,6 +101,7 @@ class PaymentQuestion(msgspec.Struct, kw_only=True):
     account: str | None
     suggested_by: str
     suggestion: list[SuggestedPart]
+    taken_from: SuggestedPart | None
     created_at: str
     event: OtherEvent | None
 
@@ -177,8 +180,9 @@ class UnmatchedPaymentOperations:
         request.query()
         scope = await event_scope(self._event_cache, request)
         stored = await self._questions.list_open(scope.organizer, scope.event)
+        closed = await self._close_leftovers(request, stored)
         questions = one_for_each_payment(
-            [record for record in stored if scope.includes(record.document.event)]
+            [record for record in stored if scope.includes(record.document.event) and record.id not in closed]
         )
         shown = questions[: limits.PAYMENT_QUESTIONS_MAX]
         items = [
@@ -250,7 +254,7 @@ class UnmatchedPaymentOperations:
         scope = await event_scope(self._event_cache, request)
         async with self._locks.hold(scope.organizer, PAYMENTS_LOCK):
             question = await self._find(scope, request.params["payment"])
-            if question is None:
+            if question is None or await self._close_leftovers(request, [question]):
                 return json_response(Settled([]))
             if body is not None and not question.value.decided:
                 parts = await self._chosen_parts(scope, question.value, body)
@@ -274,6 +278,10 @@ class UnmatchedPaymentOperations:
         elif question is None and await self._questions.is_answered(scope.organizer, question_id):
             return None
         raise Problem("unknown_payment")
+
+    async def _close_leftovers(self, request: HttpRequest, questions: list[_Question]) -> set[str]:
+        now_ms = self._ports.clock.now_ms()
+        return await close_leftover_questions(self._questions, self._recorder, request, questions, now_ms)
 
     async def _others_about_payment(self, question: _Question) -> list[_Question]:
         organizer, key = question.document.organizer, question.value.payment_key
@@ -366,19 +374,21 @@ class UnmatchedPaymentOperations:
         await self._recorder.mark(request, question.value.suggestion, question.id, answered=True)
         await self._questions.close(question, events, self._ports.clock.now_ms(), dismissed=dismissed)
 
+    async def _part_out(
+        self, request: HttpRequest, registration: Registration, amount_minor: int, due_minor: int
+    ) -> SuggestedPart:
+        (data,) = await decrypt_registrations(self._ports.vault, [registration])
+        name = None if data.person is None else data.person.name
+        event = OtherEvent.of((await self._event_cache.find(registration.event)).event, request.language)
+        return SuggestedPart(registration.id, amount_minor, name, due_minor, event)
+
     async def _question_out(
         self, request: HttpRequest, record: _Question, payer: BankPayerDetails | None
     ) -> PaymentQuestion:
-        question, suggestion = record.value, list[SuggestedPart]()
-        for registration, part_minor, due_minor in await self._suggested(
-            EventScope(request.organizer_key, ""), question
-        ):
-            (data,) = await decrypt_registrations(self._ports.vault, [registration])
-            name = None if data.person is None else data.person.name
-            its_event = OtherEvent.of(
-                (await self._event_cache.find(registration.event)).event, request.language
-            )
-            suggestion.append(SuggestedPart(registration.id, part_minor, name, due_minor, its_event))
+        question, scope, taken_from = record.value, EventScope(request.organizer_key, ""), None
+        suggestion = [await self._part_out(request, *part) for part in await self._suggested(scope, question)]
+        if question.taken_from and (source := await self._current(scope, question.taken_from)):
+            taken_from = await self._part_out(request, source, question.amount_minor, payable_minor(source))
         event = await self._event(record.document.event)
         return PaymentQuestion(
             id=record.id,
@@ -391,6 +401,7 @@ class UnmatchedPaymentOperations:
             account=None if payer is None else payer.account,
             suggested_by=question.by if suggestion else "",
             suggestion=suggestion,
+            taken_from=taken_from,
             created_at=format_timestamp(record.document.created_ms),
             event=None if event is None else OtherEvent.of(event, request.language),
         )

@@ -19,9 +19,11 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import Registration
+from veltrix.domain.statement import statement_of_all
 from veltrix.encoding.encryption import NONCE_BYTES, decrypt_secret, encrypt_secret
+from veltrix.payments.operations import imported_reference
 from veltrix.ports.documents import Documents
-from veltrix.ports.queries import Queries
+from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.system import Entropy
 from veltrix.ports.vault import Vault
 from veltrix.records.store import Record, RecordStore
@@ -70,7 +72,7 @@ class UnmatchedPayment(msgspec.Struct, omit_defaults=True):
     so a part of it may be recorded. `events` are those whose references it is about. `payment_key` names its
     `SeenPayment`; releases up to 0.7.0 wrote none. `reversal` is the id of the command that takes the payment
     back from a registration: the question exists only once that is accepted, and is about that money alone.
-    `orders` are those that its references name.
+    `taken_from` is that registration. `orders` are those that its references name.
     """
 
     reason: Reason
@@ -87,18 +89,21 @@ class UnmatchedPayment(msgspec.Struct, omit_defaults=True):
     events: list[str] = []
     payment_key: str = ""
     reversal: str = ""
+    taken_from: str = ""
     orders: list[str] = []
 
 
 class Answer(msgspec.Struct, frozen=True):
     """The events for which a payment is settled; None for all. `legacy`: the question had no
     `payment_key`, or a release up to 0.7.0 stored the answer, which then does not say what was decided.
+    `recorded`: it was answered by recording the money.
     `dismissed`: the money is recorded nowhere. `reversed_key` is the `payment_key` of a reversed payment."""
 
     events: frozenset[str] | None
     legacy: bool = False
     dismissed: bool = False
     reversed_key: str = ""
+    recorded: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,6 +128,9 @@ class QuestionIndex:
     def is_dismissed(self, questions: Iterable[str]) -> bool:
         answers = [self.answers[question] for question in questions if question in self.answers]
         return bool(answers) and all(answer.dismissed for answer in answers)
+
+    def is_recorded(self, questions: Iterable[str]) -> bool:
+        return any(self.answers[question].recorded for question in questions if question in self.answers)
 
     def has_legacy_answer(self, questions: Iterable[str]) -> bool:
         return any(self.answers[question].legacy for question in questions if question in self.answers)
@@ -169,12 +177,41 @@ class UnmatchedPaymentStore:
     async def index(self, organizer: str) -> QuestionIndex:
         waiting = {record.id: record for record in await self.list_open(organizer)}
         answered = await _load_all(self._answered, organizer)
-        answers = {record.id: _answer(record) for record in answered}
-        legacy_events = {record.document.event for record in waiting.values() if _is_legacy(record.value)}
+        answers = {
+            record.id: msgspec.json.decode(record.value, type=Answer) for record in answered if record.value
+        }
+        answers |= await self._complete_answers([record for record in answered if not record.value])
+        legacy_events = {record.document.event for record in waiting.values() if is_legacy(record.value)}
         legacy_events |= {record.document.event for record in answered if answers[record.id].legacy}
         reopened = {record.value.payment_key: record for record in waiting.values() if record.value.reversal}
         dismissed = {answer.reversed_key for answer in answers.values() if answer.dismissed}
         return QuestionIndex(waiting, answers, legacy_events, reopened, dismissed)
+
+    async def _complete_answers(self, records: Sequence[Record[bytes]]) -> dict[str, Answer]:
+        """Releases up to 0.7.0 stored empty answers. Add whether they recorded a payment."""
+        if records:
+            await self._queries.barrier()
+        references = {
+            event: await self._payment_references(event)
+            for event in {record.document.event for record in records}
+        }
+        answers = dict[str, Answer]()
+        for record in records:
+            event = record.document.event
+            recorded = imported_reference(record.id.removeprefix(PREFIX)) in references[event]
+            answers[record.id] = Answer(frozenset({event}), legacy=True, recorded=recorded)
+            await self._answered.change(record, msgspec.json.encode(answers[record.id]))
+        return answers
+
+    async def _payment_references(self, event: str) -> set[str]:
+        view, references, after = await self._queries.event(event), set[str](), -1
+        while view and (
+            page := await self._queries.registrations(Filter(event), after, limits.PAGE_MAX_ROWS)
+        ):
+            statement = statement_of_all((view.event, registration) for registration in page)
+            references.update(payment.reference for payment in statement.arrivals)
+            after = page[-1].arrival
+        return references
 
     async def list_open(self, organizer: str, event: str = "") -> list[Record[UnmatchedPayment]]:
         """The open questions of an event, or all; the newest first."""
@@ -255,14 +292,16 @@ class UnmatchedPaymentStore:
         organizer, event = question.document.organizer, question.document.event
         expires_ms = now_ms + limits.PAYMENT_QUESTION_DAYS * limits.DAY_MS
         reversed_key = question.value.payment_key if question.value.reversal else ""
-        content = msgspec.json.encode(Answer(events, _is_legacy(question.value), dismissed, reversed_key))
+        content = msgspec.json.encode(
+            Answer(events, is_legacy(question.value), dismissed, reversed_key, bool(question.value.decided))
+        )
         await self._answered.add(
             self._answered.new(organizer, question.id, content, now_ms, event=event, expires_ms=expires_ms)
         )
         await self._open.remove(organizer, question.id)
 
 
-def _is_legacy(question: UnmatchedPayment) -> bool:
+def is_legacy(question: UnmatchedPayment) -> bool:
     return not question.payment_key and not question.reversal
 
 
@@ -273,12 +312,6 @@ async def _load_all(store: RecordStore[T], organizer: str, event: str = "") -> l
         records += page
         before = (page[-1].document.created_ms, page[-1].id)
     return records
-
-
-def _answer(record: Record[bytes]) -> Answer:
-    if not record.value:
-        return Answer(frozenset({record.document.event}), legacy=True)
-    return msgspec.json.decode(record.value, type=Answer)
 
 
 def _payer(question: Record[UnmatchedPayment], keys: dict[str, bytes]) -> BankPayerDetails | None:

@@ -139,3 +139,14 @@ async def test_a_dismissed_transfer_is_not_called_recorded(was_reversed):
         (question,) = await treasurer.questions()
         await treasurer.answer(question, "dismiss")
         assert (await treasurer.results(ROW), await treasurer.questions()) == (["dismissed"], [])
+
+
+async def test_a_reversed_transfer_names_whom_it_was_taken_from():
+    """Of one that release 0.7.0 imported, nothing else but amount and day is known."""
+    async with a_console() as (house, _, browser):
+        treasurer, ada, _ = await wrongly_assigned(house)
+        await reverse(house, ada)
+        (question,) = await treasurer.questions()
+        assert (question["taken_from"]["registration"], question["taken_from"]["name"]) == (ada["id"], "Ada")
+        page = await (await browser()).open("/console/finances")
+        assert f'Taken from: <a href="/console/events/{ada["event"]}/people/{ada["id"]}"' in page

@@ -44,7 +44,8 @@ async def as_left_by_0_7(house):
     accounts = house.service.base.stores.refund_accounts
     for event in await house.ledger.event_ids("acme"):
         for registration in await house.ledger.registrations(Filter(event), -1, 100):
-            references = [payment.reference for payment in registration.account.payments]
+            payments = registration.account.payments if registration.account else ()
+            references = [payment.reference for payment in payments]
             for reference, account in (await accounts.paying("acme", references)).items():
                 await accounts.save_for_registration("acme", registration, account, 1, entered=False)
                 await house.documents.remove("acme", "paying-account", reference)
@@ -119,15 +120,59 @@ async def test_open_questions_of_0_7_are_not_asked_twice(treasurer):
     )
 
 
-@pytest.mark.parametrize(("answered_by_0_7", "for_all_events"), [(True, "recorded_before"), (False, "known")])
-async def test_answered_questions_of_0_7_stay_answered(treasurer, answered_by_0_7, for_all_events):
-    """Its answers do not say whether a payment was recorded, or was for another event."""
+@pytest.mark.parametrize(
+    ("answered_by_0_7", "action", "for_all_events"),
+    [(True, "dismiss", "recorded_before"), (True, "record", "known"), (False, "record", "known")],
+)
+async def test_answered_questions_of_0_7_stay_answered(treasurer, answered_by_0_7, action, for_all_events):
+    """What it dismissed may have been recorded by hand, or be for another event."""
     house, row = treasurer.house, "2026-04-20,25.00,Ada,,ticket"
     await paid_by_transfer(house, treasurer.event, "Ada", 2)
     await treasurer.results(row)
     await as_left_by_0_7(house)
-    await treasurer.answer((await treasurer.questions())[0])
+    await treasurer.answer((await treasurer.questions())[0], action)
     if answered_by_0_7:
         await as_left_by_0_7(house)
     assert await treasurer.results(row) == ["known"]
     assert await Treasurer(house).results(row) == [for_all_events]
+
+
+@pytest.mark.parametrize("first", ["list", "import", "answer"])
+@pytest.mark.parametrize("answered_by_0_7", [True, False])
+async def test_what_was_recorded_for_one_event_is_known_for_all(treasurer, answered_by_0_7, first):
+    """Release 0.7.0 asked each event. The questions that are left over are closed, whatever comes first."""
+    house, row = treasurer.house, "2026-04-20,25.00,Ada,,ticket"
+    ada, everyone = await paid_by_transfer(house, treasurer.event, "Ada"), Treasurer(house)
+    other, later = [Treasurer(house, await house.open_event(**TERMS, slug=slug)) for slug in ("may", "june")]
+    for sender in (treasurer, other):
+        await sender.results(row)
+    await as_left_by_0_7(house)
+    (leftover,) = await other.questions()
+    await treasurer.answer((await treasurer.questions())[0])
+    if answered_by_0_7:
+        await as_left_by_0_7(house)
+    if first == "list":
+        assert await everyone.questions() == []
+    elif first == "answer":
+        await everyone.answer(leftover, parts=[{"registration": ada["id"], "amount_minor": 2500}])
+    assert [await sender.results(row) for sender in (later, everyone, other)] == [["known"]] * 3
+    assert (await everyone.questions(), await everyone.paid(ada)) == ([], [2500])
+
+
+@pytest.mark.parametrize("is_reversed", [False, True])
+async def test_what_0_7_dismissed_or_reversed_stays_a_question_of_other_events(is_reversed):
+    """Its money is recorded nowhere."""
+    async with a_house(rules_version=10) as house:
+        treasurer, other = [Treasurer(house, await house.open_event(**TERMS)) for _ in range(2)]
+        ada = await paid_by_transfer(house, treasurer.event, "Ada")
+        for sender in (treasurer, other):
+            await sender.results("2026-04-20,25.00,Ada,,ticket")
+        await as_left_by_0_7(house)
+        await treasurer.answer((await treasurer.questions())[0], "record" if is_reversed else "dismiss")
+        if is_reversed:
+            with pytest.MonkeyPatch.context() as patch:
+                patch.setattr("veltrix.payments.operations.is_imported_reference", lambda _: False)
+                body = {"amount_minor": -2500, "mistaken": True}
+                await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=body)
+        await as_left_by_0_7(house)
+        assert (await treasurer.paid(ada), len(await other.questions())) == ([0], 1)

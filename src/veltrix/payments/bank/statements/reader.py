@@ -251,9 +251,13 @@ def _payment(
         payer=transaction.payer[:_SHOWN_CHARS],
         account=transaction.account[:_SHOWN_CHARS],
         references=references,
-        sender=name_key(transaction.payer) or _alphanumeric(fold_name(transaction.text)),
+        sender=sender_of(transaction.payer, transaction.text),
         files=[],
     )
+
+
+def sender_of(payer: str, text: str) -> str:
+    return name_key(payer) or _alphanumeric(fold_name(text))
 
 
 def _alphanumeric(text: str) -> str:

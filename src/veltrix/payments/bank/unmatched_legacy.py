@@ -1,0 +1,55 @@
+"""Closes questions that are left over from releases up to 0.7.0.
+
+Those asked about a payment without a reference in each event to which its file was sent, and an answer closed
+only one of the questions.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import count
+
+from veltrix.payments.bank.statement_ids import IdGroup
+from veltrix.payments.bank.statement_recording import BankTransferRecorder
+from veltrix.payments.bank.unmatched_payments import (
+    QuestionIndex,
+    UnmatchedPayment,
+    UnmatchedPaymentStore,
+    is_legacy,
+    question_id,
+)
+from veltrix.records.store import Record
+from veltrix.web.requests import HttpRequest
+
+
+async def close_leftover_questions(
+    store: UnmatchedPaymentStore,
+    recorder: BankTransferRecorder,
+    request: HttpRequest,
+    questions: Sequence[Record[UnmatchedPayment]],
+    now_ms: int,
+) -> set[str]:
+    """Close those whose payment was recorded for another event, and return their ids. Raises `Problem`."""
+    records = [record for record in questions if is_legacy(record.value) and not record.value.decided]
+    if not records:
+        return set()
+    index, closed = await store.index(request.organizer_key.organizer), set[str]()
+    for record, payer in zip(records, await store.payers(records), strict=True):
+        if payer is None:
+            continue
+        key = _key_of(record.id, IdGroup.of_question(record.value, payer, record.document.event), index)
+        if key and index.is_recorded(question_id(event, key) for event in index.legacy_events):
+            await recorder.mark(request, record.value.suggestion, record.id, answered=True)
+            await store.close(record, None, now_ms, dismissed=False)
+            closed.add(record.id)
+    return closed
+
+
+def _key_of(question: str, group: IdGroup, index: QuestionIndex) -> str:
+    """The key that a question shares with those of other events; empty if it is not in this group."""
+    for key in map(group.key, count(1)):
+        if (candidate := question_id(group.event, key)) == question:
+            return key
+        if candidate not in index:
+            break
+    return ""
