@@ -7,6 +7,7 @@ need a default.
 
 from __future__ import annotations
 
+from collections.abc import Container
 from enum import StrEnum
 
 from msgspec import Struct
@@ -55,6 +56,12 @@ class SeatCharge(Struct, frozen=True, array_like=True, gc=False):
     amount_minor: int
     category: str
     rates: Rates
+
+
+class LapsedPrice(Struct, frozen=True, array_like=True, gc=False):
+    seat: int
+    order: str
+    amount_minor: int
 
 
 class Funds(Struct, frozen=True, array_like=True, gc=False):
@@ -140,7 +147,9 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
     """`order` is the order of the registration's present holder, who is charged for whatever is added.
 
     `buyers` are the previous holders. `rebooked` is set once the seats have moved to another occurrence.
-    `origin` is the registration that has handed its seats over to this one.
+    `origin` is the registration that has handed its seats over to this one. `lapsed` are the prices that
+    previous holders were charged until a hold expired or the event was cancelled. They are charged again if
+    their seats are reinstated or rebooked.
     """
 
     order: str
@@ -151,6 +160,7 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
     buyers: tuple[Buyer, ...] = ()
     rebooked: Handover | None = None
     origin: str = ""
+    lapsed: tuple[LapsedPrice, ...] = ()
 
     def funds_minor(self, *pots: Pot) -> int:
         return sum(funds.amount_minor for funds in self.funds if funds.pot in pots)
@@ -164,10 +174,24 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
 
     def spendable_minor(self) -> int:
         """The money that pays for prices and fees, or could. What is owed to previous holders could not."""
-        own = {payment.id for payment in self.payments if payment.payer == self.order}
+        own = self._own_payments()
         return sum(
             funds.amount_minor
             for funds in self.funds
             if funds.pot in (Pot.PRICE, Pot.FEE, Pot.UNASSIGNED)
             or (funds.pot is not Pot.SENDING and funds.payment in own)
         )
+
+    def undecided_of_others(self, seats: Container[int]) -> list[Funds]:
+        """The undecided money that previous holders paid for these seats, or too late for any."""
+        own = self._own_payments()
+        return [
+            funds
+            for funds in self.funds
+            if funds.pot is Pot.UNDECIDED
+            and funds.payment not in own
+            and (not funds.seat or funds.seat in seats)
+        ]
+
+    def _own_payments(self) -> set[str]:
+        return {payment.id for payment in self.payments if payment.payer == self.order}

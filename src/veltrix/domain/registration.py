@@ -568,10 +568,14 @@ class Registration:
         return sum(seat.fee_minor for seat in self.seats)
 
     def spendable_minor(self) -> int:
-        """The money that pays for its seats and fees, or could."""
-        if self.account is not UNSET:
-            return self.account.spendable_minor()
-        return 0 if self.payment is UNSET else self.payment.paid_minor
+        """The money that pays for its seats and fees, or could. Expired seats count anybody's money."""
+        if self.account is UNSET:
+            return 0 if self.payment is UNSET else self.payment.paid_minor
+        spendable_minor = self.account.spendable_minor()
+        if self.status is RegistrationStatus.EXPIRED:
+            parts = self.account.undecided_of_others({seat.number for seat in self.active_seats()})
+            spendable_minor += sum(part.amount_minor for part in parts)
+        return spendable_minor
 
     def payment_states(self) -> tuple[PaymentState, ...]:
         """Empty if there was nothing to pay, or if the event had no payment terms. Money can be due while a

@@ -25,7 +25,14 @@ from veltrix.domain.registration import (
     Registration,
     RegistrationStatus,
 )
-from veltrix.domain.rules.billing import charged_to, invoiced_orders, invoices_of, open_invoice, wished_order
+from veltrix.domain.rules.billing import (
+    charged_to,
+    invoiced_orders,
+    invoices_of,
+    is_invoiced,
+    open_invoice,
+    wished_order,
+)
 from veltrix.domain.rules.bridge.accounts import charged_order
 from veltrix.domain.rules.invoices import is_billable
 from veltrix.invoices import bills_legacy
@@ -194,9 +201,9 @@ class Bills:
         return Bill(order, parts, has_journal=await self._gateway.has_journal(parts.billing.entry.partition))
 
     async def is_invoiced_elsewhere(self, registration: Registration) -> bool:
-        """Whether another registration has an open invoice for the order of this one's holder."""
+        """Whether another registration has an open or requested invoice for this holder's order."""
         if not registration.has_price():
             return False
         order = order_of(registration)
         billing = (await self.finder.parts(registration, order)).billing.registration
-        return billing.id != registration.id and open_invoice(billing, order) is not None
+        return billing.id != registration.id and is_invoiced(billing, order)

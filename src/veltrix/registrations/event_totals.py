@@ -51,6 +51,7 @@ class EventTotals:
         for state in statement.states:
             self._counts["payments"][state.value] += times
         money["due"] += times * statement.due_minor
+        money["fee"] += times * statement.fee_minor
         for line in statement.payments:
             self._counts["received"][line.payment.source.value] += times * (
                 line.held_minor + line.refunded_minor

@@ -37,7 +37,8 @@ class TicketTotals(msgspec.Struct):
 class PaymentTotals(msgspec.Struct):
     """Payments in minor units, and the registrations by payment state. `received` is the amount received by
     source, as far as known, and `returned_minor` the amount refunded. `paid_minor` is the difference. If the
-    event is cancelled, nothing is due, and `returnable_minor` can be refunded to `payers` registrations."""
+    event is cancelled, nothing is due, and `returnable_minor` can be refunded to `payers` registrations.
+    `fee_minor` is the sum of cancellation fees."""
 
     currency: str
     paid_minor: int
@@ -48,6 +49,7 @@ class PaymentTotals(msgspec.Struct):
     returned_minor: int
     returnable_minor: int
     payers: int
+    fee_minor: int
 
 
 class HourTotal(msgspec.Struct):
@@ -106,7 +108,7 @@ class SummaryOperations:
         if counted["payments"] or counted["money"].get("priced"):
             paid, due, refund, *others = (
                 counted["money"].get(name, 0)
-                for name in ("paid", "due", "refund", "returned", "returnable", "payers")
+                for name in ("paid", "due", "refund", "returned", "returnable", "payers", "fee")
             )
             payments = PaymentTotals(
                 categories[0].currency, paid, due, refund, counted["payments"], counted["received"], *others

@@ -298,3 +298,24 @@ async def test_a_released_booking_does_not_wait_for_a_hold_that_was_never_decide
         assert await records.change(record, record.value, due_ms=0)
         bill = await base.billing.bills.load(registration, order_of(registration))
         assert bill.parts.is_incomplete is waits
+
+
+async def test_a_requested_invoice_covers_a_ticket_that_is_transferred_before_it_is_issued():
+    """A receipt waits for the payment, and is then for both tickets."""
+    async with occurrences(SELLER | {"receipts": True}) as (house, events):
+        registration = await ordered(house, events[0], 2, pays=False)
+        await split_off(house, registration)
+        assert await documents(house, registration) == []
+        await paid(house, registration, 2 * PRICE)
+        assert await eventually(lambda: documents(house, registration)) == to_company(2)
+
+
+async def test_the_buyer_is_invoiced_for_a_transferred_ticket_that_replaces_a_cancelled_one():
+    """For its whole price, of which only a part was paid."""
+    async with occurrences() as (house, events):
+        registration = await ordered(house, events[0], pays=False)
+        await paid(house, registration, 1000)
+        await post(house, registration, "transfer", contact=BOB)
+        await house.organizer.post(f"/v1/events/{events[0]}/cancel")
+        await rebooked(house, registration, events[1])
+        assert (await documents(house, registration))[-1:] == to_company(1)

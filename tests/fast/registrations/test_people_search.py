@@ -138,6 +138,7 @@ async def test_totals_follow_every_change():
             "returned_minor": 0,
             "returnable_minor": 2500,
             "payers": 2,
+            "fee_minor": 0,
         }
         assert sum(each["registrations"] for each in totals["hours"]) == 5
         again = PeopleIndex(house.ledger, house.vault)

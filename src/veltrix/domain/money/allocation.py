@@ -46,7 +46,7 @@ def settle(event: Event, registration: Registration, books: Bookkeeper | None = 
     if books.funds:
         _release_excess(books, registration)
         _pay_charges(books, registration)
-        _assign_rest(books, registration)
+        _assign_rest(books, event, registration)
         _refund_online_first(books)
     if event.status is EventStatus.CANCELLED:
         _waive_unpaid_fees(books, registration)
@@ -112,13 +112,17 @@ def _charge_seat(books: Bookkeeper, event: Event, registration: Registration, se
         books.rates[seat.number] = seat.category, rates_of(event.spec.category(seat.category))
     shares = Counter[str]()
     prices = [claim for claim in claims if claim.pot is Pot.PRICE]
+    if _has_lapsed(event, registration, seat):
+        for claim in prices:
+            if claim.order != books.order:
+                books.lapsed.setdefault(claim, books.charges[claim])
     if event.status is EventStatus.CANCELLED:
         for claim in prices:
             books.charge(claim, min(0, books.paid_minor(claim) - books.charges[claim]))
         price_minor = min(price_minor, _charged_minor(books, prices))
     increase_minor = price_minor - _charged_minor(books, prices)
     if increase_minor > 0:
-        books.charge(Claim(seat.number, books.order, Pot.PRICE), increase_minor)
+        books.raise_price(seat.number, increase_minor)
     elif increase_minor < 0:
         shares = _lower(books, prices, -increase_minor)
     fees = [claim for claim in claims if claim.pot is Pot.FEE]
@@ -130,6 +134,15 @@ def _charge_seat(books: Bookkeeper, event: Event, registration: Registration, se
             books.charge(Claim(seat.number, order, Pot.FEE), part_minor)
     elif increase_minor < 0:
         _lower(books, fees, -increase_minor)
+
+
+def _has_lapsed(event: Event, registration: Registration, seat: Seat) -> bool:
+    """Whether the seat is lost in a way that a late payment or a rebooking can undo."""
+    return (
+        event.status is EventStatus.CANCELLED
+        or registration.status is RegistrationStatus.EXPIRED
+        or (seat.addon is not UNSET and seat.addon.status is AddOnStatus.EXPIRED)
+    )
 
 
 def _charged_minor(books: Bookkeeper, claims: list[Claim]) -> int:
@@ -223,10 +236,11 @@ def _waive_unpaid_fees(books: Bookkeeper, registration: Registration) -> None:
         registration.seats = tuple(with_lower_fee(seat, unpaid[seat.number]) for seat in registration.seats)
 
 
-def _assign_rest(books: Bookkeeper, registration: Registration) -> None:
+def _assign_rest(books: Bookkeeper, event: Event, registration: Registration) -> None:
     """Leave to the organizer what they may retain; the rest is owed.
 
-    They cannot retain an online payment that came too late for its seats.
+    They cannot retain an online payment that came too late for its seats, nor any that arrives for a
+    cancelled event.
     """
     free_seats = {key.seat for key in books.funds if key.pot in (Pot.UNASSIGNED, Pot.UNDECIDED)}
     if not free_seats:
@@ -237,6 +251,8 @@ def _assign_rest(books: Bookkeeper, registration: Registration) -> None:
     for seat in sorted(free_seats, reverse=True):  # 0 is last, and gets what the seats leave of their limits
         positions = _free(books, seat)
         retainable = [key for key in positions if not (books.is_online(key) and (has_expired or not seat))]
+        if not seat and event.status is EventStatus.CANCELLED:
+            retainable = [key for key in retainable if key.pot is Pot.UNDECIDED]
         undecided = dict(_shares(books, registration, retainable, limits.get(seat, spare_minor)))
         spare_minor -= sum(undecided.values())
         for position, amount_minor in [(position, books.funds[position]) for position in positions]:

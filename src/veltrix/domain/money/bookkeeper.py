@@ -12,6 +12,7 @@ from veltrix.domain.account import (
     Buyer,
     Funds,
     Handover,
+    LapsedPrice,
     MoneySource,
     Pot,
     Rates,
@@ -66,6 +67,9 @@ class Bookkeeper:
         self.buyers = {buyer.order: buyer for buyer in account.buyers}
         self.rebooked = account.rebooked
         self.origin = account.origin
+        self.lapsed = {
+            Claim(price.seat, price.order, Pot.PRICE): price.amount_minor for price in account.lapsed
+        }
 
     def account(self) -> Account:
         return Account(
@@ -79,6 +83,7 @@ class Bookkeeper:
             tuple(self.buyers.values()),
             self.rebooked,
             self.origin,
+            tuple([LapsedPrice(claim.seat, claim.order, minor) for claim, minor in self.lapsed.items()]),
         )
 
     def charge(self, claim: Claim, amount_minor: int) -> None:
@@ -88,6 +93,17 @@ class Bookkeeper:
             self.charges[claim] = charged_minor
         else:
             self.charges.pop(claim, None)
+
+    def raise_price(self, seat: int, amount_minor: int) -> None:
+        """Charge the orders whose price for the seat has lapsed, and the rest to the present holder."""
+        lapsed = [
+            (claim, self.lapsed.pop(claim) - self.charges.get(claim, 0))
+            for claim in list(self.lapsed)
+            if claim.seat == seat
+        ]
+        holder = Claim(seat, self.order, Pot.PRICE), amount_minor
+        for claim, part_minor in in_turn(amount_minor, [*lapsed, holder]):
+            self.charge(claim, part_minor)
 
     def post(self, position: Position, amount_minor: int) -> None:
         """Add money to a position, or remove it by a negative amount. Nothing else changes `funds`."""
@@ -151,6 +167,7 @@ class Bookkeeper:
     def hand_over(self, to: str, prices_minor: Mapping[int, int], holder: Buyer) -> Handover:
         """Remove the prices of these seats and the money that pays them. Fees and refunds stay."""
         numbers = {seat: number for number, seat in enumerate(prices_minor, 1)}
+        self.lapsed = {claim: minor for claim, minor in self.lapsed.items() if claim.seat not in numbers}
         charges = []
         for claim, amount_minor in list(self.charges.items()):
             if claim.seat in numbers and claim.pot is Pot.PRICE:

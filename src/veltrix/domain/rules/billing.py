@@ -44,6 +44,11 @@ def open_invoice(registration: Registration, order: str) -> Invoice | None:
     return documents[-1] if documents and not documents[-1].cancels else None
 
 
+def is_invoiced(registration: Registration, order: str) -> bool:
+    """Whether the order has an open invoice in this registration, or its buyer waits for one."""
+    return wished_order(registration) == order or open_invoice(registration, order) is not None
+
+
 def charged_to(order: str, event: Event, registration: Registration, language: str) -> Charged:
     """What an order is charged in one registration. Its holder's free seats are listed, too."""
     account, is_cancelled = _settled_account(event, registration), event.status is EventStatus.CANCELLED

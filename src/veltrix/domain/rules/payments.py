@@ -105,7 +105,7 @@ def _payer(registration: Registration, source: MoneySource, reference: str) -> s
         return named
     unpaid = (claim.order for claim, minor in books.charges.items() if books.paid_minor(claim) < minor)
     paid = (payment.payer for payment in reversed(books.payments.values()))
-    return next(chain(unpaid, paid), books.order)
+    return next(chain(unpaid, paid, (claim.order for claim in books.lapsed)), books.order)
 
 
 def _credit(
@@ -127,7 +127,7 @@ def _credit(
     is_offline = share.arrived_minor and share.source is not MoneySource.PROVIDER
     if is_offline and after.status is RegistrationStatus.CANCELLED and after.booking is not UNSET:
         after.seats = with_fee_open(after)
-    settle(context.event.event, after, books)
+    settle(context.event.event, after)
     review_overdue_hold(context, after)
     return settlement
 

@@ -13,13 +13,14 @@ from dataclasses import replace
 from msgspec import UNSET
 
 from veltrix.domain.account import Buyer, Handover, Pot
+from veltrix.domain.amounts import in_turn
 from veltrix.domain.commands import JoinOccurrence, LeaveOccurrence
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.facts import DATE_CHANGED, FactKind
 from veltrix.domain.money.allocation import bookkeeper_of, rates_of, settle
-from veltrix.domain.money.bookkeeper import Bookkeeper, Claim
+from veltrix.domain.money.bookkeeper import Bookkeeper, Claim, Position
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import Registration, RegistrationStatus
+from veltrix.domain.registration import SEATED, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import find_active_registration, find_for_payment, next_version, payment_of
 from veltrix.domain.rules.settlement import granted_addon, settle_payment
@@ -66,22 +67,44 @@ def hand_over_seats(event: Event, after: Registration, to: str, numbers: Sequenc
 
 
 def _revive_prices(event: Event, after: Registration, books: Bookkeeper, seats: Collection[int]) -> None:
-    """Let all that was paid for a cancelled occurrence pay its seats again, unless it is being refunded."""
+    """Charge the seats of a cancelled occurrence again, and let all that was paid for them pay them, unless
+    it is being refunded."""
     for seat in after.seats:
-        if seat.number not in seats or seat.kept_minor is UNSET:
+        if seat.number not in seats or not seat.has_place or after.status not in SEATED:
             continue
         category = event.spec.category(seat.category)
         books.rates.setdefault(seat.number, (seat.category, rates_of(category)))
-        room_minor, fee_minor = seat.price_minor, seat.kept_minor
-        for position, amount_minor in list(books.funds.items()):
-            if position.seat == seat.number and position.pot in (Pot.FEE, Pot.OWED):
-                part_minor = min(
-                    amount_minor, room_minor, fee_minor if position.pot is Pot.FEE else room_minor
+        if seat.kept_minor is not UNSET:
+            _undo_decision(books, seat)
+        charged_minor = sum(books.charges[claim] for claim in _prices(books, seat))
+        books.raise_price(seat.number, seat.price_minor - charged_minor)
+        for claim in _prices(books, seat):
+            late = [
+                (position, amount_minor)
+                for position, amount_minor in books.funds.items()
+                if (position.seat, position.pot) == (0, Pot.OWED)
+                and books.payments[position.payment].payer in (books.order, claim.order)
+            ]
+            for position, part_minor in in_turn(books.charges[claim] - books.paid_minor(claim), late):
+                books.move(
+                    position, Position(position.payment, Pot.PRICE, seat.number, claim.order), part_minor
                 )
-                fee_minor -= part_minor if position.pot is Pot.FEE else 0
-                room_minor -= part_minor
-                books.move(position, position._replace(pot=Pot.PRICE, refund=""), part_minor)
-                books.charge(Claim(seat.number, position.order, Pot.PRICE), part_minor)
+
+
+def _prices(books: Bookkeeper, seat: Seat) -> list[Claim]:
+    return [claim for claim in books.charges if (claim.seat, claim.pot) == (seat.number, Pot.PRICE)]
+
+
+def _undo_decision(books: Bookkeeper, seat: Seat) -> None:
+    """Turn the seat's fee and its owed money back into its price."""
+    room_minor, fee_minor = seat.price_minor, seat.kept_minor or 0
+    for position, amount_minor in list(books.funds.items()):
+        if position.seat == seat.number and position.pot in (Pot.FEE, Pot.OWED):
+            part_minor = min(amount_minor, room_minor, fee_minor if position.pot is Pot.FEE else room_minor)
+            fee_minor -= part_minor if position.pot is Pot.FEE else 0
+            room_minor -= part_minor
+            books.move(position, position._replace(pot=Pot.PRICE, refund=""), part_minor)
+            books.charge(Claim(seat.number, position.order, Pot.PRICE), part_minor)
 
 
 def join_occurrence(context: Context, body: JoinOccurrence) -> Decided:
@@ -118,7 +141,7 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> Decided:
         kind, after.booking = FactKind.REGISTRATION_HELD, UNSET
     elif moved_minor := sum(funds.amount_minor for funds in handover.funds):
         kind, reason = settle_payment(context, after, moved_minor, body.person)
-    settle(event, after, books)
+    settle(event, after)
     if kind is FactKind.REGISTRATION_PAYMENT_RECORDED:
         reason = DATE_CHANGED
     return accepted(context.fact(kind, after, reason=reason))

@@ -1,4 +1,4 @@
-"""What a registration's balance means for its seats. There is no bookkeeping here.
+"""What a registration's balance means for its seats.
 
 Money confirms a hold first, and then held add-ons in their order. Money that arrives after a hold has expired
 gets the seats back if they are still free. The functions change `after`, a new version of the registration.
@@ -17,6 +17,7 @@ from veltrix.domain.amounts import in_turn
 from veltrix.domain.codes import find_code, times_used
 from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import LATE_PAYMENT, Fact, FactKind
+from veltrix.domain.money.bookkeeper import Bookkeeper, position_of
 from veltrix.domain.registration import SEATED, AddOnStatus, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.addons import addon_conflict
 from veltrix.domain.rules.admission import person_limit_refusal
@@ -125,6 +126,12 @@ def _need_of_tickets(context: Context, registration: Registration) -> Need:
 
 def _reinstate(after: Registration) -> None:
     """Confirm the tickets of an expired registration, without fees. Its add-ons need free seats again."""
+    if after.account is not UNSET:
+        books, tickets = Bookkeeper(after.account), {ticket.number for ticket in after.tickets()}
+        for part in after.account.undecided_of_others({seat.number for seat in after.active_seats()}):
+            position, seat_number = position_of(part), part.seat if part.seat in tickets else 0
+            books.move(position, position._replace(pot=Pot.UNASSIGNED, seat=seat_number), part.amount_minor)
+        after.account = books.account()
     after.status = RegistrationStatus.CONFIRMED
     seats = (expired_addon(seat) if seat.active and seat.addon else seat for seat in after.seats)
     after.seats = tuple(replace(seat, kept_minor=UNSET) if seat.active else seat for seat in seats)

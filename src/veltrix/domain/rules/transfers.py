@@ -24,7 +24,7 @@ from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.passes import split_passes
 from veltrix.domain.registration import SEATED, FormerHolder, Payment, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.admission import person_limit_refusal
-from veltrix.domain.rules.billing import open_invoice
+from veltrix.domain.rules.billing import is_invoiced
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.events import has_passed
 from veltrix.domain.rules.lookup import (
@@ -184,7 +184,7 @@ def _leave_order(
 
     Of the transferred `seats`, only those that are unpaid and on no invoice go to the new holder's `order`.
     """
-    if not body.invoiced and open_invoice(before, books.order) is None:
+    if not body.invoiced and not is_invoiced(before, books.order):
         unpaid = {
             claim.seat
             for claim, amount_minor in books.charges.items()

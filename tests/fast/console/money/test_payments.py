@@ -754,3 +754,22 @@ async def test_the_console_says_what_was_promised_back():
         for gone in ("Add a ticket", ">Change<", "Pass on", "Cancel the registration", "Send tickets again"):
             assert gone not in text
         assert ">Confirmed<" not in text
+
+
+async def test_money_for_a_cancelled_event_is_to_be_refunded_or_decided():
+    """Both what was paid before, and what is owed because it came later."""
+    async with a_console() as (house, _, browser):
+        await house.adopted()
+        event = await house.open_event(payment={"transfer": BANK})
+        made = (await house.register(event, person("Ada"))).json()
+        path = f"/v1/registrations/{made['registration']['id']}/payments"
+        await house.organizer.post(path, json={"amount_minor": 1000})
+        await house.organizer.post(f"/v1/events/{event}/cancel")
+        await house.organizer.post(path, json={"amount_minor": 1500})
+        owner = await browser()
+
+        async def is_counted():
+            text = await owner.open(f"/console/events/{event}/payments")
+            return re.search(r"To give back or decide[^€]*€25\.00", text)
+
+        await eventually(is_counted)

@@ -1,0 +1,186 @@
+"""Money that arrives after a hold has expired, a ticket was transferred, or the event was cancelled."""
+
+import pytest
+from msgspec import UNSET
+
+from tests.support.domain.account_laws import check_account
+from tests.support.domain.conference import TRANSFER, of_decision
+from tests.support.domain.partition import category, event_spec, sealed, under_rules
+from veltrix.domain import commands as ask
+from veltrix.domain.account import MoneySource
+from veltrix.domain.commands import Actor
+from veltrix.domain.event import OnlinePayment, PaymentTerms
+from veltrix.domain.money.orders import order_of
+from veltrix.domain.registration import InvoiceWish, PaymentMethod, RegistrationStatus
+from veltrix.domain.rules.billing import open_invoice
+from veltrix.domain.statement import payable_minor, statement_of
+
+BOX = sealed("cmd_" + "7" * 32)
+CHECKOUT = "pay_" + "1" * 32
+
+
+class Purchase:
+    """Ada's unpaid registration for the first of two occurrences."""
+
+    def __init__(self, *categories, invoice=False, method=PaymentMethod.TRANSFER):
+        self.partition, self.categories = under_rules(), categories
+        terms = {
+            "categories": (category("std", price_minor=4_000), category("vip", price_minor=7_000)),
+            "payment": PaymentTerms(transfer=TRANSFER, online=OnlinePayment()),
+            "seats_per_registration": 4,
+        }
+        self.event, self.other = (self.partition.create(event_spec(slug=slug, **terms)) for slug in "ab")
+        wish = InvoiceWish("A-", "en", BOX) if invoice else UNSET
+        command = ask.Register("ada", BOX, categories, 1, payment=method, invoice=wish)
+        registration = of_decision(self.partition.ask(command, self.event))
+        self.id, self.order = registration.id, order_of(registration)
+
+    def get(self, registration_id=None):
+        return self.partition.registration(registration_id or self.id)
+
+    def submit(self, command):
+        event = self.get(command.registration).event
+        judged = self.partition.ask(command, event, actor=Actor.SYSTEM)
+        assert judged.decision.refusal is None
+        for fact in judged.facts:
+            check_account(self.partition.event(event), fact.registration)
+        return judged
+
+    def pay(self, amount_minor, payer=None, registration_id=None):
+        registration = self.get(registration_id)
+        self.submit(
+            ask.RecordPayment(
+                registration.id, registration.person, amount_minor,
+                source=MoneySource.TRANSFER, payer=payer or self.order,
+            )
+        )  # fmt: skip
+
+    def transfer(self, seat=None):
+        """Returns the id of Bo's registration."""
+        return self.submit(ask.Transfer(self.id, "bo", BOX, seat)).facts[seat is not None].registration.id
+
+    def expire(self, *registration_ids):
+        self.partition.now_ms = self.get(registration_ids[0]).hold_deadline_ms
+        for registration in map(self.get, registration_ids):
+            if registration.status is RegistrationStatus.HELD:
+                self.submit(ask.ExpireHold(registration.id, registration.hold_number))
+        assert self.get(registration_ids[0]).status is RegistrationStatus.EXPIRED
+
+    def cancel_event(self):
+        self.partition.ask(ask.CancelEvent(), self.event)
+        self.submit(ask.SettleAccount(self.id))
+
+    def rebook(self):
+        """Returns the id of the registration for the other occurrence."""
+        old = self.get()
+        command = ask.Register(old.person, BOX, self.categories, 1, booking="bok_1", order=order_of(old))
+        new = of_decision(self.partition.ask(command, self.other))
+        old_seats, new_seats = (tuple(seat.number for seat in side.seats) for side in (old, new))
+        self.submit(ask.LeaveOccurrence(old.id, old.person, new.id, old_seats))
+        self.submit(ask.JoinOccurrence(new.id, new.person, new_seats, self.get().account.rebooked, False))
+        return new.id
+
+    def statement(self, registration_id=None):
+        registration = self.get(registration_id)
+        return statement_of(self.partition.event(registration.event), registration)
+
+    def charges(self, registration_id=None):
+        return [(charge.order, charge.amount_minor) for charge in self.get(registration_id).account.charges]
+
+
+@pytest.mark.parametrize("invoice", [False, True])
+@pytest.mark.parametrize("seat", [None, 1])
+@pytest.mark.parametrize("by_holder", [False, True])
+@pytest.mark.parametrize("parts", [(4_000,), (1_000, 3_000)])
+def test_the_late_rest_reinstates_a_transferred_ticket(invoice, seat, by_holder, parts):
+    """Whoever paid which part, and the same order is charged as before."""
+    purchase = Purchase("vip", invoice=invoice)
+    purchase.pay(3_000)
+    received = purchase.transfer(seat)
+    charges = purchase.charges(received)
+    purchase.expire(received)
+    assert payable_minor(purchase.get(received)) == 4_000
+    for amount_minor in parts:
+        assert purchase.get(received).status is RegistrationStatus.EXPIRED
+        purchase.pay(amount_minor, *((order_of(purchase.get(received)), received) if by_holder else ()))
+    assert purchase.get(received).status is RegistrationStatus.CONFIRMED
+    assert (purchase.statement(received).balance_minor, purchase.charges(received)) == (0, charges)
+
+
+@pytest.mark.parametrize(("categories", "seat"), [(("std", "vip"), 2), (("vip", "std"), 1)])
+def test_the_late_rest_pays_for_the_kept_and_the_transferred_ticket(categories, seat):
+    """The exact rest is what a bank statement's payment is compared with."""
+    purchase = Purchase(*categories)
+    purchase.pay(5_000)
+    both = purchase.transfer(seat), purchase.id
+    purchase.expire(*both)
+    assert sum(payable_minor(purchase.get(registration)) for registration in both) == 6_000
+    purchase.pay(6_000)
+    for registration in both:
+        assert purchase.get(registration).status is RegistrationStatus.CONFIRMED
+        assert purchase.statement(registration).balance_minor == 0
+
+
+def test_the_buyer_gets_a_new_invoice_for_a_reinstated_ticket():
+    """A payment that names no payer is the buyer's, too."""
+    purchase = Purchase("std", invoice=True)
+    purchase.expire(purchase.transfer())
+    assert open_invoice(purchase.get(), purchase.order) is None
+    purchase.submit(ask.RecordPayment(purchase.id, "bo", 4_000))
+    assert open_invoice(purchase.get(), purchase.order).total_minor() == 4_000
+    assert [line.payment.payer for line in purchase.statement().payments] == [purchase.order]
+
+
+@pytest.mark.parametrize("paid_minor", [0, 3_000])
+@pytest.mark.parametrize("refunds", [False, True])
+def test_an_invoiced_ticket_stays_on_its_order_when_a_cancelled_occurrence_is_replaced(paid_minor, refunds):
+    """Its unpaid part as well, although nothing was due in between."""
+    purchase = Purchase("vip", invoice=True)
+    purchase.pay(paid_minor)
+    purchase.transfer()
+    purchase.cancel_event()
+    if refunds:
+        purchase.submit(ask.ReturnMoney(purchase.id))
+    new = purchase.rebook()
+    assert purchase.charges(new) == [(purchase.order, 7_000)]
+    assert purchase.statement(new).due_minor == 7_000 - paid_minor
+
+
+def test_a_requested_invoice_keeps_a_transferred_ticket_on_its_order():
+    """The provider's notice arrives only after the transfer."""
+    purchase = Purchase("std", "vip", invoice=True, method=PaymentMethod.ONLINE)
+    purchase.submit(ask.OpenPayment(purchase.id, CHECKOUT))
+    received = purchase.transfer(2)
+    purchase.submit(
+        ask.RecordPayment(purchase.id, "ada", 11_000, CHECKOUT, MoneySource.PROVIDER, question=CHECKOUT)
+    )
+    assert purchase.charges(received) == [(purchase.order, 7_000)]
+    assert purchase.statement(received).due_minor == 0
+
+
+@pytest.mark.parametrize("paid_minor", [0, 3_000])
+@pytest.mark.parametrize("has_expired", [False, True])
+def test_money_that_arrives_for_a_cancelled_event_is_owed(paid_minor, has_expired):
+    """What was paid before still waits for the organizer's decision."""
+    purchase = Purchase("vip")
+    purchase.pay(paid_minor)
+    if has_expired:
+        purchase.expire(purchase.id)
+    purchase.cancel_event()
+    purchase.pay(4_000)
+    assert purchase.statement().owed_minor == 4_000
+
+
+@pytest.mark.parametrize("paid_minor", [0, 3_000])
+@pytest.mark.parametrize("is_transferred", [False, True])
+def test_late_money_for_a_cancelled_occurrence_goes_along(paid_minor, is_transferred):
+    """What exceeds the price stays owed."""
+    purchase = Purchase("vip", invoice=True)
+    purchase.pay(paid_minor)
+    if is_transferred:
+        purchase.transfer()
+    purchase.cancel_event()
+    purchase.pay(7_500 - paid_minor)
+    new = purchase.rebook()
+    assert (purchase.statement().owed_minor, purchase.statement(new).balance_minor) == (500, 0)
+    assert purchase.charges(new) == [(purchase.order, 7_000)]
