@@ -15,7 +15,7 @@ from typing import Annotated, Final, Protocol, TypeVar
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from veltrix.commands.booked_occurrences import BookedOccurrence, BookingLookup
+from veltrix.commands.booked_occurrences import BookedOccurrence
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
@@ -140,7 +140,6 @@ class CorrectionOperations:
         clock: Clock,
         settings: LiveSettings,
         submitter: CommandSubmitter,
-        bookings: BookingLookup,
         registrations: RegistrationOperations,
         following: AddressPropagation,
     ) -> None:
@@ -148,7 +147,6 @@ class CorrectionOperations:
         self._clock = clock
         self._settings = settings
         self._submitter = submitter
-        self._bookings = bookings
         self._registrations = registrations
         self.following = following
 
@@ -160,8 +158,8 @@ class CorrectionOperations:
         PUBLIC,
         "Omitted fields stay as they are. Organizers can correct the contact's e-mail address: the link and"
         " the tickets that went to the wrong one stop working, and the right one gets new ones. That holds"
-        " for all dates of the order, and for a card with its visits. It is possible in any status while"
-        " money is due or not refunded, and for a `former_holder`.",
+        " for all dates of the order, and for a card with its visits. It is possible in any status,"
+        " and for a `former_holder`.",
         scope=Scope.WRITE,
         open_to=Audience.HOLDER,
         keyed=True,
@@ -225,14 +223,10 @@ class CorrectionOperations:
     async def _build_correction(
         self, person: Person, version: int, subject: RegistrationAccess, request: RequestIdentity
     ) -> Transfer:
-        """The organizer can correct the address of an inactive registration while money of its booking is
-        due or not refunded, because whoever has the link can name the account for a later refund."""
+        """The organizer can correct the address in any status: money can arrive at any time, and whoever has
+        the link can name the account for its refund."""
         occurrence = BookedOccurrence(subject.registration, subject.entry.event)
-        in_any_status = (
-            request.actor is Actor.ORGANIZER
-            and not occurrence.is_active
-            and any(map(_has_money, await self._bookings.occurrences_of(subject.registration)))
-        )
+        in_any_status = request.actor is Actor.ORGANIZER and not occurrence.is_active
         person.listed = occurrence.is_event_cancelled  # it gets the new link, and no confirmation
         return Transfer(
             subject.registration.id,
@@ -440,10 +434,6 @@ class CorrectionOperations:
             faults += check_texts(f"{pointer}/answers", merged)
             answers[indexes[0]] = merged or None
         return faults
-
-
-def _has_money(occurrence: BookedOccurrence) -> bool:
-    return bool(occurrence.due_minor or occurrence.statement.paid_minor)
 
 
 def _drop_obsolete_answers(person: Person, form: Form) -> Person:

@@ -43,7 +43,7 @@ async def cancelled_by_stranger(house):
 
 @pytest.mark.parametrize("rules_version", [10, 11])
 async def test_the_address_is_corrected_while_a_refund_is_owed(rules_version):
-    """The refund goes to the account that paid, and the right address gets a link. Then it is too late."""
+    """The refund goes to the account that paid, and the right address gets a link."""
     async with a_house(rules_version=rules_version) as house:
         office, path, link = await cancelled_by_stranger(house)
         assert (await house.organizer.patch(path, json=CORRECTION)).status_code == 200
@@ -51,7 +51,7 @@ async def test_the_address_is_corrected_while_a_refund_is_owed(rules_version):
         assert await office.owed() == [("Ada", 2500, IBAN, None)]
         await house.organizer.post(f"{office.path}/refund-files/{(await office.make())['id']}/sent")
         again = await house.organizer.patch(path, json={"contact": {"email": "ada@example.net"}})
-        assert again.json()["type"].endswith("not_active")
+        assert (again.status_code, await status_of(house, mailed_link(house))) == (200, 410)
 
 
 async def test_the_address_is_corrected_while_a_fee_is_retained():
@@ -81,7 +81,7 @@ async def test_a_file_with_the_strangers_account_cannot_be_downloaded():
 
 @pytest.mark.parametrize("rules_version", [10, 11])
 async def test_the_console_corrects_it_for_a_cancelled_event(rules_version):
-    """As long as its money has not been refunded."""
+    """The right address gets a link to its money."""
     async with a_console(rules_version=rules_version) as (house, _, browser):
         office = Office(house, await house.open_event(**TERMS))
         ada, member = await office.paid("Ada", IBAN), await browser()
@@ -204,3 +204,32 @@ async def test_the_order_link_of_a_transferred_date_ends_too():
         assert await enter_account(house, house.signer.order_link(given, 1)) == 404
         view = (await house.organizer.get(f"/v1/registrations/{given}")).json()
         assert (view["contact"]["email"], view["former_holders"][0]["email"]) == ("bo@example.org", RIGHT)
+
+
+@pytest.mark.parametrize("rules_version", [10, 11])
+async def test_an_unpaid_order_of_a_cancelled_event_is_corrected(rules_version):
+    """Its money may still arrive, and the mail about that has a link to the refund."""
+    async with a_console(rules_version=rules_version) as (house, _, browser):
+        member = await browser()
+        _, events = await a_course(house, **TERMS | {"categories": EVENT["categories"]})
+        made = (await house.register(events[0], person(payment="transfer"))).json()
+        await house.organizer.post(f"/v1/events/{events[0]}/cancel")
+        own = await house.public.patch(f"/v1/registrations/{made['link']}", json=CORRECTION)
+        assert own.is_client_error
+        page = await member.open(f"/console/events/{events[0]}/people/{made['registration']['id']}")
+        assert "Correct the e-mail address" in page
+        await member.send({"action": "address", "address": RIGHT})
+        assert [await status_of(house, link) for link in (made["link"], mailed_link(house))] == [410, 200]
+
+
+@pytest.mark.parametrize("rules_version", [10, 11])
+async def test_a_correction_can_begin_at_an_occurrence_that_was_left(rules_version):
+    """It holds for the present one too."""
+    async with a_house(rules_version=rules_version) as house:
+        _, events = await a_course(house)
+        made = (await house.register(events[0], person())).json()
+        link, present = await rebooked(house, made["link"], events[1])
+        path = f"/v1/registrations/{made['registration']['id']}"
+        assert (await house.organizer.patch(path, json=CORRECTION)).status_code == 200
+        assert [await status_of(house, old) for old in (made["link"], link)] == [410, 410]
+        assert (await house.organizer.get(f"/v1/registrations/{present}")).json()["contact"]["email"] == RIGHT

@@ -224,7 +224,7 @@ def _correct_address(context: Context, body: Transfer) -> Decided:
     """Give the same person another address, and replace the link and the codes sent to the wrong one.
 
     One that `follows` is not subject to status or limits, because no link that went to the wrong address may
-    stay valid. It is for related registrations, and for inactive ones with money.
+    stay valid. It is for related registrations, and for inactive ones.
     """
     find = find_any_registration if body.follows else find_active_registration
     registration = find(context, body.registration)

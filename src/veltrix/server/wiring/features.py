@@ -455,7 +455,6 @@ class Features:
             base.ports.clock,
             base.settings,
             base.submitter,
-            base.booked_occurrences,
             self.registrations.actions,
             self.bookings.email_sync,
         )
