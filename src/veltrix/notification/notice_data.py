@@ -498,7 +498,8 @@ def _cancelled_before(event: Event, numbered: NumberedFact) -> bool:
 
 def _why_outdated(kind: NoticeKind, numbered: NumberedFact, registration: Registration, event: Event) -> str:
     """Why this notice is not needed any more; empty if it is."""
-    if kind is NoticeKind.EXPIRED and _cancelled_before(event, numbered):
+    repeats_status = numbered.fact.reason == ADDRESS_CORRECTED and kind is not NoticeKind.INVOICE
+    if (kind is NoticeKind.EXPIRED or repeats_status) and _cancelled_before(event, numbered):
         return "the event was cancelled, which they were told"
     if kind in (NoticeKind.PAYMENT_DUE, NoticeKind.TICKETS) and event.status is EventStatus.CANCELLED:
         return "the event is cancelled"

@@ -190,3 +190,17 @@ async def test_an_invoice_calls_the_fee_for_a_cheaper_ticket_so():
         assert await titles() == ["Standard", "Standard (fee for changing to a cheaper ticket)"]
         await scene.post(link, "cancel")
         assert await titles() == ["Standard (cancelled, amount kept)"]
+
+
+async def test_a_corrected_address_gets_no_request_to_pay_for_a_cancelled_occurrence():
+    """The registration that was left there is still held."""
+    async with a_scene() as scene:
+        _, (scene.event, other_date, *_) = await a_course(scene.house, **EVENT)
+        _, link = await scene.register("std", invoice=False)
+        await scene.house.organizer.post(f"/v1/events/{scene.event}/cancel")
+        await scene.mails()
+        present = (await scene.post(link, "other-dates", {"event": other_date}))["registration"]
+        await scene.mails()
+        await scene.pay(present, 4000)
+        await scene.house.organizer.patch(f"/v1/registrations/{present}", json={"contact": BO})
+        assert "25 March 2031" in (await scene.mails())["bo"]
