@@ -319,3 +319,33 @@ async def test_the_buyer_is_invoiced_for_a_transferred_ticket_that_replaces_a_ca
         await house.organizer.post(f"/v1/events/{events[0]}/cancel")
         await rebooked(house, registration, events[1])
         assert (await documents(house, registration))[-1:] == to_company(1)
+
+
+@pytest.mark.parametrize("rules_version", [10, NEWEST_RULES])
+@pytest.mark.parametrize("is_cancelled", [False, True])
+async def test_a_buyer_rebooks_the_ticket_that_they_have_kept(rules_version, is_cancelled):
+    """The transferred one stays where it is, and on the invoice. Rules 10 cannot move only some seats."""
+    async with occurrences(rules_version=rules_version) as (house, events):
+        registration = await ordered(house, events[0], 2)
+        received = await split_off(house, registration, 0)
+        if is_cancelled:
+            await house.organizer.post(f"/v1/events/{events[0]}/cancel")
+        if rules_version == 10:
+            offers = await house.organizer.get(f"/v1/registrations/{registration}/other-dates")
+            assert offers.json()["items"] == []
+            await adopt_newest_rules(house)
+        new = await rebooked(house, registration, events[1])
+        for ref, expected_minor in ((registration, 0), (received, PRICE), (new, PRICE)):
+            shown = (await house.organizer.get(f"/v1/registrations/{ref}")).json()["registration"]
+            assert shown["payment"]["paid_minor"] == expected_minor
+        if is_cancelled:
+            await rebooked(house, received, events[2])
+        assert sum(total for _, total in await documents(house, new)) == 2 * PRICE
+        *_, (invoice, _) = await house.service.features.invoices.read(
+            await house.ledger.registration(registration)
+        )
+        invoiced_events = events[1:3] if is_cancelled else events[:2]
+        if rules_version == 10:  # its transfer has given each ticket its own part of the invoice
+            invoiced_events = events[1:2]
+        days = [(await house.ledger.event(event)).event.spec.starts_local[:10] for event in invoiced_events]
+        assert (sorted(line.day for line in invoice.lines), invoice.paid_minor) == (days, len(days) * PRICE)

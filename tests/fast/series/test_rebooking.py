@@ -299,8 +299,9 @@ async def test_dates_with_another_price_are_not_called_full():
 
 
 async def test_the_page_of_a_cancelled_date_says_if_there_is_no_changing():
-    """The mail has promised an answer there."""
-    async with a_house() as house:
+    """The mail has promised an answer there. Rules 10 cannot move the tickets that remain after a
+    transfer."""
+    async with a_house(rules_version=10) as house:
         series, events = await a_course(house, passing_on=True)
         made = (await house.register(events[0], person("Ada") | {"seats": [{"category": "std"}] * 2})).json()
         seat = made["registration"]["seats"][1]["number"]

@@ -78,6 +78,8 @@ class Rebookings:
             return None
         if series.only_together and event.status is not EventStatus.CANCELLED:
             return None
+        if not await self._rules_can_move(registration, event.id):
+            return None
         return series if _may_rebook(series, registration, event, self._ports.clock.now_ms()) else None
 
     async def alternatives(self, registration: Registration, event: Event) -> list[EventView] | None:
@@ -99,6 +101,7 @@ class Rebookings:
             if (
                 view is not None
                 and _can_take(view, registration, now_ms)
+                and await self._rules_can_move(registration, occurrence.event)
                 and not await self._is_registered(occurrence.event, email)
             ):
                 views.append(view)
@@ -112,6 +115,12 @@ class Rebookings:
         if claim is None or not claim.value.registration:
             return None
         return await self._ports.queries.registration(claim.value.registration)
+
+    async def _rules_can_move(self, registration: Registration, event: str) -> bool:
+        """Without a journal, the tickets that remain after a transfer cannot leave or join this event."""
+        if all(seat.passed_on is UNSET for seat in registration.seats):
+            return True
+        return await self._gateway.has_journal((await self._event_cache.find(event)).partition)
 
     async def _is_registered(self, event: str, email: str) -> bool:
         """Whether this address already has an active registration for the event."""
@@ -166,10 +175,10 @@ class Rebookings:
 
 def _may_rebook(series: Series, registration: Registration, event: Event, now_ms: int) -> bool:
     """Whether the series allows rebooking and its deadline has not passed. Neither matters if the occurrence
-    was cancelled or moved. Tickets that were checked in or transferred are never rebooked."""
+    was cancelled or moved. Tickets that were checked in are never rebooked."""
     if is_incomplete(registration):  # it is paid together with the rest of its booking
         return False
-    if any(seat.checked_in_ms is not None or seat.passed_on is not UNSET for seat in registration.seats):
+    if any(seat.checked_in_ms is not None for seat in registration.seats):
         return False
     if event.status is EventStatus.CANCELLED or may_return_moved(event.spec, registration, now_ms):
         return True
