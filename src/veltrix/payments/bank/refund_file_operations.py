@@ -11,6 +11,7 @@ from zoneinfo import ZoneInfo
 import msgspec
 from msgspec import Meta
 
+from veltrix.commands.buyers import find_buyer
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain.currencies import SEPA_CURRENCY
@@ -458,7 +459,7 @@ class RefundFileOperations:
         for transfer, entries in zip(await self._transfers(record), record.value.transfers(), strict=True):
             if (account := transfer.account) is None or transfer.outdated:
                 raise Problem("refund_file_outdated")
-            reference = payment_reference(await self._registration(transfer.registration), entries[0].payer)
+            reference = await self._payers_reference(transfer.registration, entries[0].payer)
             uses[reference] += 1
             unique = reference if uses[reference] == 1 else f"{reference}-{uses[reference]}"
             transfers.append(
@@ -471,6 +472,12 @@ class RefundFileOperations:
                 )
             )
         return transfers
+
+    async def _payers_reference(self, registration_id: str, payer: str) -> str:
+        """The reference that the payer was given, also if the ticket has moved to another registration."""
+        registration = await self._registration(registration_id)
+        buyer = await find_buyer(self._queries, registration, payer)
+        return payment_reference(registration if buyer is None else buyer.registration, payer)
 
     async def _registration(self, registration_id: str) -> Registration:
         registration = await self._queries.registration(registration_id, deleted=True)

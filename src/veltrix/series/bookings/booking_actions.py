@@ -400,7 +400,7 @@ def _share_command(
     context: _Context, params: PayParams, registration: Registration, amount_minor: int
 ) -> RecordPayment | RecordRefund | ReversePayment:
     """The command for one registration's share. The shares of a payment have the same payment id. Another
-    holder gets a mail of their own, and what they owe themselves is not waived."""
+    holder gets a mail if they get money, and what they owe themselves is not waived."""
     whose, is_shared = (registration.id, registration.person), len(context.progress.parts or ()) > 1
     if amount_minor >= 0:
         payer = context.progress.payers.get(registration.id, UNSET)
@@ -408,7 +408,7 @@ def _share_command(
         waives = params.accept_less and all(charge.order == payer for charge in charges)
         return RecordPayment(
             *whose, amount_minor, params.reference, params.source, waives or UNSET,
-            moved=(is_shared and not payer) or UNSET, day=params.day or UNSET,
+            moved=(is_shared and not (payer and amount_minor)) or UNSET, day=params.day or UNSET,
             payment=payment_id(params.identity or context.id), payer=payer,
         )  # fmt: skip
     if params.undo:

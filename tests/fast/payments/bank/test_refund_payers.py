@@ -7,9 +7,12 @@ from tests.support.console.browsing import a_console
 from tests.support.house import EVENT, a_house, person
 from tests.support.payments.refund_files import IBAN, OTHER, Office
 from tests.support.payments.transfers import TERMS, paid_by_transfer
+from tests.support.series import courses
 from tests.support.series.bookings import book, booking
-from tests.support.series.date_changes import a_course, take
+from tests.support.series.date_changes import a_course, take, told
+from tests.support.series.date_changes import registration as shown
 from veltrix.domain.commands import BeginRefund, EndRefund
+from veltrix.domain.identifiers import received_id
 from veltrix.domain.statement import statement_of
 from veltrix.encoding.encryption import decrypt_secret
 from veltrix.ports.documents import Selection
@@ -385,3 +388,30 @@ async def test_a_refund_for_a_registration_that_0_7_transferred(paid_from, enter
         text = (await house.public.get(f"/r/{bo}")).text
         assert ("… 3000" in text, "goes to them, not to you" in text) == (False, bool(paid_from))
         assert await office.transfers(await office.make()) == [(paid_from or OTHER, "25.00")]
+
+
+async def test_the_refund_of_a_transferred_ticket_has_its_payers_reference():
+    """The payer has never seen that of the new holder."""
+    async with a_house() as house:
+        office = await an_office(house)
+        ada = await office.paid("Ada", IBAN)
+        seat = ada["seats"][0]["number"]
+        body = {"contact": person("Bo")["contact"], "seat": seat}
+        await house.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json=body)
+        await office.refund({"id": received_id(ada["id"], seat)})
+        file = await house.organizer.get(f"{office.path}/refund-files/{(await office.make())['id']}")
+        assert f"<Ustrd>{ada['payment']['reference']} " in file.text
+
+
+async def test_a_new_holder_is_not_notified_of_a_payment_for_the_buyers_other_occurrences():
+    """The buyer's reference is that of the first occurrence, which they have transferred unpaid."""
+    async with a_house() as house:
+        _, events = await courses.a_course(house, **TERMS | {"categories": EVENT["categories"]})
+        made = (await book(house, booking(events, payment="transfer"))).json()
+        first, *kept = [await shown(house, date["link"]) for date in made["dates"]]
+        body = {"contact": person("Bo")["contact"]}
+        assert (await house.organizer.post(f"/v1/registrations/{first['id']}/transfer", json=body)).is_success
+        before = await told(house)
+        await Office(house, events[0]).import_transfer(first, IBAN, 25 * len(kept))
+        assert (await shown(house, made["dates"][-1]["link"]))["payment"]["paid_minor"] == 2500
+        assert [kind for event, kind in (await told(house))[len(before) :] if event == events[0]] == []
