@@ -27,6 +27,7 @@ from veltrix.payments.operations import (
     earlier_day,
     is_imported_reference,
     read_payment,
+    reversal_problem,
 )
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.queries import Queries
@@ -232,15 +233,16 @@ class BookingPaymentOperations:
         if await self._actions.was_requested(key, registration, once):
             return reversal
         _, held, transferred = await self._actions.dates.order_occurrences(registration)
-        lines = {
-            line.registration: line
+        shares = [
+            line
             for booked in (*held, *transferred)
             for line in booked.statement.payments
-            if line.payment.id == body.payment and line.reversible_minor
-        }
+            if line.payment.id == body.payment
+        ]
+        lines = {line.registration: line for line in shares if line.reversible_minor}
         reversible_minor = sum(line.reversible_minor for line in lines.values())
         if registration.id not in lines or reversible_minor < -body.amount_minor:
-            raise Problem(Refusal.PAYMENT_REFUSED.value)
+            raise reversal_problem(shares, -body.amount_minor)
         await self._submitter.gateway.require_rules(subject.entry.partition, JOURNAL_RULES)
         line = lines[registration.id]
         if is_imported_reference(line.payment.reference):

@@ -4,6 +4,7 @@ seats."""
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from dataclasses import replace
 from datetime import date
 from typing import Annotated, Final, Protocol
@@ -148,13 +149,21 @@ def _command_for(
 
 def _mistaken_payment(statement: Statement, body: PaymentBody) -> PaymentLine:
     """Raises `Problem` if it cannot be reversed by the amount."""
-    lines = [
-        line for line in statement.payments if line.held_minor and body.payment in (UNSET, line.payment.id)
-    ]
+    named = [line for line in statement.payments if body.payment in (UNSET, line.payment.id)]
+    lines = [line for line in named if line.held_minor]
     lines = [line for line in lines if body.reference and line.payment.reference == body.reference] or lines
     if not lines or lines[-1].reversible_minor < -body.amount_minor:
-        raise Problem(Refusal.PAYMENT_REFUSED.value)
+        raise reversal_problem(lines[-1:] or named[-1:], -body.amount_minor)
     return lines[-1]
+
+
+def reversal_problem(lines: Iterable[PaymentLine], amount_minor: int) -> Problem:
+    """Why this much of a payment cannot be reversed; `lines` are its shares."""
+    lines = [line for line in lines if line.payment.source is not MoneySource.PROVIDER]
+    is_refund_the_cause = any(line.sending_minor or line.refunded_minor for line in lines) and (
+        amount_minor <= sum(line.held_minor + line.refunded_minor for line in lines)
+    )
+    return Problem((Refusal.REFUND_IN_PROGRESS if is_refund_the_cause else Refusal.PAYMENT_REFUSED).value)
 
 
 class ManualPaymentOperations:

@@ -100,6 +100,7 @@ class RefundAccountStore:
     def __init__(self, documents: Documents, vault: Vault, signer: Signer, entropy: Entropy) -> None:
         self._paying = RecordStore(documents, signer, entropy, "paying-account", _Encrypted)
         self._entered = RecordStore(documents, signer, entropy, "entered-account", _Encrypted)
+        self._returned = RecordStore(documents, signer, entropy, "returned-account", _Encrypted)
         self._by_registration = RecordStore(documents, signer, entropy, "refund-account", EncryptedAccount)
         self._vault = vault
         self._entropy = entropy
@@ -145,6 +146,32 @@ class RefundAccountStore:
         records = await self._entered.latest(organizer, list(orders))
         accounts = await self._open(records, EnteredAccount)
         return {record.document.about: accounts[record.id] for record in records if record.id in accounts}
+
+    async def save_returned(
+        self, organizer: str, order: str, refund: str, key_id: str, account: BankAccount, now_ms: int
+    ) -> None:
+        """Note that the bank has returned this refund of an order from the account."""
+        if content := await self._encrypt(account, key_id, organizer, refund):
+            value = _Encrypted(key_id, content)
+            await self._returned.add(self._returned.new(organizer, refund, value, now_ms, about=order))
+
+    async def returned(self, organizer: str, orders: Collection[str]) -> dict[str, frozenset[str]]:
+        """The IBANs from which refunds came back, for each of these orders that has any."""
+        return {
+            order: frozenset(account.iban for account in (await self._returned_of(organizer, order)).values())
+            for order in [
+                record.document.about for record in await self._returned.latest(organizer, list(orders))
+            ]
+        }
+
+    async def forget_returned(self, organizer: str, order: str, iban: str) -> None:
+        for refund, account in (await self._returned_of(organizer, order)).items():
+            if account.iban == iban:
+                await self._returned.remove(organizer, refund)
+
+    async def _returned_of(self, organizer: str, order: str) -> dict[str, BankAccount]:
+        records = await self._returned.page(organizer, limits.PAGE_MAX_ROWS, about=order)
+        return await self._open(records, BankAccount)
 
     async def history(self, organizer: str, registration: Registration) -> list[tuple[int, EnteredAccount]]:
         """When which accounts were entered for the registration's holders, except those who were erased."""

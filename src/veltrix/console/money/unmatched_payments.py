@@ -1,5 +1,6 @@
 """The unmatched payments on a page: those of the event in its path, or all. The page includes
-`payment_questions.html`, or `payment_question.html` while the organizer chooses people for one."""
+`payment_questions.html` and `dismissed_payments.html`, or `payment_question.html` while the organizer chooses
+people for one."""
 
 from __future__ import annotations
 
@@ -8,6 +9,7 @@ from urllib.parse import quote
 
 from veltrix.console.common.pages import Fields, Visitor
 from veltrix.console.money.statement_import import payments_page
+from veltrix.domain import limits
 from veltrix.formatting.number_parsing import parse_amount
 from veltrix.payments.bank.unmatched_operations import PaymentQuestion, PaymentQuestionList
 from veltrix.web.url_repair import lenient_query
@@ -18,10 +20,10 @@ _AMOUNT: Final = "amount."
 
 
 async def answer_question(visitor: Visitor, fields: Fields) -> None:
-    """Record a payment as suggested or for the chosen people, or dismiss it. Raises `Problem`."""
+    """Record a payment as suggested or for the chosen people, or dismiss or reopen it. Raises `Problem`."""
     path, action = f"{_api_path(visitor)}/{quote(fields.get('payment', ''))}", fields.get("action", "")
-    if action == "dismiss":
-        await visitor.api.post(f"{path}/dismiss", {})
+    if action in ("dismiss", "reopen"):
+        await visitor.api.post(f"{path}/{action}", {})
         return
     body: dict[str, Any] = {"accept_less": action == "accept"}
     if action == "divide":
@@ -30,13 +32,16 @@ async def answer_question(visitor: Visitor, fields: Fields) -> None:
 
 
 async def question_values(visitor: Visitor, refused: Fields) -> dict[str, Any]:
-    """The values of the two templates. `refused` is the form whose answer was refused, if any."""
+    """The values of the templates. `refused` is the form whose answer was refused, if any."""
     params = refused | lenient_query(visitor.call.scope)
     questions = await visitor.api.read(PaymentQuestionList, _api_path(visitor))
     chosen = next((question for question in questions.items if question.id == params.get("payment")), None)
     values = {"questions": questions, "chosen": chosen, "fields": refused, "page": payments_page(visitor)}
     if chosen is None:
-        return values
+        dismissed = None
+        if params.get("dismissed"):
+            dismissed = await visitor.api.read(PaymentQuestionList, _api_path(visitor), dismissed="true")
+        return values | {"dismissed": dismissed, "dismissed_days": limits.DISMISSED_PAYMENT_DAYS}
     event, sought = visitor.call.params.get("event", ""), params.get("find", "").strip()
     events = [] if event else await _paid_events(visitor)
     wanted = params.get("event") or (chosen.event.id if chosen.event else "")

@@ -20,14 +20,26 @@ async def plan_reversal(visitor: Visitor, fields: Fields) -> Fields:
     balance = await _balance(visitor, path)
     if _is_newest_cash(balance, payment):
         return fields | {"route": _AT_DOOR}
-    dates = (await visitor.api.get(f"{path}/dates"))["dates"]
-    others = sorted({f"/v1/registrations/{date['registration']}" for date in dates} - {path})
-    others_minor = sum([_share_minor(await _balance(visitor, other), payment) for other in others])
-    if not others_minor:
+    amounts = await reversal_amounts(visitor, balance, await visitor.api.get(f"{path}/dates"))
+    whole_minor = amounts.get(payment, 0)
+    if whole_minor <= _share_minor(balance, payment):
         return fields | {"route": ""}
-    whole_minor = _share_minor(balance, payment) + others_minor
     whole = format_amount_input(whole_minor, balance.get("currency", "EUR"), visitor.language)
     return fields | {"route": _ALL_DATES, "amount": whole}
+
+
+async def reversal_amounts(
+    visitor: Visitor, balance: dict[str, Any], booking: dict[str, Any]
+) -> dict[str, int]:
+    """What the reversal of each reversible payment of the page's registration takes back, by its id."""
+    payments = [money["id"] for money in balance.get("money", ()) if money.get("reversible")]
+    paths = {f"/v1/registrations/{date['registration']}" for date in booking["dates"] if payments}
+    others = [await _balance(visitor, path) for path in sorted(paths - {_path(visitor)})]
+    return {
+        payment: _share_minor(balance, payment)
+        + sum(_share_minor(other, payment) for other in others if not _is_newest_cash(balance, payment))
+        for payment in payments
+    }
 
 
 async def reverse_payment(visitor: Visitor, fields: Fields) -> None:

@@ -21,7 +21,7 @@ from veltrix.console.people.answers_view import (
     owed_to,
 )
 from veltrix.console.people.edit_form import Part, changes, complete, parts_of, present
-from veltrix.console.people.payment_reversal import plan_reversal, reverse_payment
+from veltrix.console.people.payment_reversal import plan_reversal, reversal_amounts, reverse_payment
 from veltrix.console.people.people_list import standing
 from veltrix.console.people.warnings import asks_of
 from veltrix.formatting.formats import amount
@@ -252,6 +252,7 @@ class PersonPages:
             written=fields if fields.get("action") == "note" else {},
             typed=fields if fields.get("action") in ("paid", "paid_all", "give_back") else {},
             together=together,
+            reversals=await reversal_amounts(visitor, view["registration"].get("payment") or {}, together),
             history=history["items"],
             online=online["items"],
             destinations=refund_account.get("refunds", []),

@@ -9,6 +9,7 @@ from urllib.parse import quote
 
 from msgspec import UNSET
 
+from veltrix.domain.account import RefundStatus
 from veltrix.domain.codes import find_code
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventSpec, EventStatus
@@ -324,9 +325,11 @@ def _payment_details(kind: NoticeKind, data: NoticeData) -> Details:
     if payment is UNSET:
         return Details()
     by_online, by_transfer = payment.method is PaymentMethod.ONLINE, payment.method is PaymentMethod.TRANSFER
-    if kind is NoticeKind.REFUNDED and (refunds := statement_of(data.event, data.registration).sent_refunds):
-        source = refunds[-1].source
-        by_online, by_transfer = source is MoneySource.PROVIDER, source is MoneySource.TRANSFER
+    if kind in (NoticeKind.REFUNDED, NoticeKind.REFUND_FAILED):
+        status = RefundStatus.SENT if kind is NoticeKind.REFUNDED else RefundStatus.FAILED
+        refunds = statement_of(data.event, data.registration).refunds
+        if sources := [refund.source for refund in refunds if refund.status is status]:
+            by_online, by_transfer = sources[-1] is MoneySource.PROVIDER, sources[-1] is MoneySource.TRANSFER
     return Details(by_transfer=by_transfer, by_online=by_online, practises=data.registration.is_practice)
 
 

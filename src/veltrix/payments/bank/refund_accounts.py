@@ -3,7 +3,8 @@
 The money of a payment is refunded to its payer: on the account that they entered, else on the one that it
 came from, else on another one that they paid from. Rules 10 and earlier did not record who transferred a
 ticket. There the money goes to the account that paid; only if that is unknown, the present holder takes the
-payer's place.
+payer's place. An account from which the bank has returned a refund counts as unknown until somebody enters it
+again.
 """
 
 from __future__ import annotations
@@ -39,12 +40,19 @@ from veltrix.web.problems import Problem
 
 class Payer(NamedTuple):
     """`person` is None if they were erased; then no account is known. `paid_from` is the account in the
-    record of their registration, which does not say which payment came from it."""
+    record of their registration, which does not say which payment came from it. `returned` are the IBANs from
+    which refunds came back."""
 
     contact: BuyerContact
     person: Person | None
     entered: BankAccount | None
     paid_from: BankAccount | None
+    returned: frozenset[str] = frozenset()
+
+    def account_for(self, paid_from: BankAccount | None) -> BankAccount | None:
+        """The account for the refund of money that came from `paid_from`."""
+        account = self.entered or paid_from
+        return None if account is None or account.iban in self.returned else account
 
 
 class RefundRoute(NamedTuple):
@@ -61,13 +69,19 @@ class RefundRoute(NamedTuple):
 
     @property
     def bypasses_holder(self) -> bool:
-        return self.has_unknown_payer and self.paid_from is not None
+        return (
+            self.has_unknown_payer
+            and self.paid_from is not None
+            and self.paid_from.iban not in self.payer.returned
+        )
 
     @property
     def account(self) -> BankAccount | None:
+        if self.bypasses_holder:
+            return self.paid_from
         if self.has_unknown_payer:
-            return self.paid_from or self.payer.entered or self.payer.paid_from
-        return self.payer.entered or self.paid_from
+            return self.payer.account_for(self.paid_from or self.payer.paid_from)
+        return self.payer.account_for(self.paid_from)
 
 
 class RefundDestination(NamedTuple):
@@ -136,7 +150,7 @@ class RefundAccounts:
     ) -> RefundAccountView:
         if not routes:
             (payer,) = await self._payers(occurrences[0].event.organizer, [contact])
-            return RefundAccountView(payer.entered or payer.paid_from, [], False, False)
+            return RefundAccountView(payer.account_for(payer.paid_from), [], False, False)
         refundable = [route for route in routes if route.line.refundable_minor]
         if not refundable:
             held = _by_account((route, route.line.held_minor) for route in routes)
@@ -211,6 +225,7 @@ class RefundAccounts:
             organizer, contact.order, contact.box.key_id, entered, now_ms
         ):
             raise Problem("person_erased")
+        await self._accounts.forget_returned(organizer, contact.order, account.iban)
         for other, _ in occurrences if may_roll_back else ():
             await self._accounts.save_for_registration(organizer, other, account, now_ms, entered=True)
         view = await self.view(registration, order)  # a file may have been made meanwhile
@@ -360,7 +375,8 @@ class RefundAccounts:
                 payers.append(
                     Payer(contact, person, None if is_corrected else stored.entered, stored.paid_from)
                 )
-        return payers
+        returned = await self._accounts.returned(organizer, {contact.order for contact in contacts})
+        return [payer._replace(returned=returned.get(payer.contact.order, frozenset())) for payer in payers]
 
     async def _may_roll_back(self, registration: Registration) -> bool:
         return not await self._gateway.has_journal(

@@ -5,7 +5,7 @@ Release 0.7.0 reads these records too, and ignores the fields that it does not k
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Container, Iterable
 from enum import StrEnum
 from typing import NamedTuple
 
@@ -102,13 +102,19 @@ class RefundFileStore:
         record = await self.records.get(event.organizer, file)
         return record if record is not None and record.document.event == event.id else None
 
-    async def pending_files(self, organizer: str, event: str = "") -> AsyncIterator[Record[RefundFile]]:
+    def pending_files(self, organizer: str, event: str = "") -> AsyncIterator[Record[RefundFile]]:
         """The files that are neither sent nor discarded."""
+        return self.files(organizer, (FileState.OPEN, FileState.SENDING), event)
+
+    async def files(
+        self, organizer: str, states: Container[FileState], event: str = ""
+    ) -> AsyncIterator[Record[RefundFile]]:
+        """The files in these states, the newest first."""
         before = None
         while True:
             page = await self.records.page(organizer, limits.PAGE_MAX_ROWS, event=event, before=before)
             for record in page:
-                if record.value.state in (FileState.OPEN, FileState.SENDING):
+                if record.value.state in states:
                     yield record
             if len(page) < limits.PAGE_MAX_ROWS:
                 return

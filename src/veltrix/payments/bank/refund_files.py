@@ -304,11 +304,23 @@ class RefundFiles:
         occurrence = await self._occurrence(entry)
         partition = (await self._event_cache.find(occurrence.event.id)).partition
         await self._gateway.require_rules(partition, JOURNAL_RULES)
+        await self._stop_using_account(file, entry, occurrence)
         command = _ending(file, entry, occurrence.registration, RefundStatus.FAILED, announced=False)
         if not entry.reserved:
             command = dataclasses.replace(command, refund=_recorded_refund(file, entry, occurrence))
         if not await self._submit(occurrence, "return refund file", _name(file, entry), command):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
+
+    async def _stop_using_account(
+        self, file: str, entry: RefundFileEntry, occurrence: BookedOccurrence
+    ) -> None:
+        registration, event = occurrence
+        order, now_ms = entry.payer or order_of(registration), self._ports.clock.now_ms()
+        accounts = await self._accounts.decrypt({order: (event.id, registration.id, entry.account)})
+        if order in accounts:
+            await self._accounts.save_returned(
+                event.organizer, order, _refund_id(file, entry), entry.account.key, accounts[order], now_ms
+            )
 
     async def _submit(self, occurrence: BookedOccurrence, step: str, name: str, command: Command) -> bool:
         """Returns whether the command was accepted. Raises `Problem` if it is not decided in time."""

@@ -33,7 +33,12 @@ from veltrix.payments.bank.statements.reader import (
     read_bank_file_columns,
 )
 from veltrix.payments.bank.unmatched_legacy import close_leftover_questions
-from veltrix.payments.bank.unmatched_payments import PAYMENTS_LOCK, UnmatchedPayment, UnmatchedPaymentStore
+from veltrix.payments.bank.unmatched_payments import (
+    PAYMENTS_LOCK,
+    Reason,
+    UnmatchedPayment,
+    UnmatchedPaymentStore,
+)
 from veltrix.ports.isolation import Isolation, Limits, Task, TaskFailed
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
@@ -185,9 +190,10 @@ class StatementImporter:
     async def _ask(self, request: HttpRequest, plan: Plan) -> None:
         payment, parts = plan.payment, plan.suggestion.parts
         if plan.action is Action.ASK and plan.reason is not None:
+            reason = plan.reason if plan.refund is None else Reason.RECORDED_BEFORE
             question = UnmatchedPayment(
-                plan.reason, payment.amount_minor, payment.currency, payment.day, list(parts),
-                plan.suggestion.by, elsewhere=plan.partial, payment_key=payment.key,
+                reason, payment.amount_minor, payment.currency, payment.day, list(parts),
+                plan.suggestion.by, elsewhere=plan.partial, payment_key=payment.key, refund=plan.refund,
                 events=sorted({match.named.event for match in plan.matches}), orders=plan.orders,
             )  # fmt: skip
             suggested = [await self._queries.registration(part.registration) for part in parts]

@@ -12,7 +12,7 @@ from veltrix.payments.bank.match_suggestions import MatchSuggestion
 from veltrix.payments.bank.statement_history import SeenPayment
 from veltrix.payments.bank.statement_matching import Balance, Match
 from veltrix.payments.bank.statements.reader import StatementPayment
-from veltrix.payments.bank.unmatched_payments import BankPayerDetails, Reason
+from veltrix.payments.bank.unmatched_payments import BankPayerDetails, Reason, SentRefund
 
 T = TypeVar("T")
 _WORKERS: Final = 64
@@ -34,9 +34,9 @@ class Plan:
     """A payment is to be recorded until a step of the planner finds a reason against it.
 
     `other_event` is outside the scope and has one of its references. `partial`: only a part of it is for
-    `matches`. `doubtful`: it may be a transfer that was imported before. The last four fields are about its
-    question; `question` is the id, which is empty if too many wait already, and `home` the event that lists
-    it.
+    `matches`. `doubtful`: it may be a transfer that was imported before. `refund` is the one that it seems to
+    return. The last four fields are about its question; `question` is the id, which is empty if too many wait
+    already, and `home` the event that lists it.
     """
 
     payment: StatementPayment
@@ -46,6 +46,7 @@ class Plan:
     action: Action = Action.RECORD
     partial: bool = False
     doubtful: bool = False
+    refund: SentRefund | None = None
     reason: Reason | None = None
     suggestion: MatchSuggestion = field(default_factory=MatchSuggestion)
     question: str = ""

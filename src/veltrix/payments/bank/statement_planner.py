@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from veltrix.domain import limits
 from veltrix.domain.money.payment_reference import event_key
 from veltrix.payments.bank.match_suggestions import DebtorIndex, MatchSuggestion, split_amount
+from veltrix.payments.bank.returned_refunds import ReturnedRefunds
 from veltrix.payments.bank.statement_history import SeenPayment, SeenPaymentStore, SimilarPayments
 from veltrix.payments.bank.statement_ids import IdAllocator, IdGroup
 from veltrix.payments.bank.statement_legacy import LegacyImports
@@ -23,6 +24,7 @@ from veltrix.payments.bank.statement_plan import Action, Plan, plans_to, run_con
 from veltrix.payments.bank.statement_scope import StatementScope, currency_of
 from veltrix.payments.bank.statements.reader import StatementPayment
 from veltrix.payments.bank.unmatched_payments import (
+    Part,
     QuestionIndex,
     Reason,
     UnmatchedPayment,
@@ -53,6 +55,7 @@ class StatementPlanner:
         history: SeenPaymentStore,
         questions: UnmatchedPaymentStore,
         refund_accounts: RefundAccountStore,
+        returned: ReturnedRefunds,
     ) -> None:
         self._queries = queries
         self._clock = clock
@@ -60,6 +63,7 @@ class StatementPlanner:
         self._history = history
         self._questions = questions
         self._refund_accounts = refund_accounts
+        self._returned = returned
 
     async def plan(self, scope: StatementScope, payments: Sequence[StatementPayment]) -> StatementPlan:
         history = await self._history.around(scope.organizer, {payment.day for payment in payments})
@@ -85,6 +89,7 @@ class StatementPlanner:
         await legacy.recognize(plans_to(Action.RECORD, plans))
         await run_concurrently(recognize, plans_to(Action.RECORD, plans))
         _doubt_similar(plans, history)
+        await self._returned.recognize(scope, plans_to(Action.RECORD, plans), questions)
         currencies = {scope.currency, *map(currency_of, scope.own_events())}
         for plan in plans_to(Action.RECORD, plans):
             _judge(plan, scope, currencies)
@@ -106,6 +111,9 @@ class StatementPlanner:
                 plan.home = plan.matches[0].current.event
                 if plan.reason is not Reason.OTHER_CURRENCY:
                     plan.suggestion = _suggest_by_reference(plan)
+            elif plan.refund is not None:
+                plan.home, part = plan.refund.event, Part(plan.refund.registration, payment.amount_minor)
+                plan.suggestion = MatchSuggestion((part,), "reference", plan.home)
             elif index := debtors.get(payment.currency):
                 suggestion = index.suggest(payment.amount_minor, f"{payment.payer} {payment.text}")
                 if suggestion.parts and not questions.is_settled(plan.seen.questions, suggestion.event):
@@ -172,7 +180,8 @@ def _apply_reversal(plan: Plan, scope: StatementScope, questions: QuestionIndex)
 def _wait_for(plan: Plan, record: Record[UnmatchedPayment]) -> None:
     question = record.value
     plan.action, plan.question, plan.home = Action.WAIT, record.id, record.document.event
-    plan.reason, plan.suggestion = question.reason, MatchSuggestion(tuple(question.suggestion), question.by)
+    plan.reason = question.shown_reason
+    plan.suggestion = MatchSuggestion(tuple(question.suggestion), question.by)
 
 
 def _doubt_similar(plans: Sequence[Plan], history: Mapping[str, Record[SeenPayment]]) -> None:
@@ -205,6 +214,8 @@ def _judge(plan: Plan, scope: StatementScope, currencies: set[str]) -> None:
 
 
 def _reason_to_ask(plan: Plan, scope: StatementScope, currencies: set[str]) -> Reason | None:
+    if plan.refund is not None:
+        return Reason.RETURNED_REFUND
     payment, targets = plan.payment, plan.targets
     expected = [currency_of(scope.events[match.named.event]) for match in targets]
     if payment.currency not in currencies or any(currency != payment.currency for currency in expected):

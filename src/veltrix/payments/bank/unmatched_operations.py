@@ -17,10 +17,12 @@ from veltrix.domain import limits
 from veltrix.domain.event import Event
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.orders import only_payer
+from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import Registration
 from veltrix.domain.statement import payable_minor
 from veltrix.payments.bank.booking_payments import BookingTransferAllocator, payable_amounts
 from veltrix.payments.bank.match_suggestions import still_suggested
+from veltrix.payments.bank.returned_refunds import ReturnedRefunds
 from veltrix.payments.bank.statement_history import SeenPaymentStore
 from veltrix.payments.bank.statement_recording import (
     BankTransferRecorder,
@@ -35,6 +37,7 @@ from veltrix.payments.bank.unmatched_payments import (
     BankPayerDetails,
     Part,
     Reason,
+    SentRefund,
     UnmatchedPayment,
     UnmatchedPaymentStore,
     events_of,
@@ -46,8 +49,8 @@ from veltrix.records.locks import Locks
 from veltrix.records.store import Record
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_responses import format_timestamp
-from veltrix.web.operations import ORGANIZER, BodySchema, Operation
-from veltrix.web.problems import FieldFault, MoneyParam, OtherEvent, Problem, invalid_body
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation, QueryParam
+from veltrix.web.problems import FieldFault, MoneyParam, OtherEvent, Problem, invalid_body, invalid_query
 from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _PARTS_MAX: Final = 20
@@ -62,7 +65,8 @@ class PartBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class AnswerBody(msgspec.Struct, forbid_unknown_fields=True):
-    """For whom a payment was. Without `parts`, it is recorded as suggested.
+    """For whom a payment was. Without `parts`, it is recorded as suggested; for a `returned_refund`, that
+    refund is marked as returned instead.
 
     With `accept_less`, the remaining amount due is waived; otherwise people are asked for it by mail.
     """
@@ -85,10 +89,10 @@ class PaymentQuestion(msgspec.Struct, kw_only=True):
     """A payment that waits for your decision.
 
     `reason`: `no_reference`, `several_references`, `recorded_before` (perhaps by hand, or from another file),
-    `too_much`, `too_little`, `other_currency` or `reversed` (you took it back as a mistake). `suggestion` is
-    for whom it probably is, found by `suggested_by`: `reference`, `name` (also of an invoice) or `amount`.
-    `text`, `payer` and `account` are null if a suggested person was erased. `event` is null if nothing
-    suggests one.
+    `too_much`, `too_little`, `other_currency`, `reversed` (you took it back as a mistake) or
+    `returned_refund` (it matches a transfer of a sent refund file). `suggestion` is for whom it probably is,
+    found by `suggested_by`: `reference`, `name` (also of an invoice), `amount` or `refund`. `text`, `payer`
+    and `account` are null if a suggested person was erased. `event` is null if nothing suggests one.
     """
 
     id: str
@@ -126,6 +130,12 @@ _ANSWER: Final = (BodySchema(AnswerBody, example={}),)
 _RECORDED: Final = BodySchema(Settled, meaning="The payment is recorded")
 _DISMISSED: Final = BodySchema(Settled, meaning="The payment is dismissed")
 _PROBLEMS: Final = ("unknown_event", "unknown_payment", "upgrade_in_progress")
+_REOPENED: Final = BodySchema(PaymentQuestion, meaning="The payment waits for your decision again")
+_ONLY_DISMISSED: Final = QueryParam(
+    "dismissed",
+    f"`true`: those that you dismissed in the last {limits.DISMISSED_PAYMENT_DAYS} days instead.",
+    {"type": "string", "enum": ["true", "false"]},
+)
 
 
 class UnmatchedPaymentOperations:
@@ -143,6 +153,7 @@ class UnmatchedPaymentOperations:
         history: SeenPaymentStore,
         questions: UnmatchedPaymentStore,
         recorder: BankTransferRecorder,
+        returned: ReturnedRefunds,
     ) -> None:
         self._ports = ports
         self._settings = settings
@@ -153,6 +164,7 @@ class UnmatchedPaymentOperations:
         self._history = history
         self._questions = questions
         self._recorder = recorder
+        self._returned = returned
 
     @Operation(
         "GET",
@@ -164,6 +176,7 @@ class UnmatchedPaymentOperations:
         " perhaps recorded before.",
         scope=Scope.READ,
         by_event=True,
+        query=(_ONLY_DISMISSED,),
         answers={200: _LIST},
     )
     @Operation(
@@ -173,14 +186,20 @@ class UnmatchedPaymentOperations:
         "List the payments of one event that wait for your decision",
         ORGANIZER,
         scope=Scope.READ,
+        query=(_ONLY_DISMISSED,),
         answers={200: _LIST},
         problems=("unknown_event",),
     )
     async def list_questions(self, request: HttpRequest) -> HttpResponse:
-        request.query()
+        dismissed = request.query("dismissed").get("dismissed", "false")
+        if dismissed not in ("true", "false"):
+            raise invalid_query("dismissed", "wrong_value", expected="true, false")
         scope = await event_scope(self._event_cache, request)
-        stored = await self._questions.list_open(scope.organizer, scope.event)
-        closed = await self._close_leftovers(request, stored)
+        if dismissed == "true":
+            stored, closed = await self._questions.list_dismissed(scope.organizer, scope.event), set[str]()
+        else:
+            stored = await self._questions.list_open(scope.organizer, scope.event)
+            closed = await self._close_leftovers(request, stored)
         questions = one_for_each_payment(
             [record for record in stored if scope.includes(record.document.event) and record.id not in closed]
         )
@@ -203,7 +222,7 @@ class UnmatchedPaymentOperations:
         body=_ANSWER,
         body_required=False,
         answers={200: _RECORDED},
-        problems=_PROBLEMS,
+        problems=(*_PROBLEMS, Refusal.PAYMENT_REFUSED),
     )
     @Operation(
         "POST",
@@ -216,7 +235,7 @@ class UnmatchedPaymentOperations:
         body=_ANSWER,
         body_required=False,
         answers={200: _RECORDED},
-        problems=_PROBLEMS,
+        problems=(*_PROBLEMS, Refusal.PAYMENT_REFUSED),
     )
     async def record(self, request: HttpRequest) -> HttpResponse:
         body = await request.json(_decoder, self._settings.current.body_max_bytes, empty=b"{}")
@@ -248,6 +267,54 @@ class UnmatchedPaymentOperations:
     async def dismiss(self, request: HttpRequest) -> HttpResponse:
         return await self._answer(request, None)
 
+    @Operation(
+        "POST",
+        "/v1/payment-questions/{payment}/reopen",
+        "reopenPaymentQuestion",
+        "Reopen a dismissed payment, of any event",
+        ORGANIZER,
+        scope=Scope.WRITE,
+        by_event=True,
+        answers={200: _REOPENED},
+        problems=("unknown_payment",),
+    )
+    @Operation(
+        "POST",
+        "/v1/events/{event}/payment-questions/{payment}/reopen",
+        "reopenQuestionedPayment",
+        "Reopen a dismissed payment of one event",
+        ORGANIZER,
+        scope=Scope.WRITE,
+        answers={200: _REOPENED},
+        problems=("unknown_event", "unknown_payment"),
+    )
+    async def reopen(self, request: HttpRequest) -> HttpResponse:
+        scope, question_id = await event_scope(self._event_cache, request), request.params["payment"]
+        async with self._locks.hold(scope.organizer, PAYMENTS_LOCK):
+            dismissed = await self._questions.get_dismissed(scope.organizer, question_id)
+            question = dismissed or await self._questions.get(scope.organizer, question_id)
+            if question is None or not _is_in_scope(question, scope):
+                raise Problem("unknown_payment")
+            if dismissed is not None:
+                value = dismissed.value
+                if await self._is_recorded_elsewhere(dismissed):
+                    value = msgspec.structs.replace(value, reason=Reason.RECORDED_BEFORE, refund=None)
+                question = await self._questions.reopen(dismissed, value, self._ports.clock.now_ms())
+        (payer,) = await self._questions.payers([question])
+        return json_response(await self._question_out(request, question, payer))
+
+    async def _is_recorded_elsewhere(self, question: _Question) -> bool:
+        """A payment that was dismissed for one event may have been recorded for another since."""
+        organizer, value = question.document.organizer, question.value
+        is_whole = value.payment_key and not value.reversal and not value.elsewhere
+        seen = await self._history.get(organizer, value.payment_key) if is_whole else None
+        if seen is None:
+            return False
+        decided = await self._ports.queries.decision(seen.command) if seen.command else None
+        if decided is not None and decided[0].outcome is Outcome.ACCEPTED:
+            return True
+        return (await self._questions.index(organizer)).is_recorded(seen.questions)
+
     async def _answer(self, request: HttpRequest, body: AnswerBody | None) -> HttpResponse:
         """Record a payment, or dismiss it without a body. An earlier answer that was interrupted is completed
         instead."""
@@ -256,26 +323,34 @@ class UnmatchedPaymentOperations:
             question = await self._find(scope, request.params["payment"])
             if question is None or await self._close_leftovers(request, [question]):
                 return json_response(Settled([]))
-            if body is not None and not question.value.decided:
+            is_as_suggested = body is not None and body.parts is None and not question.value.decided
+            refund = question.value.refund if is_as_suggested else None
+            if refund is not None:
+                await self._returned.mark_returned(scope, refund)
+            elif body is not None and not question.value.decided:
                 parts = await self._chosen_parts(scope, question.value, body)
                 question = await self._questions.decide(question, parts, accept_less=body.accept_less)
                 if question is None:
                     raise Problem("unavailable").retry_after(1)
-            events, dismissed = _settled_events(question, scope), _is_recorded_nowhere(question.value)
+            events = None if refund else _settled_events(question, scope)
+            dismissed = not refund and _is_recorded_nowhere(question.value)
+            if refund or question.value.decided:
+                await self._questions.forget_dismissed(scope.organizer, question.id)
+            else:
+                await self._questions.keep_dismissed(question, self._ports.clock.now_ms())
             for other in await self._others_about_payment(question):
                 if not other.value.decided and (events is None or events_of(other) <= events):
                     await self._close(request, other, events, dismissed=dismissed)
             await self._record_parts(request, question)
-            await self._close(request, question, events, dismissed=dismissed)
+            await self._close(request, question, events, dismissed=dismissed, refund=refund)
         return json_response(Settled(question.value.decided))
 
     async def _find(self, scope: EventScope, question_id: str) -> _Question | None:
         """An open question; None if it was answered before. Raises `Problem` unknown_payment."""
         question = await self._questions.get(scope.organizer, question_id)
-        if question is not None and scope.key.sees(question.document.event):
-            if any(map(scope.includes, events_of(question))):
-                return question
-        elif question is None and await self._questions.is_answered(scope.organizer, question_id):
+        if question is not None and _is_in_scope(question, scope):
+            return question
+        if question is None and await self._questions.is_answered(scope.organizer, question_id):
             return None
         raise Problem("unknown_payment")
 
@@ -369,10 +444,18 @@ class UnmatchedPaymentOperations:
             await self._recorder.record(request, registration, command, identity, transfer)
 
     async def _close(
-        self, request: HttpRequest, question: _Question, events: frozenset[str] | None, *, dismissed: bool
+        self,
+        request: HttpRequest,
+        question: _Question,
+        events: frozenset[str] | None,
+        *,
+        dismissed: bool,
+        refund: SentRefund | None = None,
     ) -> None:
         await self._recorder.mark(request, question.value.suggestion, question.id, answered=True)
-        await self._questions.close(question, events, self._ports.clock.now_ms(), dismissed=dismissed)
+        await self._questions.close(
+            question, events, self._ports.clock.now_ms(), dismissed=dismissed, refund=refund
+        )
 
     async def _part_out(
         self, request: HttpRequest, registration: Registration, amount_minor: int, due_minor: int
@@ -390,21 +473,26 @@ class UnmatchedPaymentOperations:
         if question.taken_from and (source := await self._current(scope, question.taken_from)):
             taken_from = await self._part_out(request, source, question.amount_minor, payable_minor(source))
         event = await self._event(record.document.event)
+        suggested_by = "refund" if question.refund else question.by
         return PaymentQuestion(
             id=record.id,
-            reason=question.reason.value,
+            reason=question.shown_reason.value,
             amount_minor=question.amount_minor,
             currency=question.currency,
             day=question.day,
             text=None if payer is None else payer.text,
             payer=None if payer is None else payer.name,
             account=None if payer is None else payer.account,
-            suggested_by=question.by if suggestion else "",
+            suggested_by=suggested_by if suggestion else "",
             suggestion=suggestion,
             taken_from=taken_from,
             created_at=format_timestamp(record.document.created_ms),
             event=None if event is None else OtherEvent.of(event, request.language),
         )
+
+
+def _is_in_scope(question: _Question, scope: EventScope) -> bool:
+    return scope.key.sees(question.document.event) and any(map(scope.includes, events_of(question)))
 
 
 def _check_sum(question: UnmatchedPayment, amounts: Iterable[int]) -> None:
@@ -418,7 +506,10 @@ def _check_sum(question: UnmatchedPayment, amounts: Iterable[int]) -> None:
 
 def _is_recorded_nowhere(question: UnmatchedPayment) -> bool:
     """For two reasons, dismissing a payment says that it was recorded in another way."""
-    return not question.decided and question.reason not in (Reason.RECORDED_BEFORE, Reason.OTHER_CURRENCY)
+    return not question.decided and question.shown_reason not in (
+        Reason.RECORDED_BEFORE,
+        Reason.OTHER_CURRENCY,
+    )
 
 
 def _settled_events(question: _Question, scope: EventScope) -> frozenset[str] | None:

@@ -1,7 +1,8 @@
 """Stores unmatched payments: bank transfers that wait for the organizer's decision.
 
 The payer's details are encrypted with the keys of every person who may be the payer, so erasing any of them
-erases the details. Of an answered question only the id and the events that it is settled for remain.
+erases the details. Of an answered question only the id and the events that it is settled for remain;
+a dismissed one is kept for a while, so that it can be reopened.
 The API calls an unmatched payment a payment question.
 """
 
@@ -35,10 +36,12 @@ PAYMENTS_LOCK: Final = "bank payments"
 """The organizer's lock for importing a statement or answering a question."""
 _OPEN: Final = "payment-question"
 _ANSWERED: Final = "payment-answer"
+_DISMISSED: Final = "payment-dismissed"
 
 
 class Reason(StrEnum):
-    """Why a payment was not recorded automatically. Releases up to 0.7.0 cannot read `reversed`."""
+    """Why a payment was not recorded automatically. Releases up to 0.7.0 cannot read `reversed`, nor
+    `returned_refund`, which is therefore stored as `recorded_before` with a `refund`."""
 
     NO_REFERENCE = "no_reference"
     SEVERAL_REFERENCES = "several_references"
@@ -47,6 +50,16 @@ class Reason(StrEnum):
     TOO_LITTLE = "too_little"
     OTHER_CURRENCY = "other_currency"
     REVERSED = "reversed"
+    RETURNED_REFUND = "returned_refund"
+
+
+class SentRefund(msgspec.Struct, frozen=True):
+    """A bank transfer of a sent refund file, by its number. It is listed with `registration` of `event`."""
+
+    file: str
+    transfer: int
+    event: str
+    registration: str
 
 
 class Part(msgspec.Struct, frozen=True):
@@ -72,7 +85,8 @@ class UnmatchedPayment(msgspec.Struct, omit_defaults=True):
     so a part of it may be recorded. `events` are those whose references it is about. `payment_key` names its
     `SeenPayment`; releases up to 0.7.0 wrote none. `reversal` is the id of the command that takes the payment
     back from a registration: the question exists only once that is accepted, and is about that money alone.
-    `taken_from` is that registration. `orders` are those that its references name.
+    `taken_from` is that registration. `orders` are those that its references name. `refund` is the one that
+    it seems to return.
     """
 
     reason: Reason
@@ -91,19 +105,26 @@ class UnmatchedPayment(msgspec.Struct, omit_defaults=True):
     reversal: str = ""
     taken_from: str = ""
     orders: list[str] = []
+    refund: SentRefund | None = None
+
+    @property
+    def shown_reason(self) -> Reason:
+        return self.reason if self.refund is None else Reason.RETURNED_REFUND
 
 
 class Answer(msgspec.Struct, frozen=True):
     """The events for which a payment is settled; None for all. `legacy`: the question had no
     `payment_key`, or a release up to 0.7.0 stored the answer, which then does not say what was decided.
     `recorded`: it was answered by recording the money.
-    `dismissed`: the money is recorded nowhere. `reversed_key` is the `payment_key` of a reversed payment."""
+    `dismissed`: the money is recorded nowhere. `reversed_key` is the `payment_key` of a reversed payment.
+    `refund` is the one that the payment returned."""
 
     events: frozenset[str] | None
     legacy: bool = False
     dismissed: bool = False
     reversed_key: str = ""
     recorded: bool = False
+    refund: SentRefund | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,6 +192,7 @@ class UnmatchedPaymentStore:
         self._queries = queries
         self._open = RecordStore(documents, signer, entropy, _OPEN, UnmatchedPayment)
         self._answered = RecordStore(documents, signer, entropy, _ANSWERED, bytes)
+        self._dismissed = RecordStore(documents, signer, entropy, _DISMISSED, UnmatchedPayment)
         self._vault = vault
         self._entropy = entropy
 
@@ -287,18 +309,58 @@ class UnmatchedPaymentStore:
         now_ms: int,
         *,
         dismissed: bool,
+        refund: SentRefund | None = None,
     ) -> None:
         """Replace a question with an `Answer` for these events."""
         organizer, event = question.document.organizer, question.document.event
         expires_ms = now_ms + limits.PAYMENT_QUESTION_DAYS * limits.DAY_MS
         reversed_key = question.value.payment_key if question.value.reversal else ""
+        recorded = bool(question.value.decided or refund)
         content = msgspec.json.encode(
-            Answer(events, is_legacy(question.value), dismissed, reversed_key, bool(question.value.decided))
+            Answer(events, is_legacy(question.value), dismissed, reversed_key, recorded, refund)
         )
         await self._answered.add(
             self._answered.new(organizer, question.id, content, now_ms, event=event, expires_ms=expires_ms)
         )
         await self._open.remove(organizer, question.id)
+
+    async def keep_dismissed(self, question: Record[UnmatchedPayment], now_ms: int) -> None:
+        expires_ms = now_ms + limits.DISMISSED_PAYMENT_DAYS * limits.DAY_MS
+        await _copy(question, self._dismissed, question.value, now_ms, expires_ms)
+
+    async def forget_dismissed(self, organizer: str, question: str) -> None:
+        await self._dismissed.remove(organizer, question)
+
+    async def list_dismissed(self, organizer: str, event: str = "") -> list[Record[UnmatchedPayment]]:
+        """The last one to be dismissed first."""
+        return await _load_all(self._dismissed, organizer, event)
+
+    async def get_dismissed(self, organizer: str, question: str) -> Record[UnmatchedPayment] | None:
+        return await self._dismissed.get(organizer, question)
+
+    async def reopen(
+        self, dismissed: Record[UnmatchedPayment], value: UnmatchedPayment, now_ms: int
+    ) -> Record[UnmatchedPayment]:
+        organizer = dismissed.document.organizer
+        expires_ms = now_ms + limits.PAYMENT_QUESTION_DAYS * limits.DAY_MS
+        await self._answered.remove(organizer, dismissed.id)
+        question = await _copy(dismissed, self._open, value, now_ms, expires_ms)
+        await self.forget_dismissed(organizer, dismissed.id)
+        return question
+
+
+async def _copy(
+    question: Record[UnmatchedPayment],
+    store: RecordStore[UnmatchedPayment],
+    value: UnmatchedPayment,
+    now_ms: int,
+    expires_ms: int,
+) -> Record[UnmatchedPayment]:
+    """The copy has the same id and event, because the payer's details are encrypted for these."""
+    organizer, event = question.document.organizer, question.document.event
+    copy = store.new(organizer, question.id, value, now_ms, event=event, expires_ms=expires_ms)
+    await store.add(copy)
+    return copy
 
 
 def is_legacy(question: UnmatchedPayment) -> bool:

@@ -31,6 +31,7 @@ from veltrix.organizers.privacy.erasures import ErasureOperations
 from veltrix.organizers.short_links import ShortLinkOperations
 from veltrix.payments.bank.booking_payments import BookingTransferAllocator
 from veltrix.payments.bank.refund_file_operations import RefundFileOperations
+from veltrix.payments.bank.returned_refunds import ReturnedRefunds
 from veltrix.payments.bank.reversed_transfers import ReversedTransfers
 from veltrix.payments.bank.statement_history import SeenPaymentStore
 from veltrix.payments.bank.statement_import import StatementImporter, StatementReader
@@ -209,13 +210,14 @@ def _bank_statements(base: Foundation, features: Features) -> list[object]:
     allocator = BookingTransferAllocator(queries, features.bookings.actions)
     recorder = BankTransferRecorder(queries, clock, events, base.submitter, allocator, base.refund_accounts)
     matcher = PaymentMatcher(queries, ports.vault, events, bookings, allocator)
-    planner = StatementPlanner(queries, clock, matcher, history, unmatched, refund_accounts)
+    returned = ReturnedRefunds(base.stores.refund_files, base.refund_accounts, features.bank_refunds.files)
+    planner = StatementPlanner(queries, clock, matcher, history, unmatched, refund_accounts, returned)
     importer = StatementImporter(queries, clock, locks, planner, history, unmatched, recorder)
     reader = StatementReader(base.settings, base.isolation)
     return [
         StatementOperations(ports, base.settings, base.signer, events, features.jobs.files, reader, importer),
         UnmatchedPaymentOperations(
-            ports, base.settings, events, locks, bookings, allocator, history, unmatched, recorder
+            ports, base.settings, events, locks, bookings, allocator, history, unmatched, recorder, returned
         ),
     ]
 

@@ -79,7 +79,7 @@ async def test_a_refund_that_the_bank_returns_is_owed_again(sent_under):
         await member.send({"action": "returned", "file": file["id"], "transfer": "2"})
         assert member.asked.startswith("Did the bank return the €25.00")
         assert (await house.organizer.post(f"{path}/returned", json={"transfer": 3})).status_code == 404
-        assert await office.owed() == [("Bo", 2500, IBAN, None)]
+        assert await office.owed() == [("Bo", 2500, None, None)]
         await house.organizer.put(f"/v1/registrations/{bo['id']}/refund-account", json=STRANGERS)
         second = await office.make()
         assert await office.transfers(second) == [(OTHER, "25.00")]

@@ -118,7 +118,7 @@ async def test_the_console_reverses_a_transfer_at_all_dates_of_a_booking():
         await treasurer.results(ROW.replace("25.00", "50.00"))
         await assign(treasurer, first)
         assert await treasurer.paid(first, second) == [2500, 2500]
-        assert "recorded by mistake" in await member.open(
+        assert "€50.00 were recorded by mistake" in await member.open(
             f"/console/events/{events[1]}/people/{second['id']}"
         )
         await member.send({"action": "take_back", "amount": "25.00"})
@@ -150,3 +150,51 @@ async def test_a_reversed_transfer_names_whom_it_was_taken_from():
         assert (question["taken_from"]["registration"], question["taken_from"]["name"]) == (ada["id"], "Ada")
         page = await (await browser()).open("/console/finances")
         assert f'Taken from: <a href="/console/events/{ada["event"]}/people/{ada["id"]}"' in page
+
+
+@pytest.mark.parametrize("was_reversed", [False, True])
+async def test_a_dismissed_transfer_can_be_reopened(was_reversed):
+    """It still has its account."""
+    async with a_console() as (house, _, browser):
+        treasurer, member = Treasurer(house), await browser()
+        if was_reversed:
+            await reverse(house, (await wrongly_assigned(house))[1])
+        office = Office(house, await house.open_event(**TERMS))
+        await treasurer.results(ROW)
+        (question,) = await treasurer.questions()
+        await treasurer.answer(question, "dismiss")
+        assert "Kim Miller" not in await member.open("/console/finances")
+        assert "Kim Miller" in await member.open("/console/finances?dismissed=true")
+        await member.send({"action": "reopen", "payment": question["id"]})
+        assert await treasurer.results(ROW) == [question["reason"]]
+        cy = await paid_by_transfer(house, office.event, "Cy")
+        await assign(treasurer, cy)
+        assert (await treasurer.answer(question, "reopen")).status_code == 404
+        assert await treasurer.results(ROW) == ["known"]
+        await office.refund(cy)
+        assert await office.owed() == [("Cy", 2500, IBAN, None)]
+
+
+async def test_a_reopened_transfer_that_was_recorded_elsewhere_says_so():
+    """It was dismissed for one event only."""
+    async with a_house() as house:
+        first, second = [Treasurer(house, await house.open_event(**TERMS)) for _ in range(2)]
+        await first.results(ROW)
+        (question,) = await first.questions()
+        await first.answer(question, "dismiss")
+        await second.results(ROW)
+        await assign(second, await paid_by_transfer(house, second.event, "Cy"))
+        assert (await second.answer(question, "reopen")).status_code == 404
+        assert (await first.answer(question, "reopen")).json()["reason"] == "recorded_before"
+
+
+async def test_a_refund_is_named_as_the_obstacle_to_a_reversal():
+    """In an open file, and once that is sent."""
+    async with a_house() as house:
+        office = Office(house, await house.open_event(**TERMS))
+        ada = await office.paid("Ada", IBAN)
+        await office.refund(ada)
+        file = await office.make()
+        for _ in range(2):
+            assert (await reverse(house, ada)).json()["type"].endswith("refund_in_progress")
+            await house.organizer.post(f"{office.path}/refund-files/{file['id']}/sent")

@@ -314,7 +314,7 @@ async def test_reads_grow_with_events_plus_rows(house, monkeypatch):
     await Treasurer(house).send(statement(*rows), "?dry_run=true")
     assert 0 < reads["registrations"] <= 4 * len(orders)
     assert 0 < reads["decision"] <= 2 * len(rows) + 1
-    assert 0 < reads["documents"] <= 4
+    assert 0 < reads["documents"] <= 5
 
 
 async def test_an_erasure_deletes_a_statement_that_was_uploaded_for_all_events(house):

@@ -1,0 +1,97 @@
+"""Recognizes the credits of a bank statement that are refunds of a sent file, which the bank has returned."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from veltrix.domain import limits
+from veltrix.domain.currencies import SEPA_CURRENCY
+from veltrix.payments.bank.refund_accounts import RefundAccounts
+from veltrix.payments.bank.refund_file_records import (
+    FileState,
+    PendingEntry,
+    RefundFileStore,
+)
+from veltrix.payments.bank.refund_files import RefundFiles
+from veltrix.payments.bank.statement_history import iban_of
+from veltrix.payments.bank.statement_plan import Plan
+from veltrix.payments.bank.statement_scope import EventScope
+from veltrix.payments.bank.unmatched_payments import QuestionIndex, SentRefund
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.web.problems import Problem
+
+
+class _Transfer(NamedTuple):
+    """`earliest_day` is the day before its file was made, which allows for any time zone."""
+
+    refund: SentRefund
+    iban: str
+    earliest_day: str
+
+
+class ReturnedRefunds:
+    def __init__(self, store: RefundFileStore, accounts: RefundAccounts, files: RefundFiles) -> None:
+        self._store = store
+        self._accounts = accounts
+        self._files = files
+
+    async def recognize(self, scope: EventScope, plans: Sequence[Plan], questions: QuestionIndex) -> None:
+        """Set `refund` in each plan whose payment has the amount of a sent transfer, and its reference or, if
+        it has none, its account.
+
+        A transfer comes back once. Of several, one to that account counts, else the oldest: a later one may
+        be the same refund, sent again.
+        """
+        taken = {record.value.refund for record in questions.open.values()}
+        taken |= {answer.refund for answer in questions.answers.values()}
+        plans = [
+            plan
+            for plan in plans
+            if plan.payment.currency == SEPA_CURRENCY and not plan.partial and not plan.doubtful
+        ]
+        by_clue = await self._sent(scope.organizer, {plan.payment.amount_minor for plan in plans})
+        for plan in sorted(plans, key=lambda plan: not plan.matches):
+            payment, iban = plan.payment, iban_of(plan.payment)
+            candidates = [
+                transfer
+                for clue in [match.named.id for match in plan.matches] or [iban]
+                for transfer in by_clue.get((payment.amount_minor, clue), ())
+                if transfer.refund not in taken
+                and (not payment.day or payment.day >= transfer.earliest_day)
+                and (plan.matches or scope.includes(transfer.refund.event))
+            ]
+            if candidates:
+                plan.refund = next((sent for sent in candidates if sent.iban == iban), candidates[0]).refund
+                taken.add(plan.refund)
+
+    async def mark_returned(self, scope: EventScope, refund: SentRefund) -> None:
+        """Raises `Problem`."""
+        record = await self._store.records.get(scope.organizer, refund.file)
+        if record is None or not all(
+            scope.key.sees(entry.event or record.document.event)
+            for entry in record.value.transfers()[refund.transfer - 1]
+        ):
+            raise Problem("unknown_payment")
+        await self._files.mark_returned(record, refund.transfer)
+
+    async def _sent(self, organizer: str, amounts: set[int]) -> dict[tuple[int, str], list[_Transfer]]:
+        """The transfers of these amounts, the oldest first, by amount and registration or IBAN."""
+        by_clue = defaultdict[tuple[int, str], list[_Transfer]](list)
+        for record in reversed([file async for file in self._store.files(organizer, (FileState.SENT,))]):
+            transfers = [
+                (number, entries, amount_minor)
+                for number, entries in enumerate(record.value.transfers(), 1)
+                if (amount_minor := sum(entry.amount_minor for entry in entries)) in amounts
+            ]
+            accounts = await self._accounts.accounts_in_files(
+                [PendingEntry(record, entries[0]) for _, entries, _ in transfers]
+            )
+            day = format_timestamp(record.document.created_ms - limits.DAY_MS).partition("T")[0]
+            for (number, entries, amount_minor), account in zip(transfers, accounts, strict=True):
+                listed, iban = entries[0].transfer_key[0], "" if account is None else account.iban
+                transfer = _Transfer(SentRefund(record.id, number, record.document.event, listed), iban, day)
+                for clue in {listed, iban, *(entry.registration for entry in entries)} - {""}:
+                    by_clue[amount_minor, clue].append(transfer)
+        return by_clue
