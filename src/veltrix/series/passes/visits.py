@@ -24,11 +24,11 @@ from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Cancel, Envelope, Register, ReleaseHold, ReturnVisit, UseCard
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import EventStatus
+from veltrix.domain.event import EventSpec, EventStatus
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.identifiers import REGISTRATION, command_id, received_id
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
-from veltrix.domain.passes import cards_of, has_visit, pass_ids, state_of
+from veltrix.domain.passes import cards_of, has_visit, is_late, pass_ids, state_of
 from veltrix.domain.registration import ACTIVE, CardVisit, Registration, RegistrationStatus, Source
 from veltrix.encoding.encryption import Answer, Person
 from veltrix.jobs.system_commands import SystemCommands
@@ -258,8 +258,10 @@ class PassVisits:
         elif registration is not None and registration.status not in ACTIVE:
             if registration.visit:
                 self._to_recheck[fact.organizer, registration.visit.id] = None
-            if registration.card:
+            elif registration.card:
                 self._to_recheck |= {(fact.organizer, pass_id): None for pass_id in pass_ids(registration)}
+            elif fact.kind is FactKind.REGISTRATION_CANCELLED and not registration.has_price():
+                self._to_recheck[fact.organizer, fact.event] = None  # a transferred ticket names no visit
         if self._to_recheck:
             self._wake.set()
 
@@ -332,12 +334,12 @@ class PassVisits:
         if registration is None or not has_visit(registration) or occurrence is None:
             return await self._return_visit(record, visit)
         spec, status = occurrence.event.spec, occurrence.event.status
-        if status is EventStatus.CANCELLED:
+        ticket = await self._current_ticket(visit)
+        if status is EventStatus.CANCELLED or _is_cancelled_after_transfer(spec, ticket):
             return await self._return_visit(record, visit)
         visit_pass = await self._current_pass(record)
         if status is EventStatus.ENDED or (visit_pass is not None and now_ms >= spec.starts_ms()):
             return 0 if now_ms >= spec.ends_ms() else spec.ends_ms()
-        ticket = await self._current_ticket(visit)
         if ticket is not None and ticket.status in ACTIVE and not _covers(visit_pass, ticket):
             if not await self._cancel_ticket(record, ticket, occurrence):
                 return now_ms
@@ -487,6 +489,16 @@ class PassVisits:
         envelope.body.visit = CardVisit(visit_id, visit_pass.id)
         envelope.fingerprint = occurrence.hashes.request(visit_id.encode())
         return envelope
+
+
+def _is_cancelled_after_transfer(spec: EventSpec, ticket: Registration | None) -> bool:
+    """Whether a ticket that became a registration of its own was cancelled in time."""
+    return (
+        ticket is not None
+        and ticket.visit is UNSET
+        and ticket.status is RegistrationStatus.CANCELLED
+        and not is_late(spec, ticket, ticket.changed_ms)
+    )
 
 
 def _covers(visit_pass: Registration | None, ticket: Registration) -> bool:

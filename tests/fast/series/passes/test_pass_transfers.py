@@ -45,6 +45,21 @@ async def test_a_withdrawal_cancels_a_ticket_that_was_transferred(rules):
         await came(house, ticket, "cancelled")
 
 
+@pytest.mark.parametrize("whole", [False, True])
+async def test_a_transferred_ticket_that_is_cancelled_in_time_returns_its_visit(whole):
+    """Both ways of transferring it are alike."""
+    async with a_house() as house:
+        link, visit, _ = await used_pass(house)
+        left = (await registration(house, link))["card"]["left"]
+        ticket = await transfer(house, visit, whole=whole)
+        assert (await house.organizer.post(f"/v1/registrations/{ticket}/cancel", json={})).is_success
+
+        async def is_returned():
+            return (await registration(house, link))["card"]["left"] == left + 1
+
+        await eventually(is_returned)
+
+
 async def test_a_withdrawal_cancels_a_ticket_that_is_transferred_at_that_moment(monkeypatch):
     """The transfer is decided just before the cancellation."""
     submit, received = SystemCommands.submit_named, []
