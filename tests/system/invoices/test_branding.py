@@ -43,7 +43,7 @@ async def test_a_document_keeps_its_logo_and_colour(monkeypatch):
             assert archive.read("PARTY-0001.pdf") == first
             assert b"/Subtype/Image" not in archive.read("PARTY-0002.pdf")
         files = await files_of(house, Processes(1))
-        [mailed] = await found(files, "ntc_1", entry.event, registration, registration.invoices)
+        [mailed] = await found(files, "ntc_1", entry.event, registration, registration.invoices, "en")
         await files.close()
         assert mailed.content == first
 
