@@ -103,6 +103,8 @@ class Broker:
         """Pause it, or let it go on."""
         assert self._running is not None
         os.kill(self._running.process.pid, which)
+        if which is signal.SIGSTOP:  # on a busy machine, its threads answer for a moment longer
+            os.waitid(os.P_PID, self._running.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def answers(self) -> bool:
         if not listens("127.0.0.1", self.ports["CLIENT"]):
