@@ -210,7 +210,8 @@ async def answer_question(player: Player, choose: Chooser):
 async def _record_question(player: Player, question: Json) -> None:
     payer, body = player.world.account_owner(question["account"]), {}
     suggested = [player.snapshot.registration(part["registration"]) for part in question["suggestion"]]
-    if not suggested or any(entry.holder.purchase is not payer.purchase for entry in suggested):
+    is_wrong = question["reason"] == "returned_refund"  # the bank of these stories returns no refund
+    if is_wrong or not suggested or any(entry.holder.purchase is not payer.purchase for entry in suggested):
         registration = player.world.paid_for[question["text"].rsplit(maxsplit=2)[0]]
         body = {"parts": [{"registration": registration, "amount_minor": question["amount_minor"]}]}
     player.say(f"The organizer records {payer}'s unclear transfer of {euros(question['amount_minor'])}.")
