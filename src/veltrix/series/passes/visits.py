@@ -27,6 +27,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import EventSpec, EventStatus
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.identifiers import REGISTRATION, command_id, received_id
+from veltrix.domain.money.orders import transferred_registration_ids
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.domain.passes import cards_of, has_visit, is_late, pass_ids, state_of
 from veltrix.domain.registration import ACTIVE, CardVisit, Registration, RegistrationStatus, Source
@@ -363,9 +364,7 @@ class PassVisits:
                 continue
             if any(use.id == record.id for use in state_of(visit_pass).uses):
                 return visit_pass
-            candidates += [
-                received_id(visit_pass.id, seat.number) for seat in visit_pass.seats if seat.passed_on
-            ]
+            candidates += transferred_registration_ids(visit_pass)
         return None
 
     async def _cancel_ticket(

@@ -22,8 +22,7 @@ from veltrix.domain.commands import (
     Register,
 )
 from veltrix.domain.event import Event, EventStatus
-from veltrix.domain.identifiers import received_id
-from veltrix.domain.money.invoicing import passed_seats
+from veltrix.domain.money.orders import transferred_registration_ids
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import (
     ACTIVE,
@@ -122,12 +121,12 @@ class LegacyRebookingJob:
     async def _cancel_transferred_meanwhile(self, context: _Context, event: Event, new: Registration) -> None:
         """Cancel the tickets that were transferred after their money had left for the new occurrence."""
         old = await self._replacements.load(context.params.registration)
-        for number in passed_seats(old):
-            ticket = await self._replacements.find(received_id(old.id, number))
+        for ticket_id in transferred_registration_ids(old):
+            ticket = await self._replacements.find(ticket_id)
             if ticket is None or ticket.status not in ACTIVE or ticket.decided_ms < new.decided_ms:
                 continue
             if not statement_of(event, ticket).paid_minor:
-                await self._submit(context, ticket, Cancel(ticket.id), f"cancel-{number}")
+                await self._submit(context, ticket, Cancel(ticket.id), f"cancel-{ticket_id}")
 
     async def _claim_and_register(self, context: _Context, old: Registration) -> Registration:
         organizer, to, replacements = context.organizer, context.params.to, self._replacements
