@@ -92,14 +92,14 @@ def format_percents(rates_bp: Iterable[int], language: str) -> str:
 @lru_cache(maxsize=2_048)
 def format_instant(ms: int, zone: str, language: str) -> str:
     """An instant to the minute in a time zone, with its offset, because the reader may be in another zone."""
-    moment = _local_datetime(ms, zone)
+    moment = local_datetime(ms, zone)
     day_and_time = _join_day_and_time(_weekday_and_day(moment, language), _clock(moment, language), language)
     return f"{day_and_time} ({_offset(moment)})"
 
 
 def format_short_instant(ms: int, zone: str, language: str) -> str:
     """An instant for lists: `7 Mar 2030, 18:00` or `7.3.2030, 18:00`; in UTC it says so."""
-    moment = _local_datetime(ms, zone)
+    moment = local_datetime(ms, zone)
     patterns = _patterns(language)
     month = patterns["months"][moment.month - 1]
     day = patterns["short_day"].format(day=moment.day, month=month, number=moment.month, year=moment.year)
@@ -108,7 +108,7 @@ def format_short_instant(ms: int, zone: str, language: str) -> str:
 
 def format_time_of_day(ms: int, zone: str, language: str) -> str:
     """The time of day of an instant: `18:00`."""
-    return _clock(_local_datetime(ms, zone), language)
+    return _clock(local_datetime(ms, zone), language)
 
 
 def format_relative_day(
@@ -119,11 +119,11 @@ def format_relative_day(
     Midnight is left out. With `ends` it is the end of the day before. `dated`: always with the date, for
     readers in other time zones, whose today may be another day.
     """
-    moment, now, patterns = _local_datetime(ms, zone), _local_datetime(now_ms, zone), _patterns(language)
+    moment, now, patterns = local_datetime(ms, zone), local_datetime(now_ms, zone), _patterns(language)
     last_minute = moment.hour == 23 and moment.minute == 59
     clock = _clock(moment, language) if moment.hour or moment.minute else ""
     if ends and (last_minute or not clock):
-        moment, clock = _local_datetime(ms - 60_000, zone) if not clock else moment, ""
+        moment, clock = local_datetime(ms - 60_000, zone) if not clock else moment, ""
     days = (moment.date() - now.date()).days
     if dated:
         days = -1
@@ -150,7 +150,7 @@ def format_local_datetime(local: str, language: str) -> str:
 def format_short_weekday_instant(at_ms: int, zone: str, language: str) -> str:
     """An instant for a selection list on a phone: `Fri, 1 Mar 2030, 18:00`."""
     patterns = _patterns(language)
-    weekday = patterns["weekdays"][_local_datetime(at_ms, zone).weekday()]
+    weekday = patterns["weekdays"][local_datetime(at_ms, zone).weekday()]
     return str(
         patterns["short_weekday"].format(weekday=weekday, day=format_short_instant(at_ms, zone, language))
     )
@@ -172,7 +172,7 @@ def format_time_span(starts_ms: int, ends_ms: int, zone: str, language: str) -> 
 
     If the offset changes during the event, both ends have theirs; else `zone_label` has it.
     """
-    starts, ends = _local_datetime(starts_ms, zone), _local_datetime(ends_ms, zone)
+    starts, ends = local_datetime(starts_ms, zone), local_datetime(ends_ms, zone)
     one_day, one_offset = starts.date() == ends.date(), starts.utcoffset() == ends.utcoffset()
     if one_day and one_offset:
         patterns = _patterns(language)
@@ -193,7 +193,7 @@ def format_day_and_hours(starts_ms: int, ends_ms: int, zone: str, language: str)
 
     An overnight event belongs to the day on which it starts.
     """
-    starts, ends = _local_datetime(starts_ms, zone), _local_datetime(ends_ms, zone)
+    starts, ends = local_datetime(starts_ms, zone), local_datetime(ends_ms, zone)
     if starts.utcoffset() == ends.utcoffset() and (
         starts.date() == ends.date() or (ends - starts < _NIGHT and ends.hour < _MORNING_H)
     ):
@@ -206,7 +206,7 @@ def format_day_and_hours(starts_ms: int, ends_ms: int, zone: str, language: str)
 def zone_label(starts_ms: int, ends_ms: int, zone: str) -> str:
     """The zone's name with its offset, e.g. `Europe/Berlin, UTC+02:00`; only the name if the offset
     changes."""
-    offset, end_offset = _offset(_local_datetime(starts_ms, zone)), _offset(_local_datetime(ends_ms, zone))
+    offset, end_offset = _offset(local_datetime(starts_ms, zone)), _offset(local_datetime(ends_ms, zone))
     name = zone.replace("_", " ")
     if name in ("UTC", "Etc/UTC"):
         return offset
@@ -215,7 +215,7 @@ def zone_label(starts_ms: int, ends_ms: int, zone: str) -> str:
 
 def short_month(ms: int, zone: str, language: str) -> tuple[str, int]:
     """The abbreviated month and the day of an instant, for a calendar icon."""
-    moment, months = _local_datetime(ms, zone), _patterns(language)["months"]
+    moment, months = local_datetime(ms, zone), _patterns(language)["months"]
     month = months[moment.month - 1]
     is_unambiguous = (
         sum(name.startswith(month[:3]) for name in months) == 1
@@ -226,15 +226,16 @@ def short_month(ms: int, zone: str, language: str) -> tuple[str, int]:
 @lru_cache(maxsize=2_048)
 def format_iso_local(ms: int, zone: str) -> str:
     """An instant in a time zone as ISO 8601 with its offset: `2027-05-01T10:00:00+02:00`."""
-    return _local_datetime(ms, zone).isoformat(timespec="seconds")
+    return local_datetime(ms, zone).isoformat(timespec="seconds")
 
 
 def local_day(ms: int, zone: str) -> date:
     """The day of an instant in a time zone."""
-    return _local_datetime(ms, zone).date()
+    return local_datetime(ms, zone).date()
 
 
-def _local_datetime(ms: int, zone: str) -> datetime:
+def local_datetime(ms: int, zone: str) -> datetime:
+    """An instant in a time zone."""
     return (_EPOCH + timedelta(milliseconds=ms)).astimezone(ZoneInfo(zone))
 
 

@@ -43,6 +43,7 @@ class RegistrationService:
 
         registrations = features.registrations
         pages = Pages(
+            base.ports.clock,
             base.settings,
             base.signer,
             base.submitter,

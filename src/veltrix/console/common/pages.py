@@ -36,6 +36,7 @@ from veltrix.formatting.formats import (
     format_time_span,
     language_of,
 )
+from veltrix.formatting.formatter import Formatter
 from veltrix.ports.access import Scope
 from veltrix.ports.members import Member
 from veltrix.ports.system import Clock
@@ -105,6 +106,7 @@ class Visitor:
         self.api = MemberApi(router, visit.member, request)
         self.language = console.language(request)
         self.text = texts(self.language, "console")
+        self.fmt = Formatter(self.language, console.clock.now_ms())
 
     def check(self) -> None:
         """Raise `Problem` if the member may not open this page, because of their role or their events."""
@@ -319,6 +321,7 @@ class ConsolePages:
             {
                 "t": words,
                 "lang": language,
+                "fmt": Formatter(language, now_ms),
                 "colon": texts(language, "formats")["colon"],
                 "weekdays": texts(language, "formats")["weekdays"],
                 "language_names": language_names(),

@@ -23,6 +23,8 @@ from veltrix.domain.event import Event
 from veltrix.domain.languages import TAG_MAX_CHARS, best_tag, tag_of
 from veltrix.domain.outcomes import Outcome
 from veltrix.formatting.formats import language_of
+from veltrix.formatting.formatter import Formatter
+from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.schemas.countries import country_options
@@ -101,6 +103,7 @@ class Pages:
 
     def __init__(
         self,
+        clock: Clock,
         settings: LiveSettings,
         signer: Signer,
         submitter: CommandSubmitter,
@@ -110,6 +113,7 @@ class Pages:
         *,
         sends_mail: bool = True,
     ) -> None:
+        self._clock = clock
         self._settings = settings
         self._signer = signer
         self._submitter = submitter
@@ -260,6 +264,7 @@ class Pages:
             t=texts(language, "pages"),
             lang=language,
             formats=texts(language, "formats"),
+            fmt=self.formatter(request),
             languages=offered_languages(request),
             other_languages=[
                 (tag, language_names()[tag]) for tag in offered_languages(request) if tag != language
@@ -276,6 +281,10 @@ class Pages:
             (b"vary", b"Accept-Language"),
         ]
         return HttpResponse(200, html.encode(), headers, _HTML)
+
+    def formatter(self, request: HttpRequest) -> Formatter:
+        """Writes dates, deadlines and money in the page's language."""
+        return Formatter(self.language(request), self._clock.now_ms())
 
     def language(self, request: HttpRequest) -> str:
         """The page's language: from the URL, else the browser's preference, else the event's."""

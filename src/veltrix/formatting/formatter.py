@@ -1,0 +1,200 @@
+"""Writes dates, deadlines and money as people say them. Pages and mails use nothing else for these.
+
+Documents such as invoices need full dates and take them from `formats`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import date, datetime, timedelta
+from functools import lru_cache
+from typing import Any, Final, Literal
+from zoneinfo import ZoneInfo
+
+from veltrix.formatting import formats
+from veltrix.texts import texts
+
+Instant = int | str
+"""Milliseconds since the epoch, or ISO 8601. A text without an offset is a local time in the given zone."""
+
+# Together shorter than a year, so that a day without a year can mean only one day.
+_DAYS_BACK_WITHOUT_YEAR: Final = 90
+_DAYS_AHEAD_WITHOUT_YEAR: Final = 270
+_LONGEST_NIGHT: Final = timedelta(hours=16)
+_END_OF_NIGHT_HOUR: Final = 9
+_MINUTE: Final = timedelta(minutes=1)
+_HOUR: Final = timedelta(hours=1)
+_UTC: Final = ZoneInfo("UTC")
+
+
+@dataclass(frozen=True, slots=True)
+class Formatter:
+    """Formats for one reader at one moment. Templates call it `fmt`."""
+
+    language: str
+    now_ms: int
+    read_later: bool = False
+    """For mails and cached pages, in which "today" or "in 30 minutes" would become false."""
+
+    def money(self, minor: int, currency: str, *, column: bool = False) -> str:
+        """`€149` or `€12.50`. In a column, always with cents: `€89.00`."""
+        write = formats.amount if column else formats.format_round_amount
+        return write(minor, currency, self.language).replace("-", "\N{MINUS SIGN}")
+
+    def price(self, minor: int, currency: str) -> str:
+        """Like `money`, but zero is `Free`."""
+        return (
+            self.money(minor, currency)
+            if minor
+            else str(texts(self.language, "formats")["free"]).capitalize()
+        )
+
+    def count(self, number: int) -> str:
+        """`3,206`."""
+        return formats.format_count(number, self.language)
+
+    def day(
+        self, at: Instant | date, zone: str = "UTC", *, weekday: bool = False, short: bool = False
+    ) -> str:
+        """`20 May`, `Thursday 20 May` or, short, `Thu 20 May`. The year is added where it is unclear."""
+        day = at if isinstance(at, date) else _local(at, zone).date()
+        return self._day(day, weekday=weekday, short=short, year=self._needs_year(day, zone))
+
+    def time(self, at: Instant, zone: str) -> str:
+        """`09:00`."""
+        return self._clock(_local(at, zone))
+
+    def when(self, starts: Instant, zone: str, ends: Instant | None = None, *, short: bool = False) -> str:
+        """When something takes place: `Thursday 20 May, 09:00`, `Thursday 20 May, 09:00 to 17:00`, or
+        `Thursday 20 May, 09:00 to Friday 21 May, 17:00`."""
+        first = _local(starts, zone)
+        first_day = self.day(first.date(), zone, weekday=True, short=short)
+        if ends is None:
+            return self._at(first_day, first)
+        last = _local(ends, zone)
+        if _last_day(first, last) == first.date():
+            return self._phrase("span", day=first_day, hours=self.hours(starts, ends, zone))
+        last_day = self.day(last.date(), zone, weekday=True, short=short)
+        return self._phrase("range", first=self._at(first_day, first), last=self._at(last_day, last))
+
+    def days(self, starts: Instant, ends: Instant, zone: str, *, weekday: bool = False) -> str:
+        """The days of an event: `20 May`, `20 and 21 May`, `Thursday 20 to Friday 21 May`.
+
+        An overnight event belongs to the day on which it starts.
+        """
+        start = _local(starts, zone)
+        first, last = start.date(), _last_day(start, _local(ends, zone))
+        if first == last:
+            return self.day(first, zone, weekday=weekday)
+        year = self._needs_year(first, zone) or self._needs_year(last, zone)
+        same_year = first.year == last.year
+        same_month = same_year and first.month == last.month
+        return self._phrase(
+            "pair" if (last - first).days == 1 and not weekday else "range",
+            first=self._day(first, weekday=weekday, month=not same_month, year=year and not same_year),
+            last=self._day(last, weekday=weekday, year=year),
+        )
+
+    def hours(self, starts: Instant, ends: Instant, zone: str) -> str:
+        """`09:00 to 17:00`."""
+        return self._phrase(
+            "hours", starts=f"{_local(starts, zone):%H:%M}", ends=f"{_local(ends, zone):%H:%M}"
+        )
+
+    def zone(self, at: Instant, zone: str) -> str:
+        """`Berlin time (UTC+1)`. Only for online events and for readers in another zone."""
+        minutes = round((_local(at, zone).utcoffset() or timedelta()) / _MINUTE)
+        whole_hours, rest = divmod(abs(minutes), 60)
+        sign = "+" if minutes > 0 else "\N{MINUS SIGN}"
+        offset = "UTC" + (f"{sign}{whole_hours}" if minutes else "") + (f":{rest:02d}" if rest else "")
+        if "/" not in zone or zone.startswith("Etc/"):
+            return offset
+        city = _city(zone, self.language)
+        return self._phrase("zone_vowel" if city[0] in "AEIOUÉÎ" else "zone", city=city, offset=offset)
+
+    def deadline(self, at: Instant, zone: str, word: Literal["until", "by"] = "until") -> str:
+        """`until 20 April`, `until 18:00 today`, `for 30 more minutes`; or `by …`, `within 30 minutes`.
+
+        The time is left out only if the whole day counts, so that the text never promises too much.
+        """
+        end, now = _local(at, zone), _local(self.now_ms, zone)
+        phrases = self._words[word]
+        remaining = end.astimezone(_UTC) - now.astimezone(_UTC)
+        if not self.read_later and _MINUTE <= remaining <= _HOUR:
+            return str(phrases["minutes"].format(count=remaining // _MINUTE))
+        whole_day = (end.hour, end.minute) in ((0, 0), (23, 59))
+        last_day = (end - _MINUTE).date() if whole_day else end.date()
+        days_left = (last_day - now.date()).days
+        if not self.read_later and days_left in (0, 1):
+            day, phrase = (
+                self._words["tomorrow" if days_left else "today"],
+                "near_day" if whole_day else "near_time",
+            )
+        else:
+            day, phrase = self.day(last_day, zone), "day" if whole_day else "time"
+        return str(phrases[phrase].format(day=day, clock=self._clock(end)))
+
+    def ago(self, at: Instant, zone: str, *, with_time: bool = False) -> str:
+        """A past moment: `5 minutes ago`, `yesterday`, `3 Jan`. With the time: `3 Jan, 10:12`."""
+        then, now = _local(at, zone), _local(self.now_ms, zone)
+        elapsed = now.astimezone(_UTC) - then.astimezone(_UTC)
+        days_ago = (now.date() - then.date()).days
+        if self.read_later or days_ago not in (0, 1):
+            day = self.day(then.date(), zone, short=True)
+        elif elapsed < _HOUR and not with_time:
+            return self._phrase("minutes_ago", count=max(0, elapsed // _MINUTE))
+        else:
+            day = self._words["yesterday" if days_ago else "today"]
+        return self._at(day, then) if with_time or not days_ago else day
+
+    @property
+    def _words(self) -> Mapping[str, Any]:
+        words: Mapping[str, Any] = texts(self.language, "formats")["spoken"]
+        return words
+
+    def _phrase(self, name: str, **values: object) -> str:
+        return str(self._words[name].format(**values))
+
+    def _clock(self, moment: datetime) -> str:
+        return self._phrase("clock", time=f"{moment:%H:%M}")
+
+    def _at(self, day: str, moment: datetime) -> str:
+        return self._phrase("moment", day=day, clock=self._clock(moment))
+
+    def _needs_year(self, day: date, zone: str) -> bool:
+        days_ahead = (day - _local(self.now_ms, zone).date()).days
+        return not -_DAYS_BACK_WITHOUT_YEAR <= days_ahead <= _DAYS_AHEAD_WITHOUT_YEAR
+
+    def _day(self, day: date, *, weekday: bool, year: bool, short: bool = False, month: bool = True) -> str:
+        names, words = texts(self.language, "formats"), self._words
+        text = self._phrase("day_of_month", number=names["first_day"] if day.day == 1 else day.day)
+        if month:
+            months = words["short_months"] if short else names["months"]
+            text += f"{formats.NO_BREAK}{months[day.month - 1]}"
+        if year:
+            text += f" {day.year}"
+        if not weekday:
+            return text
+        weekdays = words["short_weekdays"] if short else names["weekdays"]
+        return self._phrase("with_weekday", weekday=weekdays[day.weekday()], day=text)
+
+
+def _local(at: Instant, zone: str) -> datetime:
+    if isinstance(at, int):
+        return formats.local_datetime(at, zone)
+    moment = datetime.fromisoformat(at)
+    return moment.astimezone(ZoneInfo(zone)) if moment.tzinfo else moment.replace(tzinfo=ZoneInfo(zone))
+
+
+def _last_day(starts: datetime, ends: datetime) -> date:
+    if ends - starts < _LONGEST_NIGHT and ends.hour < _END_OF_NIGHT_HOUR:
+        return starts.date()
+    return max(starts, ends - _MINUTE).date()
+
+
+@lru_cache(maxsize=1_024)
+def _city(zone: str, language: str) -> str:
+    from babel.dates import get_timezone_location  # loading it would delay every start
+
+    return str(get_timezone_location(ZoneInfo(zone), locale=language, return_city=True))

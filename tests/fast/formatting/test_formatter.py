@@ -1,0 +1,126 @@
+"""Dates, deadlines and money as people say them."""
+
+from datetime import date, datetime, timedelta
+
+import pytest
+
+from veltrix.formatting.formatter import Formatter
+from veltrix.texts import LANGUAGES
+
+BERLIN = "Europe/Berlin"
+
+
+def formatter(now="2027-01-12T10:00+01:00", language="en", **options):
+    return Formatter(language, round(datetime.fromisoformat(now).timestamp() * 1000), **options)
+
+
+def plain(text):
+    return text.replace("\u00a0", " ")
+
+
+def test_money_has_cents_only_in_columns_or_if_there_are_any():
+    """Zero is a word only where it is a price."""
+    fmt = formatter()
+    assert [fmt.money(minor, "EUR") for minor in (14900, 1250, 0)] == ["€149", "€12.50", "€0"]
+    assert fmt.money(-8900, "EUR", column=True) == "\N{MINUS SIGN}€89.00"
+    assert fmt.price(0, "EUR") == "Free"
+    assert plain(formatter(language="de").money(100_000, "EUR")) == "1.000 €"
+    assert plain(formatter(language="de").money(1000, "JPY")) == "1.000 JPY"
+
+
+@pytest.mark.parametrize(
+    ("language", "starts", "ends", "expected"),
+    [
+        ("en", "2027-05-20T09:00", None, "Thursday 20 May, 09:00"),
+        ("en", "2027-05-20T07:00Z", "2027-05-20T15:00Z", "Thursday 20 May, 09:00 to 17:00"),
+        ("en", "2027-05-20T22:00", "2027-05-21T04:00", "Thursday 20 May, 22:00 to 04:00"),
+        ("en", "2027-05-20T09:00", "2027-05-21T17:00", "Thursday 20 May, 09:00 to Friday 21 May, 17:00"),
+        ("en", "2028-05-20T09:00", None, "Saturday 20 May 2028, 09:00"),
+        ("de", "2027-05-20T09:00", "2027-05-20T17:00", "Donnerstag, 20. Mai, 09:00 bis 17:00 Uhr"),
+        ("fr", "2027-05-01T09:00", None, "samedi 1er mai à 09:00"),
+    ],
+)
+def test_when_an_event_takes_place(language, starts, ends, expected):
+    """There is no offset, and a year only if the day is far away."""
+    assert plain(formatter(language=language).when(starts, BERLIN, ends)) == expected
+
+
+@pytest.mark.parametrize(
+    ("starts", "ends", "weekday", "expected"),
+    [
+        ("2027-05-20T09:00", "2027-05-21T17:00", False, "20 and 21 May"),
+        ("2027-05-20T09:00", "2027-05-21T17:00", True, "Thursday 20 to Friday 21 May"),
+        ("2027-05-20T00:00", "2027-05-21T00:00", False, "20 May"),
+        ("2027-05-30T09:00", "2027-06-02T17:00", False, "30 May to 2 June"),
+        ("2027-12-30T09:00", "2028-01-02T17:00", False, "30 December 2027 to 2 January 2028"),
+    ],
+)
+def test_the_days_of_an_event(starts, ends, weekday, expected):
+    """Month and year are written once if both days share them."""
+    assert plain(formatter().days(starts, ends, BERLIN, weekday=weekday)) == expected
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+@pytest.mark.parametrize(
+    "now", ["2027-01-01T00:00+01:00", "2027-12-26T12:00+01:00", "2028-02-29T12:00+01:00"]
+)
+def test_no_two_days_read_the_same(language, now):
+    """Leaving out the year never makes a day ambiguous."""
+    fmt = formatter(now, language)
+    days = [date(2026, 1, 1) + timedelta(days=number) for number in range(1_200)]
+    for short in (False, True):
+        assert len({fmt.day(day, BERLIN, short=short) for day in days}) == len(days)
+
+
+@pytest.mark.parametrize(
+    ("end", "until", "by", "in_a_mail"),
+    [
+        ("2027-01-12T10:30:40", "for 30 more minutes", "within 30 minutes", "until 12 January, 10:30"),
+        ("2027-01-12T18:00", "until 18:00 today", "by 18:00 today", "until 12 January, 18:00"),
+        ("2027-01-14T00:00", "until the end of tomorrow", "by the end of tomorrow", "until 13 January"),
+        ("2027-04-20T23:59", "until 20 April", "by 20 April", "until 20 April"),
+        ("2027-05-06T09:00", "until 6 May, 09:00", "by 6 May, 09:00", "until 6 May, 09:00"),
+    ],
+)
+def test_a_deadline_never_promises_too_much(end, until, by, in_a_mail):
+    """Minutes are rounded down, and the time is left out only if the whole day counts."""
+    assert plain(formatter().deadline(end, BERLIN)) == until
+    assert plain(formatter().deadline(end, BERLIN, "by")) == by
+    assert plain(formatter(read_later=True).deadline(end, BERLIN)) == in_a_mail
+
+
+def test_minutes_are_counted_across_the_start_of_summer_time():
+    """From 01:45 to 03:15 on that night are 30 minutes."""
+    assert formatter("2027-03-28T01:45+01:00").deadline("2027-03-28T03:15", BERLIN) == "for 30 more minutes"
+
+
+@pytest.mark.parametrize(
+    ("then", "brief", "with_time"),
+    [
+        ("2027-01-12T09:59:30", "just now", "today, 09:59"),
+        ("2027-01-12T09:55", "5 minutes ago", "today, 09:55"),
+        ("2027-01-12T07:00", "today, 07:00", "today, 07:00"),
+        ("2027-01-11T07:00", "yesterday", "yesterday, 07:00"),
+        ("2026-12-28T09:03", "28 Dec", "28 Dec, 09:03"),
+        ("2026-01-03T10:12", "3 Jan 2026", "3 Jan 2026, 10:12"),
+    ],
+)
+def test_past_moments(then, brief, with_time):
+    """The older a moment is, the less exactly it is written."""
+    assert plain(formatter().ago(then, BERLIN)) == brief
+    assert plain(formatter().ago(then, BERLIN, with_time=True)) == with_time
+
+
+@pytest.mark.parametrize(
+    ("language", "zone", "expected"),
+    [
+        ("en", BERLIN, "Berlin time (UTC+1)"),
+        ("en", "America/St_Johns", "St. John’s time (UTC\N{MINUS SIGN}3:30)"),
+        ("de", "Europe/Vienna", "Ortszeit Wien (UTC+1)"),
+        ("fr", "Europe/Amsterdam", "heure d’Amsterdam (UTC+1)"),
+        ("en", "UTC", "UTC"),
+    ],
+)
+def test_a_zone_is_named_by_its_city(language, zone, expected):
+    """The offset is the one of that day."""
+    assert formatter(language=language).zone("2027-01-21T18:30", zone) == expected
