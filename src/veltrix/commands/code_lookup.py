@@ -7,6 +7,7 @@ from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.single_use_codes import find_code as find_single_use
 from veltrix.domain.codes import find_code
 from veltrix.domain.event import AccessCode
+from veltrix.formatting.codes import bare_codes, loose_spellings
 from veltrix.web.problems import Problem
 from veltrix.web.rate_limits import RateLimiter
 from veltrix.web.requests import HttpRequest
@@ -19,8 +20,12 @@ def resolve_code_name(entry: CachedEvent, text: str) -> str:
     for code_hash in hashes:
         if spec.access_code(code_hash) is not None:
             return code_hash
-    single_use_name = find_single_use(entry.hashes, spec.code_batches, text) if spec.code_batches else None
-    return single_use_name or hashes[0]
+    for code in bare_codes(text) if spec.code_batches else ():
+        if single_use_name := find_single_use(entry.hashes, spec.code_batches, code):
+            return single_use_name
+    known = {code.hash for code in spec.access_codes}
+    loose_hashes = map(entry.hashes.access_code, dict.fromkeys(loose_spellings(text)) if known else ())
+    return next((code_hash for code_hash in loose_hashes if code_hash in known), hashes[0])
 
 
 class AccessCodeLookup:

@@ -11,9 +11,10 @@ from typing import Final
 
 from veltrix.domain.event import CodeBatch
 from veltrix.encoding.encryption import KeyedHashes
+from veltrix.formatting.codes import compact_code
 
 _ALPHABET: Final = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
-_LOOKALIKES: Final = str.maketrans({"O": "0", "I": "1", "L": "1", "-": None, " ": None})
+_LOOKALIKES: Final = str.maketrans({"O": "0", "I": "1", "L": "1"})
 _CHARS: Final = 12
 _NUMBER_BITS: Final = 15
 _TAG_BITS: Final = 45
@@ -30,7 +31,7 @@ def derive_code(hashes: KeyedHashes, batch: str, number: int) -> str:
 
 def find_code(hashes: KeyedHashes, batches: tuple[CodeBatch, ...], text: str) -> str | None:
     """The name (`BATCH/NUMBER`) of an entered code; None if it is in no batch."""
-    normalized = text.upper().translate(_LOOKALIKES)
+    normalized = compact_code(text).translate(_LOOKALIKES)
     if len(normalized) != _CHARS or any(char not in _ALPHABET for char in normalized):
         return None
     value = 0

@@ -191,6 +191,10 @@ CARD_MONTHS_MAX: Final = 60
 WITHDRAWAL_DAYS: Final = 14  # Directive 2011/83/EU, Article 9
 PAYMENT_FOLLOWED_DAYS: Final = 400  # a refund may be asked for until long after the event
 PAYMENT_UNSETTLED_POLL_DAYS: Final = 2  # with a dispute, or a refund that waits for balance
+PASTED_VALUE_MAX_CHARS: Final = 200
+"""An amount, IBAN, BIC, colour or code, with whatever was copied along."""
+CODE_SPLIT_MAX_CHARS: Final = 24
+"""In an entered access code up to this length, a missing separator is tried at every position."""
 PROVIDER_SECRET_MAX_CHARS: Final = 300
 PROVIDER_METHODS_MAX: Final = 20
 PROVIDER_TITLE_MAX_CHARS: Final = 250

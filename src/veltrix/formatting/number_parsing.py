@@ -8,7 +8,6 @@ the caller gets a `ParseFailure` with both readings, to show to the user.
 from __future__ import annotations
 
 import re
-import unicodedata
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -19,23 +18,11 @@ from typing import Any, Final
 from veltrix.domain import limits
 from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.formatting.formats import amount, format_number_input
+from veltrix.formatting.pasted_text import plain_text
 from veltrix.texts import texts
 
 DECIMAL_SEPARATORS: Final = (".", ",")
 _CHARS_MAX: Final = 60
-_TO_ASCII: Final = str.maketrans(
-    dict.fromkeys("\u2010\u2011\u2012\u2013\u2014\u2212\ufe63\uff0d", "-")
-    | dict.fromkeys("’‘`´ʼ\u02b9\uff07\u066c", "'")
-    | {
-        "\u066b": ",",
-        "\uff0c": ",",
-        "\u060c": ",",
-        "\uff0e": ".",
-        "\uff08": "(",
-        "\uff09": ")",
-        "\uff05": "%",
-    }
-)
 # A sign right after a letter ends an abbreviation: `Fr.12`.
 _DIGITS: Final = re.compile(r"(?:(?<![^\W\d_])[.,])?\d[\d.,' ]*")
 _NO_CENTS: Final = re.compile(r"(?<=\d)[.,:] ?(?:--?|=)(?=\D*$)")
@@ -99,6 +86,37 @@ _CURRENCY_SYMBOLS: Final[Mapping[str, tuple[str, ...]]] = {
 }
 _PERCENT: Final = frozenset({"%", "percent", "prozent", "pct"})
 _FREE: Final = frozenset({"free", "gratis", "frei"})
+_LABELS: Final = frozenset(
+    [
+        "amount",
+        "price",
+        "total",
+        "sum",
+        "fee",
+        "betrag",
+        "preis",
+        "summe",
+        "gesamt",
+        "montant",
+        "prix",
+        "tarif",
+        "importe",
+        "precio",
+        "importo",
+        "prezzo",
+        "totale",
+        "bedrag",
+        "prijs",
+        "totaal",
+    ]
+)
+_TYPING_HABITS: Final = (
+    (re.compile(r""""|(?<!\d)'|'(?!\d)"""), " "),  # quotes
+    (re.compile(r"^ +|(?<=\S) *[.,;!]? *$"), ""),  # the end of a sentence
+    (re.compile(r"^(\d+) ?([€$£]) ?(\d\d)$"), r"\1,\3 \2"),  # 12€50
+    (re.compile(r"(?<=\d)([.,]) (?=\d\d(?!\d))"), r"\1"),  # phones add a space after a comma
+)
+_LABELLED: Final = re.compile(r"(\D*):(.*\d.*)")
 
 
 class ParseFailure:
@@ -141,7 +159,7 @@ def parse_number(text: str) -> ParsedNumber | None:
 
 @lru_cache(maxsize=8_192)
 def _parsed(text: str) -> ParsedNumber | None:
-    text = _NO_CENTS.sub("", "".join(map(_normalize_char, text.translate(_TO_ASCII))))
+    text = _NO_CENTS.sub("", plain_text(text))
     match = _DIGITS.search(text)
     if match is None:
         return None
@@ -159,16 +177,6 @@ def _parsed(text: str) -> ParsedNumber | None:
             readings[point] = -value if negative else value
     other_words = [word.strip(".:") for word in re.split(r"[-+() ]+", words)]
     return ParsedNumber(readings, tuple(filter(None, other_words))) if readings else None
-
-
-def _normalize_char(char: str) -> str:
-    """The character, or what it stands for in a number: digits of all scripts, spaces, nothing."""
-    if char <= "~":
-        return max(char, " ")
-    digit = unicodedata.decimal(char, None)
-    if digit is not None:
-        return str(digit)
-    return " " if char.isspace() else "" if unicodedata.category(char) == "Cf" else char
 
 
 def parse_count(text: str) -> int | ParseFailure:
@@ -192,11 +200,15 @@ def parse_percent(text: str, language: str) -> int | ParseFailure:
 
 
 def parse_amount(text: str, currency: str, language: str) -> int | ParseFailure:
-    """An amount in minor units of the currency, typed on a page in this language."""
-    point, free = (texts(language, "formats")[name] for name in ("point", "free"))
-    if text.strip().casefold() in {*_FREE, free}:
+    """An amount in minor units of the currency, typed on a page in this language.
+
+    `site/event/assets/amount.js` does the same for the running total.
+    """
+    point = texts(language, "formats")["point"]
+    plain = plain_text(text) if len(text) <= limits.PASTED_VALUE_MAX_CHARS else ""
+    if plain.casefold() in _free_words(language):
         return 0
-    number = parse_number(text)
+    number = _typed_number(plain)
     digits = MINOR_DIGITS.get(currency, 2)
     if number is None or any(not _is_currency(word) for word in number.words):
         return ParseFailure("no_number", example=format_number_input(Decimal("12.5"), digits, language))
@@ -214,6 +226,35 @@ def parse_amount(text: str, currency: str, language: str) -> int | ParseFailure:
     if abs(minor) > limits.PRICE_MAX_MINOR:
         return ParseFailure("too_large", most=amount(limits.PRICE_MAX_MINOR, currency, language))
     return int(minor)
+
+
+def amount_rules(currency: str, language: str) -> dict[str, Any]:
+    """What a page's script needs to read amounts as `parse_amount` does."""
+    signs = [sign for sign, currencies in _CURRENCY_SYMBOLS.items() if currency in currencies]
+    return {
+        "digits": MINOR_DIGITS.get(currency, 2),
+        "point": texts(language, "formats")["point"],
+        "words": [currency.lower(), *signs, *sorted(_LABELS)],
+        "free": _free_words(language),
+        "most": limits.PRICE_MAX_MINOR,
+    }
+
+
+def _free_words(language: str) -> list[str]:
+    return sorted({*_FREE, texts(language, "formats")["free"]})
+
+
+def _typed_number(plain: str) -> ParsedNumber | None:
+    """The number in an amount field. Of its label, only a currency counts."""
+    labelled = _LABELLED.fullmatch(plain)
+    label, plain = labelled.groups() if labelled else ("", plain)
+    for habit, replacement in _TYPING_HABITS:
+        plain = habit.sub(replacement, plain)
+    number = parse_number(plain)
+    if number is None:
+        return None
+    currencies = filter(_is_currency, re.split(r"""[ ()\[\]"'.]+""", label.casefold()))
+    return ParsedNumber(number.readings, (*currencies, *(set(number.words) - _LABELS)))
 
 
 def detect_decimal_separator(texts: Iterable[str], digits: int) -> str | None:

@@ -98,6 +98,11 @@ def sanitize_multiline(text: str, *, hyphens: bool = False) -> str:
     return _LINE_END.sub("\n", _strip_invisible(text, hyphens))
 
 
+def remove_invisible(text: str) -> str:
+    """The text without any invisible character, for values in which none has an effect."""
+    return _INVISIBLE_RUN.sub("", text)
+
+
 def is_clean_json(content: bytes) -> bool:
     """Whether cleaning surely changes no text in this JSON, which has no white space between its values.
 

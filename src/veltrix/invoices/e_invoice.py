@@ -15,12 +15,12 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.countries import COUNTRIES
 from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.money.invoicing import line_nets, rate_sums
 from veltrix.domain.registration import Invoice
 from veltrix.invoices.content import InvoiceParty, InvoiceTexts, Profile, owed_minor, title_of
 from veltrix.invoices.profiles import siren_of
+from veltrix.schemas.vat_ids import international_vat_id
 
 _EN_16931: Final = "urn:cen.eu:en16931:2017"
 _XRECHNUNG: Final = f"{_EN_16931}#compliant#urn:xeinkauf.de:kosit:xrechnung_3.0"
@@ -33,7 +33,7 @@ _BUSINESS_PROCESSES: Final = {
 _DIGITS_MAX: Final = 2
 """The standard has no amounts with more decimals."""
 _INVOICE, _CREDIT_NOTE = "380", "381"
-_GREEK: Final = "EL"
+_SELLER: Final = "ram:SellerTradeParty"
 _SEPA, _TRANSFER, _MEANS_NOT_DEFINED = "58", "30", "1"
 _EMAIL, _LEITWEG_ID, _SIREN, _FRENCH_DIRECTORY = "EM", "0204", "0002", "0225"
 _NAMESPACES: Final = " ".join(
@@ -147,7 +147,7 @@ def _agreement(texts: InvoiceTexts) -> str:
     return _in(
         "ram:ApplicableHeaderTradeAgreement",
         _is("ram:BuyerReference", buyer.leitweg_id),
-        _party("ram:SellerTradeParty", seller, seller_siren, seller_address, contact),
+        _party(_SELLER, seller, seller_siren, seller_address, contact),
         _party("ram:BuyerTradeParty", buyer, buyer_siren, buyer_address),
         _in("ram:BuyerOrderReferencedDocument", _is("ram:IssuerAssignedID", texts.buyer.order)),
     )
@@ -163,10 +163,13 @@ def _contact(seller: InvoiceParty) -> str:
 
 
 def _party(name: str, party: InvoiceParty, siren: str, electronic_address: str, contact: str = "") -> str:
+    vat_id = international_vat_id(party.vat_id, party.country)
+    other_id = "" if vat_id else party.vat_id
+    tax_number = (party.tax_number or other_id) if name == _SELLER else ""  # buyers have no such field
     return _in(
         name,
-        # A seller needs one of these numbers besides the tax number.
-        _is("ram:ID", "" if party.vat_id or party.registration else party.tax_number),
+        # A seller needs one of these numbers besides the tax number (BR-CO-26).
+        _is("ram:ID", other_id or ("" if vat_id or party.registration else tax_number)),
         _is("ram:Name", party.name),
         _in(
             "ram:SpecifiedLegalOrganization",
@@ -181,15 +184,9 @@ def _party(name: str, party: InvoiceParty, siren: str, electronic_address: str, 
             _is("ram:CountryID", party.country),
         ),
         _in("ram:URIUniversalCommunication", electronic_address),
-        _in("ram:SpecifiedTaxRegistration", _identifier("ram:ID", party.tax_number, "FC")),
-        _in("ram:SpecifiedTaxRegistration", _identifier("ram:ID", _vat_id(party), "VA")),
+        _in("ram:SpecifiedTaxRegistration", _identifier("ram:ID", tax_number, "FC")),
+        _in("ram:SpecifiedTaxRegistration", _identifier("ram:ID", vat_id, "VA")),
     )
-
-
-def _vat_id(party: InvoiceParty) -> str:
-    """The VAT ID for programs. The standard has only those that begin with their country."""
-    number = "".join(party.vat_id.split()).upper()
-    return number if number[:2] in COUNTRIES or number.startswith(_GREEK) else ""
 
 
 def _payment_means(invoice: Invoice, texts: InvoiceTexts) -> str:

@@ -23,7 +23,7 @@ from veltrix.ports.system import Clock, Entropy
 from veltrix.records.cache import RecordCache
 from veltrix.records.store import RecordStore
 from veltrix.schemas.registration_requests import CountryCode, Line, check_postal_address, is_phone_number
-from veltrix.schemas.vat_ids import parse_vat_id
+from veltrix.schemas.vat_ids import parse_tax_number, parse_vat_id
 from veltrix.web.operations import ORGANIZER, BodySchema, Operation
 from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpRequest, HttpResponse, json_response
@@ -96,7 +96,7 @@ class InvoiceDetails(_BasicDetails):
             self.postal_code,
             self.city,
             self.country,
-            self.vat_id,
+            parse_vat_id(self.vat_id, self.country) or self.vat_id,  # earlier releases stored labels too
             self.email,
             self.tax_number,
             self.registration,
@@ -181,6 +181,7 @@ class InvoiceDetailsOperations:
         """Replace the details."""
         body = await request.json(_decoder, self._settings.current.body_max_bytes)
         body.phone = " ".join(clean(body.phone).split())  # pasted numbers have other spaces and dashes
+        body.tax_number = parse_tax_number(body.tax_number)
         faults = [*check_postal_address("", body), *_missing(body)]
         if body.phone and not is_phone_number(body.phone):
             faults.append(FieldFault("/phone", "answer_phone"))

@@ -16,6 +16,7 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.colours import is_colour, shades_of
 from veltrix.events.operations import load_own_event
+from veltrix.formatting.codes import parse_colour
 from veltrix.organizers.images import ImageOperations
 from veltrix.ports.access import Scope
 from veltrix.records.brandings import BrandingStore, StoredBranding, image_path
@@ -48,7 +49,7 @@ class BrandingIn(msgspec.Struct, forbid_unknown_fields=True):
 
     name: Annotated[str, Meta(max_length=limits.TEXT_MAX_CHARS)] = ""
     logo: Annotated[str, Meta(max_length=64)] = ""
-    colour: Annotated[str, Meta(max_length=7, examples=["#3b3fb6"])] = ""
+    colour: Annotated[str, Meta(max_length=limits.PASTED_VALUE_MAX_CHARS, examples=["#3b3fb6"])] = ""
     contact: Annotated[str, Meta(max_length=limits.EMAIL_MAX_CHARS)] = ""
     imprint: WebAddress = ""
     privacy: WebAddress = ""
@@ -180,7 +181,7 @@ class BrandingOperations:
         request.query()
         body = await request.json(_decoder, self._settings.current.body_max_bytes)
         organizer = request.organizer_key.organizer
-        body.colour = body.colour.lower()
+        body.colour = parse_colour(body.colour)
         faults = list(_validate(body, self._settings.current.private_domains))
         for name in ("logo", "picture"):
             image = getattr(body, name)

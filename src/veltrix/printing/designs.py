@@ -16,6 +16,7 @@ from veltrix.domain.colours import is_colour
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
 from veltrix.events.operations import load_own_event
+from veltrix.formatting.codes import parse_colour
 from veltrix.ports.access import Scope
 from veltrix.ports.documents import Documents
 from veltrix.ports.system import Clock, Entropy
@@ -30,7 +31,7 @@ _DEFAULT_RECORD_ID: Final = "organizer"
 """The record id of the organizer's default design. Other records have their event's id."""
 NAME_PLACEHOLDER: Final = "{name}"
 _Key = Annotated[str, Meta(max_length=64)]
-_Colour = Annotated[str, Meta(max_length=7, examples=["#c2410c"])]
+_Colour = Annotated[str, Meta(max_length=limits.PASTED_VALUE_MAX_CHARS, examples=["#c2410c"])]
 
 
 class BadgeDesign(msgspec.Struct, forbid_unknown_fields=True):
@@ -180,7 +181,9 @@ class PrintDesigns:
 
 
 def validate_design(design: PrintDesign, pointer: str = "") -> None:
-    """Raise `Problem` if something is invalid in a design."""
+    """Raise `Problem` if something is invalid in a design. Its colours are normalized in place."""
+    colours = design.badges.colours
+    colours |= {key: parse_colour(colour) for key, colour in colours.items()}
     if faults := list(_faults(design, pointer)):
         raise invalid_body(*faults)
 

@@ -15,7 +15,9 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
 from veltrix.domain.identifiers import REGISTRATION, is_id
+from veltrix.domain.money.payment_reference import read_payment_reference
 from veltrix.domain.registration import SHOWN, PaymentState
+from veltrix.formatting.codes import bare_codes, compact_code, find_ticket_code
 from veltrix.ports.people_search import PeopleQuery, PeopleSearch
 from veltrix.ports.queries import Filter
 from veltrix.web.metadata_filter import METADATA_PARAM, parse_metadata_filter
@@ -117,11 +119,9 @@ def people_query(signer: Signer, event: Event, parameters: Mapping[str, str]) ->
         raise invalid_query("mail", "wrong_value", expected=_RETURNED)
     if parameters.get("twice", "true") != "true":
         raise invalid_query("twice", "wrong_value", expected="true")
-    text = parameters.get("q", "")
-    seat = signer.seat_of(text)
     return PeopleQuery(
         parse_filter(event, parameters),
-        text if seat is None else f"#{seat}#",
+        _search_text(signer, event, parameters.get("q", "")),
         answer=_parse_answer_filter(event, parameters.get("answer")),
         tags=tuple(tag for part in parameters.get("tag", "").split(",") if (tag := part.strip())),
         registrations=_parse_registration_ids(parameters.get("registrations")),
@@ -162,6 +162,16 @@ def _parse_registration_ids(text: str | None) -> frozenset[str] | None:
     if not all(is_id(REGISTRATION, registration_id) for registration_id in ids):
         raise invalid_query("registrations", "wrong_value", expected=f"{REGISTRATION}…,{REGISTRATION}…")
     return ids
+
+
+def _search_text(signer: Signer, event: Event, text: str) -> str:
+    """A pasted ticket code or payment reference as the index has it. Other texts are unchanged."""
+    for code in map(compact_code, (find_ticket_code(text) or "", *bare_codes(text))):
+        if (seat := signer.seat_of(code)) is not None:
+            return f"#{seat}#"
+        if read_payment_reference(code, event.id) is not None:
+            return code
+    return text
 
 
 def _parse_answer_filter(event: Event, text: str | None) -> tuple[str, str] | None:

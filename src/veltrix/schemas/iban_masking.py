@@ -9,9 +9,9 @@ from dataclasses import replace
 from functools import wraps
 from typing import Any, Final, TypeVar
 
+from veltrix.formatting.bank_accounts import is_iban
 from veltrix.formatting.formats import mask_iban
 from veltrix.ports.access import Scope
-from veltrix.schemas.payment_methods import is_iban
 from veltrix.web.authentication import has_scope
 from veltrix.web.requests import HttpRequest, HttpResponse
 

@@ -1,9 +1,8 @@
 """The API bodies of an event's payment methods, refund steps and translated texts, and their conversion from
-and to `EventSpec`. Also validates IBANs."""
+and to `EventSpec`."""
 
 from __future__ import annotations
 
-import re
 from typing import Annotated, Final
 
 import msgspec
@@ -11,11 +10,11 @@ from msgspec import Meta
 
 from veltrix.domain import limits
 from veltrix.domain.event import BankTransfer, EventSpec, FullRefund, OnlinePayment, PaymentTerms, Text
+from veltrix.formatting.bank_accounts import is_iban, parse_bic, parse_iban
 from veltrix.schemas.registration_requests import parse_instant
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.problems import FieldFault
 
-_IBAN: Final = re.compile(r"[A-Z]{2}\d\d[A-Z0-9]{10,30}")
 _SEPA_COUNTRIES: Final = {
     15: "NO",
     16: "BE",
@@ -36,7 +35,10 @@ _SEPA_IBAN_LENGTHS: Final = {
     country: length for length, codes in _SEPA_COUNTRIES.items() for country in codes.split()
 }
 """The IBAN length of each SEPA country."""
-_BIC: Final = re.compile(r"[A-Z]{6}[A-Z0-9]{2}(?:[A-Z0-9]{3})?")
+IbanIn = Annotated[
+    str,
+    Meta(min_length=15, max_length=limits.PASTED_VALUE_MAX_CHARS, examples=["DE89 3704 0044 0532 0130 00"]),
+]
 
 
 class RefundStepBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -72,10 +74,10 @@ class BankTransferIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=T
     offered."""
 
     account_holder: Annotated[str, Meta(min_length=1, max_length=70, examples=["Example Society"])]
-    iban: Annotated[str, Meta(min_length=15, max_length=42, examples=["DE89 3704 0044 0532 0130 00"])]
+    iban: IbanIn
     days: Annotated[int, Meta(ge=1, le=limits.PAYMENT_DAYS_MAX)] = 14
     remind_days: Annotated[int, Meta(ge=0, le=limits.PAYMENT_DAYS_MAX)] = 3
-    bic: Annotated[str, Meta(max_length=11)] = ""
+    bic: Annotated[str, Meta(max_length=limits.PASTED_VALUE_MAX_CHARS)] = ""
     instructions: TextOrString | None = None
     ends_days: Annotated[int, Meta(ge=0, le=limits.PAYMENT_DAYS_MAX)] = 0
 
@@ -141,17 +143,17 @@ def parse_payment_terms(
         online = OnlinePayment(body.online.minutes, body.online.waitlist_minutes)
     if transfer_body is None:
         return PaymentTerms(body.at_door, online=online, cash_at_door=body.cash_at_door)
-    iban, bic = "".join(transfer_body.iban.split()).upper(), "".join(transfer_body.bic.split()).upper()
-    if not is_iban(iban):
+    iban, bic = parse_iban(transfer_body.iban), parse_bic(transfer_body.bic)
+    if iban is None:
         faults.append(FieldFault("/payment/transfer/iban", "no_iban"))
-    if bic and not _BIC.fullmatch(bic):
+    if bic is None:
         faults.append(FieldFault("/payment/transfer/bic", "no_bic"))
     transfer = BankTransfer(
         transfer_body.account_holder,
-        iban,
+        iban or transfer_body.iban,
         transfer_body.days,
         min(transfer_body.remind_days, transfer_body.days - 1),
-        bic,
+        bic or "",
         instructions,
         transfer_body.ends_days,
     )
@@ -185,13 +187,6 @@ def payment_out(terms: PaymentTerms | None) -> PaymentOut | None:
         online,
         terms.cash_at_door,
     )
-
-
-def is_iban(text: str) -> bool:
-    """Whether the text is an IBAN without spaces and with correct check digits (ISO 13616)."""
-    if not _IBAN.fullmatch(text):
-        return False
-    return int("".join(str(int(char, 36)) for char in text[4:] + text[:4])) % 97 == 1
 
 
 def parse_full_refund(

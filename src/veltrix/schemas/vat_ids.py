@@ -1,31 +1,42 @@
-"""Validates and normalizes entered VAT IDs, which may have spaces, dots, lower case or no country prefix.
+"""Reads the VAT IDs and tax numbers of any country as people paste them.
 
-Only format and check digits are validated; no registry is queried. IDs of countries with unknown formats are
-accepted as entered.
+Only format and check digits are validated; no registry is queried. Outside the EU, Great Britain,
+Switzerland and Norway, businesses have several kinds of numbers, so an unknown one is accepted as entered.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Iterator
 from typing import Final
 
 from stdnum.ch import uid as swiss
 from stdnum.eu import vat as european
-from stdnum.exceptions import ValidationError
 from stdnum.gb import vat as british
 from stdnum.no import orgnr as norwegian
+from stdnum.util import get_cc_module
 
 from veltrix.domain.countries import COUNTRIES
+from veltrix.formatting.pasted_text import Labels, plain_text, unwrapped
 
-_SEPARATORS: Final = re.compile(r"[\s./\-\u2010-\u2015]+")
+_SEPARATORS: Final = re.compile(r"[\W_]+")
+_WORD: Final = re.compile(r"[^\W_]+")
 _EUROPEAN: Final = frozenset(country.upper() for country in european.MEMBER_STATES) | {"EL", "EU"}
-_GREECE, _BRITISH = "GR", "GB"
-_NON_EU_VALIDATORS: Final[dict[str, tuple[str, Callable[[str], str]]]] = {
-    "CH": ("(MWST|TVA|IVA|VAT)$", swiss.validate),
-    "NO": ("^NO|MVA$", norwegian.validate),
-}
-"""By country: the pattern of affixes to remove, and the validator of the remaining number."""
+_CHECKED: Final = _EUROPEAN | {"GB", "CH", "NO"}
+_COUNTRY_PREFIXES: Final = frozenset({*COUNTRIES, "EL", "XI"})
+"""What a VAT ID in an electronic invoice may begin with (BR-CO-09)."""
+_LABELS: Final = Labels(
+    r"vat tax gst hst ust uid mwst tva btw iva moms mva abn ein tin trn gstin bn rfc siren siret id nr cf st "
+    r"\w*steuer\w* \w*nummer \w*nr n[°º] number num[ée]ro fiscale? reg(?:istration)? identification "
+    r"(?<=.)no(?!.*MVA) no(?=\.)"
+)
+_ALSO_LABELS: Final = frozenset({"BN", "CF", "ID", "NO", "NR", "ST"})
+"""Country codes that are also the last word of labels."""
+_ATTACHED_LABEL: Final = re.compile(
+    r"^(?:VAT|TVA|BTW|UID|USTID(?:NR)?|P?IVA|NI[PF]|CIF|CVR|ABN)", re.IGNORECASE
+)
+_REMARK: Final = re.compile(r"(?<=\w) ?\(\D*$")
+_LAST_WORD: Final = re.compile(r"[\W_]+[^\W\d_]{3,}$")
 EXAMPLES: Final = {
     vat_id[:2]: vat_id
     for vat_id in (
@@ -43,38 +54,87 @@ EXAMPLES: Final = {
 def example_vat_id(text: str, country: str) -> str:
     """An example for an error message, by the entered prefix or else the address's `country`; empty if there
     is none."""
-    typed_prefix = text.strip()[:2].upper() if any(char.isdigit() for char in text) else ""
-    return EXAMPLES.get(typed_prefix) or EXAMPLES.get(_prefix_of(country), "")
+    typed_prefix = "".join(_candidates(text)[:1])[:2].upper()
+    return EXAMPLES.get(_prefix_of(typed_prefix)) or EXAMPLES.get(_prefix_of(country), "")
 
 
-def _prefix_of(country: str) -> str:
-    return "EL" if country == _GREECE else country
+def parse_tax_number(text: str) -> str:
+    """A national tax number without its label. Its separators stay, because tax offices print them."""
+    return _LABELS.remove(plain_text(text))
 
 
 def parse_vat_id(text: str, country: str) -> str | None:
     """The entered VAT ID as it is printed on invoices; None if it is invalid. `country` is that of the
     address."""
-    number = _SEPARATORS.sub("", text).upper()
-    if not any(char.isdigit() for char in number):
+    candidates = _candidates(text)
+    if not candidates:
         return None
-    country_prefix = _prefix_of(country)
+    for candidate in _with_fewer_words(candidates):
+        number = _compact(candidate)
+        if vat_id := _checked(number, candidate) or _checked(_prefix_of(country) + number, candidate):
+            return vat_id
+        if country not in _CHECKED and _is_national_vat_id(number, country):
+            return candidate.upper()
+    number = _compact(candidates[0])
+    is_foreign = number[:2] in COUNTRIES and number[:2] not in _CHECKED
+    is_checked = country in _CHECKED or (number[:2] in _CHECKED and not number[:4].isalpha())
+    return candidates[0] if is_foreign or not is_checked else None
+
+
+def international_vat_id(vat_id: str, country: str) -> str:
+    """A parsed VAT ID with its country in front; empty if it is another kind of tax number, such as an EIN
+    of the USA."""
+    number, written = _compact(vat_id), "".join(vat_id.split()).upper()
     prefix = number[:2]
-    known_prefixes = {*_EUROPEAN, *_NON_EU_VALIDATORS, _BRITISH}
-    if prefix in known_prefixes:
-        return _validate(number, prefix, text)
-    if prefix in COUNTRIES or country_prefix not in known_prefixes:
-        return text.strip()
-    return _validate(country_prefix + number, country_prefix, text)
+    if prefix in _COUNTRY_PREFIXES and _checked(number, vat_id):
+        return written
+    if _checked(_prefix_of(country) + number, vat_id) or _is_national_vat_id(number, country):
+        return number if prefix == country else _prefix_of(country) + number
+    has_country = prefix in _COUNTRY_PREFIXES and (prefix == country or not number[:4].isalpha())
+    return written if has_country and written.startswith(prefix) else ""
 
 
-def _validate(number: str, country: str, text: str) -> str | None:
-    try:
-        if country in _EUROPEAN:
-            return european.validate(number)
-        if country == _BRITISH:
-            return country + british.validate(number)
-        affixes, validate = _NON_EU_VALIDATORS[country]
-        validate(re.sub(affixes, "", number))
-    except ValidationError:
-        return None
-    return text.strip().upper()
+def _candidates(text: str) -> list[str]:
+    """What may be the number in a text. The first has no word before its digits but its country; the others
+    have more, because some numbers have letters there."""
+    plain = _LABELS.remove(re.sub(r"^\D*:", "", _REMARK.sub("", plain_text(text))))
+    words = list(_WORD.finditer(plain))
+    first = next((index for index, word in enumerate(words) if re.search("[0-9]", word[0])), None)
+    if first is None:
+        return []
+    before = words[first - 1][0].upper() if first else ""
+    is_label = (first > 1 and before in _ALSO_LABELS) or words[first][0][:2].upper() in _CHECKED
+    if before in {*_COUNTRY_PREFIXES, "EU", "CHE", "ATU"} and not is_label:
+        first -= 1
+    return [plain[word.start() :] for word in reversed(words[max(0, first - 2) : first + 1])]
+
+
+def _with_fewer_words(candidates: list[str]) -> Iterator[str]:
+    for candidate in (*candidates, _ATTACHED_LABEL.sub("", candidates[0])):
+        yield candidate
+        yield unwrapped(_LAST_WORD.sub("", candidate))
+
+
+def _checked(number: str, typed: str) -> str:
+    """How to print a number that begins with a checked country; empty if it is not valid there."""
+    prefix = _prefix_of(number[:2])
+    if prefix in _EUROPEAN and european.is_valid(prefix + number[2:]):
+        return european.validate(prefix + number[2:])
+    if prefix == "GB" and british.is_valid(number):
+        return prefix + british.validate(number)
+    is_swiss = prefix == "CH" and swiss.is_valid(re.sub("(MWST|TVA|IVA|TPV|VAT)+$", "", number))
+    is_norwegian = prefix == "NO" and norwegian.is_valid(re.sub("^NO|MVA$", "", number))
+    return typed.upper() if is_swiss or is_norwegian else ""
+
+
+def _is_national_vat_id(number: str, country: str) -> bool:
+    module = get_cc_module(country, "vat") if country in COUNTRIES else None
+    return module is not None and module.is_valid(number)
+
+
+def _compact(text: str) -> str:
+    return _SEPARATORS.sub("", text).upper()
+
+
+def _prefix_of(country: str) -> str:
+    return "EL" if country == "GR" else country

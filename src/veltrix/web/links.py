@@ -15,6 +15,8 @@ from veltrix.domain.credentials import Link, Receipt, Signer, read_short_event, 
 from veltrix.domain.event import Event
 from veltrix.domain.registration import Registration
 from veltrix.encoding.encryption import KeyedHashes
+from veltrix.formatting.codes import find_ticket_code
+from veltrix.formatting.pasted_text import plain_text
 from veltrix.formatting.qr_codes import QrCode, ticket_qr_code
 
 OFFSET_UNKNOWN: Final = (1 << 63) - 1
@@ -47,11 +49,11 @@ class ScannedTicket(NamedTuple):
 
 
 def parse_scan(text: str) -> ScannedTicket:
-    """Extract the ticket code from scanned or typed text. Spaces and letter case are ignored."""
-    match = _TICKET_URL.search(text)
+    """Extract the ticket code from scanned or typed text. Labels, separators and letter case are ignored."""
+    match = _TICKET_URL.search(plain_text(text))
     event = None if match is None else read_short_event(match.group(1))
     if match is None or event is None:
-        return ScannedTicket("".join(text.split()).upper())
+        return ScannedTicket(find_ticket_code(text) or "".join(text.split()).upper())
     return ScannedTicket(match.group(2).upper(), event)
 
 

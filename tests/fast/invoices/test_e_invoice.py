@@ -19,6 +19,7 @@ from tests.support.invoices.electronic import (
 )
 from tests.support.invoices.random_invoices import any_invoice
 from veltrix.domain.registration import InvoiceLine
+from veltrix.invoices.content import InvoiceParty
 from veltrix.invoices.layout import electronic_of
 
 
@@ -48,6 +49,34 @@ async def test_french_invoices_obey_the_french_rules(rules):
         )
         assert rules(plain) == []
         assert any("BR-FR-10" in rule for rule in french_rules(plain))
+
+
+@pytest.mark.parametrize(
+    ("number", "country", "vat_id"),
+    [
+        ("XI123456727", "GB", "XI123456727"),
+        ("EL094259216", "GR", "EL094259216"),
+        ("CHE-107.787.577 MWST", "CH", "CHE-107.787.577MWST"),
+        ("995 525 828 MVA", "NO", "NO995525828MVA"),
+        ("51 824 753 556", "AU", "AU51824753556"),
+        ("123456782 RT0001", "CA", "CA123456782RT0001"),
+        ("27AAPFU0939F1ZV", "IN", "IN27AAPFU0939F1ZV"),
+        ("MAB9307148T4", "MX", "MXMAB9307148T4"),
+        ("12-3456789", "US", ""),
+        ("100123456700003", "AE", ""),
+        ("EU372000041", "US", ""),
+    ],
+)
+def test_no_tax_number_is_dropped(rules, number, country, vat_id):
+    """A VAT ID gets its country in front. Another number identifies the party, and is the seller's tax
+    registration."""
+    invoice, texts = any_invoice(Random(1))
+    texts.seller = texts.buyer = InvoiceParty("Example", "Quay 1", "1000", "Town", country, number)
+    written = electronic_of(invoice, texts)
+    facturx.xml_check_xsd(written, flavor="factur-x", level="en16931")
+    assert rules(written) == []
+    assert re.findall('schemeID="VA">([^<]*)', written.decode()) == ([vat_id] * 2 if vat_id else [])
+    assert vat_id or written.decode().count(f">{number}<") == 3
 
 
 def test_invoices_obey_the_official_schema_and_rules(rules):

@@ -25,6 +25,25 @@ from veltrix.schemas.vat_ids import EXAMPLES, parse_vat_id
         ("12-3456789", "US", "12-3456789"),
         ("US 12-3456789", "DE", "US 12-3456789"),
         ("12345", "", "12345"),
+        ("USt-IdNr. DE123456788", "DE", "DE123456788"),
+        ("TVA FR11123456782", "FR", "FR11123456782"),
+        ("VAT GB123456727", "GB", "GB123456727"),
+        ("BTW BE0123456749", "BE", "BE0123456749"),
+        ("BTW BE 0123.456.749 (Gent)", "NL", "BE0123456749"),
+        ("VAT No. 123 4567 27", "GB", "GB123456727"),
+        ("P.IVA n. 12345670017", "IT", "IT12345670017"),
+        ("NIP1234567819", "PL", "PL1234567819"),
+        ("CIF B-12345674", "ES", "ESB12345674"),
+        ("UID: AT U 1234 5675", "DE", "ATU12345675"),
+        ("GR094259216", "GR", "EL094259216"),
+        ("MWST-Nr. CHE-107.787.577 MWST", "LI", "CHE-107.787.577 MWST"),
+        ("Org.nr. 995 525 828 MVA", "NO", "995 525 828 MVA"),
+        ("EIN: 12-3456789", "US", "12-3456789"),
+        ("Federal Tax ID 12-3456789", "US", "12-3456789"),
+        ("ABN 51 824 753 556", "AU", "51 824 753 556"),
+        ("GST/HST No. 123456782 RT0001", "CA", "123456782 RT0001"),
+        ("GSTIN 27AAPFU0939F1ZV", "IN", "27AAPFU0939F1ZV"),
+        ("RFC MAB 930714 8T4", "MX", "MAB 930714 8T4"),
     ],
 )
 def test_what_people_type(text, country, written):
@@ -34,7 +53,16 @@ def test_what_people_type(text, country, written):
 
 @pytest.mark.parametrize(
     ("text", "country"),
-    [("none", "US"), ("DE12345678", "DE"), ("DE123456789", "DE"), ("12/345/67890", "DE"), ("CHE-107", "CH")],
+    [
+        ("none", "US"),
+        ("DE12345678", "DE"),
+        ("DE123456789", "DE"),
+        ("12/345/67890", "DE"),
+        ("CHE-107", "CH"),
+        ("VAT DE123456789", "US"),
+        ("TVA FR 123456788", "DE"),
+        ("CHE-107", "US"),
+    ],
 )
 def test_what_is_no_vat_id(text, country):
     """It has no digit, or not those that IDs of its country have."""

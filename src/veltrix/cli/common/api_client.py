@@ -62,7 +62,9 @@ def _answered(method: str, path: str, url: str, key: str, body: Any) -> Iterator
     import urllib.request
 
     from veltrix.cli.common.failures import Failure
+    from veltrix.formatting.codes import parse_secret
 
+    key = parse_secret(key)
     if not key:
         raise Failure("the API key is missing", "set --key or VELTRIX_KEY; veltrix key create makes one")
     base = url.rstrip("/")

@@ -42,7 +42,7 @@ class DoorPages:
     async def check(self, visitor: Visitor) -> HttpResponse:
         """Check a ticket in, or undo that. Sending the same form again is the same scan."""
         fields = await visitor.form()
-        ticket = "".join(fields.get("ticket", "").split())
+        ticket = fields.get("ticket", "").strip()
         scan = {"ticket": ticket, "scan_id": fields.get("key", ""), "undo": bool(fields.get("undo"))}
         if fields.get("list"):
             scan["list"] = fields["list"]

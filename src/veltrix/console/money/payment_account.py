@@ -10,6 +10,7 @@ from veltrix.console.common.confirmation import ask, confirmed
 from veltrix.console.common.events import best, is_paid
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.common.provider_limits import said
+from veltrix.formatting.codes import parse_secret
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem, invalid_body
 from veltrix.web.requests import HttpResponse
@@ -58,7 +59,7 @@ class PaymentAccountPages:
                     return ask(visitor, None, {"action": "remove"}, name, 0, lost, _titles(visitor, stops))
                 await visitor.api.ask("DELETE", _ACCOUNT)
                 return visitor.go("/console/payment-account", "deleted")
-            if _TEST_KEY.match(fields.get("secret", "").strip()) and "test" not in fields:
+            if _TEST_KEY.match(parse_secret(fields.get("secret", ""))) and "test" not in fields:
                 account = await self._account(visitor)
                 selling = [] if account is not None and account["test"] else await _sold_online(visitor)
                 if selling:  # the page of a question would have the key

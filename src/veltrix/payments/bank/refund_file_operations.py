@@ -20,6 +20,7 @@ from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import Registration
 from veltrix.events.operations import load_own_event
+from veltrix.formatting.bank_accounts import parse_iban
 from veltrix.payments.bank.refund_accounts import RefundAccounts, RefundDestination
 from veltrix.payments.bank.refund_file_records import (
     FileState,
@@ -39,7 +40,7 @@ from veltrix.records.refund_accounts import BankAccount
 from veltrix.records.store import Record
 from veltrix.registrations.actions import RegistrationOperations
 from veltrix.schemas.iban_masking import masks_ibans
-from veltrix.schemas.payment_methods import is_iban, is_sepa
+from veltrix.schemas.payment_methods import IbanIn, is_sepa
 from veltrix.schemas.registration_requests import check_line
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.authorization import Audience
@@ -60,7 +61,7 @@ class BankAccountIn(msgspec.Struct, forbid_unknown_fields=True):
     """The account for a refund. It must be in a SEPA country."""
 
     account_holder: Annotated[str, Meta(min_length=1, max_length=70, examples=["Ada Example"])]
-    iban: Annotated[str, Meta(min_length=15, max_length=42, examples=["DE89 3704 0044 0532 0130 00"])]
+    iban: IbanIn
 
 
 class BankAccountOut(msgspec.Struct):
@@ -517,9 +518,9 @@ class RefundFileOperations:
 
 def account_of(holder: str, iban: str) -> BankAccount:
     """Validate an account as it was typed. Raises `Problem`."""
-    plain = "".join(iban.split()).upper()
+    plain = parse_iban(iban) or ""
     faults = list(check_line("/account_holder", holder))
-    if not is_iban(plain):
+    if not plain:
         faults.append(FieldFault("/iban", "no_iban"))
     elif not is_sepa(plain):
         faults.append(FieldFault("/iban", "no_sepa_iban"))

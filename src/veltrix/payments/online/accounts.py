@@ -16,6 +16,7 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
 from veltrix.domain.outcomes import Refusal
+from veltrix.formatting.codes import parse_secret
 from veltrix.payments.online.practice_provider import PRACTICE
 from veltrix.payments.online.practice_tickets import PracticeTicketCleanup
 from veltrix.ports.access import Scope
@@ -242,11 +243,11 @@ class ProviderAccounts:
         before = None if known is None or known.value.provider != body.provider else known.value
         value = StoredProviderAccount(
             body.provider,
-            body.secret.strip() or (before.secret if before else ""),
-            body.notice_secret.strip() or (before.notice_secret if before else ""),
+            parse_secret(body.secret) or (before.secret if before else ""),
+            parse_secret(body.notice_secret) or (before.notice_secret if before else ""),
             body.methods,
             checked_ms=now_ms,
-            books_secret=body.books_secret.strip() or (before.books_secret if before else ""),
+            books_secret=parse_secret(body.books_secret) or (before.books_secret if before else ""),
         )
         if before is not None and before.notice_secret == value.notice_secret:
             value.notice_secret_check = before.notice_secret_check
@@ -258,7 +259,7 @@ class ProviderAccounts:
             raise invalid_body(FieldFault("/secret", "provider_key"))
         with _refused_as("/secret", "provider_key_refused"):
             found = await provider.check(value.opened)
-        if body.books_secret.strip() and value.has_payouts_token:
+        if parse_secret(body.books_secret) and value.has_payouts_token:
             with _refused_as("/books_secret", "payouts_token_refused"):
                 await provider.payouts(value.opened)
         value.name, value.test = found.name, found.test

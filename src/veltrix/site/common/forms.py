@@ -21,8 +21,9 @@ from veltrix.domain import limits
 from veltrix.domain.countries import COUNTRIES
 from veltrix.domain.event import Category, EventSpec, Form, Question, QuestionKind, QuestionScope
 from veltrix.encoding.encryption import Answer
+from veltrix.formatting.number_parsing import ParseFailure, parse_amount
 from veltrix.schemas.registration_requests import BUYER_FIELDS, YES_OR_NO, RegisterBody, is_asked
-from veltrix.site.common.ticket_types import CategoryView, format_decimal_input, parse_decimal_input
+from veltrix.site.common.ticket_types import CategoryView
 from veltrix.texts import texts
 from veltrix.web.problems import Explained, FieldFault, Problem, invalid_body
 from veltrix.web.requests import parse_msgspec_error
@@ -155,7 +156,7 @@ def register_body_from_form(values: dict[str, str], spec: EventSpec, language: s
             seat["addons"] = addons
         price = values.get(price_field(index, category), "").strip()
         if price:
-            seat["price_minor"] = _parse_chosen_price(price, index, spec.category(category))
+            seat["price_minor"] = _parse_chosen_price(price, index, spec.category(category), language)
         name, email = (values.get(f"s{index}.{field}", "").strip() for field in ("attendee", "email"))
         if name or email:
             seat["attendee"] = {"name": name, "email": email} if email else {"name": name}
@@ -187,27 +188,29 @@ def register_body_from_form(values: dict[str, str], spec: EventSpec, language: s
         raise invalid_body(parse_msgspec_error(str(error))) from None
 
 
-def _parse_chosen_price(text: str, seat: int, category: Category | None) -> int:
+def _parse_chosen_price(text: str, seat: int, category: Category | None, language: str) -> int:
     """Parse the price that the buyer entered for a seat. Raises `Problem` invalid_body."""
     currency = "EUR" if category is None else category.currency
-    minor = parse_decimal_input(text, currency)
-    if minor is None:
-        example = format_decimal_input(1_250, currency)
-        raise invalid_body(FieldFault(f"/seats/{seat}/price_minor", "no_number", {"example": example}))
+    minor = parse_amount(text, currency, language)
+    if isinstance(minor, ParseFailure):
+        raise invalid_body(FieldFault(f"/seats/{seat}/price_minor", minor.code, minor.params))
     return minor
 
 
-def chosen_prices(values: Mapping[str, str], tickets: Iterable[str], spec: EventSpec) -> list[int | None]:
+def chosen_prices(
+    values: Mapping[str, str], tickets: Iterable[str], spec: EventSpec, language: str
+) -> list[int | None]:
     """The price that the buyer entered for each ticket; None where it is fixed, missing or invalid."""
     currencies = {
         category.key: category.currency for category in spec.categories if category.minimum_minor is not None
     }
-    return [
-        parse_decimal_input(values.get(price_field(seat, key), "").strip(), currencies[key])
+    prices = (
+        parse_amount(values.get(price_field(seat, key), ""), currencies[key], language)
         if key in currencies
         else None
         for seat, key in enumerate(tickets)
-    ]
+    )
+    return [price if isinstance(price, int) and price >= 0 else None for price in prices]
 
 
 def price_field(seat: int, key: str) -> str:

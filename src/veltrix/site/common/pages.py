@@ -62,6 +62,7 @@ _ASSETS: Final = {
 _BUNDLES: Final = {
     "event.js": (
         "fill.js",
+        "amount.js",
         "event_page.js",
         "event_free.js",
         "event_tickets.js",

@@ -6,23 +6,23 @@ once its predecessor is sold out or over.
 
 from __future__ import annotations
 
-import re
+import json
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from decimal import Decimal
 from enum import StrEnum
 from typing import Final, NamedTuple
 
 from veltrix.domain.codes import locked_categories, price_with
-from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.event import AccessCode, Category, Discount, EventSpec, EventStatus, WaitlistMode, Window
 from veltrix.formatting.formats import (
     amount,
+    format_amount_input,
     format_count,
     format_percents,
     format_price,
     format_relative_day,
 )
+from veltrix.formatting.number_parsing import amount_rules
 from veltrix.ports.queries import EventView, PoolView
 from veltrix.site.common.event_summary import may_attend_remotely
 from veltrix.texts import texts
@@ -56,13 +56,12 @@ class AppliedCode(NamedTuple):
 
 
 class PriceChoice(NamedTuple):
-    """The price input of a pay-what-you-want ticket: a hint, and the minimum, suggested price and step as
-    decimals. `discount` comes from the entered access code."""
+    """The price input of a pay-what-you-want ticket: a hint, the suggested price, and `amount_rules` as
+    JSON. `discount` comes from the entered access code."""
 
     hint: str
-    least: str
     usual: str
-    step: str
+    rules: str
     discount: Discount | None
 
 
@@ -199,9 +198,8 @@ class CategoryViewBuilder:
         code = None if self._applied_code is None else self._applied_code.code
         return PriceChoice(
             hint,
-            format_decimal_input(minimum_minor, currency),
-            format_decimal_input(category.price_minor, currency),
-            format_decimal_input(1, currency),
+            format_amount_input(category.price_minor, currency, self._language),
+            json.dumps(amount_rules(currency, self._language)),
             code.discount if code is not None and code.opens((category.key,)) else None,
         )
 
@@ -272,19 +270,6 @@ class CategoryViewBuilder:
             pool.capacity for pool in self._spec.pools if pool.key in {*category.pools} - shared_pools
         ]
         return min(capacities, default=0)
-
-
-def format_decimal_input(minor: int, currency: str) -> str:
-    """Format an amount for a number input, which uses a decimal point in every language."""
-    return str(Decimal(minor).scaleb(-MINOR_DIGITS.get(currency, 2)))
-
-
-def parse_decimal_input(text: str, currency: str) -> int | None:
-    """Parse the value of a number input into minor units; None if it is not a valid amount."""
-    if not re.fullmatch(r"\d{1,12}(?:\.\d{1,4})?", text, re.ASCII):
-        return None
-    minor = Decimal(text).scaleb(MINOR_DIGITS.get(currency, 2))
-    return int(minor) if minor == int(minor) else None
 
 
 def has_strict_waitlist(spec: EventSpec) -> bool:

@@ -417,13 +417,13 @@ class EventPages:
             opens = _opens_placeholder(page_view, now_ms)
         seat_count = requested_seat_count(values, page_view.seats_most)
         chosen = _seat_categories(values, page_view, seat_count, code.applied)
-        errors = _field_errors(problem, code, language)
+        errors, earlier = _field_errors(problem, code, language), _earlier_registration_time(values)
         seat_forms = [
             seat_form(values, index, errors, category, page_view) for index, category in enumerate(chosen)
         ]
-        prices, offered = chosen_prices(values, chosen, event.spec), [*page_view.on_sale, *page_view.addons]
+        prices = chosen_prices(values, chosen, event.spec, language)
+        offered = [*page_view.on_sale, *page_view.addons]
         total = total_minor([seat.chosen for seat in seat_forms], offered, code.applied, prices)
-        earlier = _earlier_registration_time(values)
         response = self._pages.page(
             request,
             "event.html",

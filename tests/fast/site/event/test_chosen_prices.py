@@ -23,17 +23,15 @@ async def test_the_page_says_how_people_choose():
         page = await shown(house, f"/e/{event}")
         assert "from €10.00" in page
         assert "€10.00 or more. The usual price is €25.00." in page
-        assert (
-            'name="s0.price.conf" type="number" inputmode="decimal" min="10.00" step="0.01" value="25.00"'
-            in page
-        )
+        assert 'name="s0.price.conf" inputmode="decimal" autocomplete="off" value="25.00"' in page
         assert "instead of" not in (await shown(house, f"/e/{event}?code=half")).partition("Gala")[0]
         free = await house.open_event(categories=[CHOSEN | {"minimum_minor": 0}])
         assert "As much as you like. The usual price is €25.00." in await shown(house, f"/e/{free}")
 
 
 @pytest.mark.parametrize(
-    ("typed", "code", "paid"), [("12.5", "", 1250), ("", "", 2500), ("40", "half", 2000)]
+    ("typed", "code", "paid"),
+    [("12.5", "", 1250), ("12,50", "", 1250), ("€ 12,-", "", 1200), ("", "", 2500), ("40", "half", 2000)],
 )
 async def test_people_pay_what_they_typed(typed, code, paid):
     """Or the usual price. A code lowers it, and the page had the same total."""
@@ -54,6 +52,10 @@ async def test_other_prices_are_explained_and_nothing_is_lost():
         answer = await submitted(house, event, **{"s0.price.conf": "much"})
         assert answer.status_code == 422
         assert 'id="s0.price.conf-error">is not an amount: write it like 12.50' in answer.text
+        answer = await submitted(house, event, **{"s0.price.conf": "12.500"})
+        assert (answer.status_code, "can mean two amounts" in answer.text) == (422, True)
+        answer = await submitted(house, event, **{"s0.price.conf": "-12"})
+        assert answer.status_code == 422
         answer = await submitted(house, event, **{"s0.price.conf": "9"})
         assert (answer.status_code, "This price is not possible" in answer.text) == (422, True)
         assert 'value="9"' in answer.text

@@ -4,24 +4,29 @@
 import { folded, searchWords, sounding } from "./names.js";
 
 const LETTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
-const CODE = /^T1[A-Z2-7]{23}$/;
+const CODE = /(?<![A-Z0-9])T[ ._-]*1((?:[ ._-]*[A-Z0-8]){23})(?![A-Z0-9])/; // as in formatting/codes.py
+const LOOKALIKES = { 0: "O", 1: "I", 8: "B" };
 const CODE_START = /^T1[A-Z2-7]{7,}$/;
 const LINK = /\/t\/([a-z2-7]{26})\/(t1[a-z2-7]{23})/i;
 const SEAT_LETTERS = 7; // 35 bits, of which 32 are the seat's number
 const HASH_CHARS = 24;
 const FOUND_MAX = 30;
 
+// The text in capitals, without invisible, full-width and typographic characters.
+const plain = (text) => text.normalize("NFKC").replace(/\p{Default_Ignorable_Code_Point}/gu, "")
+  .replace(/[\p{Dash}\u2043]/gu, "-").replace(/\s+/g, " ").toUpperCase();
+
 // The ticket code in a scanned or typed text, and its event if the code is a link; null for other texts.
 export function readScan(text) {
-  const link = LINK.exec(text);
+  const link = LINK.exec(plain(text));
   if (link) return { ticket: link[2].toUpperCase(), event: link[1].toUpperCase() };
-  const ticket = text.replace(/\s+/g, "").toUpperCase();
-  return CODE.test(ticket) ? { ticket, event: "" } : null;
+  const letters = CODE.exec(plain(text))?.[1].replace(/[ ._-]/g, "").replace(/[018]/g, (digit) => LOOKALIKES[digit]);
+  return letters ? { ticket: `T1${letters}`, event: "" } : null;
 }
 
 // The number of the seat in a ticket code, or in its first part; -1 if the text is none.
 export function seatIn(text) {
-  const code = text.replace(/\s+/g, "").toUpperCase();
+  const code = plain(text).replace(/^.*:|[^\p{L}\p{N}]/gu, "");
   return CODE_START.test(code) ? seatOf(code) : -1;
 }
 

@@ -20,8 +20,8 @@ function bodyOf() {
     const seat = { category: data.get(`s${index}.category`) };
     const addons = addonsOf(fields);
     if (addons.length) seat.addons = addons;
-    const own = ownPrice(fields);
-    if (own?.value) seat.price_minor = minorOf(own);
+    const own = typedPrice(fields);
+    if (own) seat.price_minor = minorOf(own);
     const [name, email] = [text(`s${index}.attendee`), text(`s${index}.email`)];
     if (data.get(`s${index}.later`)) return Object.assign(seat, { answers_later: true });
     if (name || email) seat.attendee = email ? { name, email } : { name };

@@ -33,6 +33,7 @@ if (form) {
   if (form.dataset.opens !== "0") waitForOpening(performance.now() + Number(form.dataset.opens));
   form.addEventListener("submit", (event) => {
     if (event.submitter?.name === "redraw") return;
+    if (hasUnreadPrice()) return; // the server reads it, or says what is wrong with it
     // The server knows whether this address was registered here a moment ago, and asks before it does so again.
     if (document.cookie.includes(`registered_${form.dataset.event}=`) && !form.elements.namedItem("again")) return;
     event.preventDefault();

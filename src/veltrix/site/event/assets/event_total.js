@@ -2,7 +2,9 @@
 
 // What somebody wants to pay for a ticket, if they choose it.
 const ownPrice = (seat) => seat.querySelector("[data-own]:enabled");
-const minorOf = (own) => Math.round(Number(own.value) / Number(own.step));
+const minorOf = (own) => readAmount(own.value, JSON.parse(own.dataset.own));
+const typedPrice = (seat) => (ownPrice(seat)?.value.trim() ? ownPrice(seat) : null);
+const hasUnreadPrice = () => seatsNow().map(typedPrice).some((own) => own && minorOf(own) === null);
 
 // The price that somebody chose, and what is left of it with the code, as the server counts it.
 function costOf(own) {
@@ -16,9 +18,9 @@ function costOf(own) {
 function sumOf(seats, left) {
   const priced = seats.map((seat) => {
     const addons = [...seat.querySelectorAll(".addons input[data-price]:checked:enabled:not([data-later])")];
-    const own = ownPrice(seat);
+    const own = typedPrice(seat);
     const ticket = kindOf(ticketOf(seat)) || { price: 0, full: 0 };
-    return [own ? { ...ticket, ...costOf(own) } : ticket, ...addons.map((each) => each.dataset)];
+    return [own && minorOf(own) !== null ? { ...ticket, ...costOf(own) } : ticket, ...addons.map((each) => each.dataset)];
   });
   const reduced = priced.filter((each) => each.some((one) => one.price !== one.full));
   reduced.sort((one, other) => other.some((each) => "locked" in each) - one.some((each) => "locked" in each));
@@ -64,7 +66,8 @@ function follow() {
     maximumFractionDigits: decimals,
   });
   const sum = sumOf(seats, left === undefined ? undefined : Number(left));
-  for (const each of [total, ...document.querySelectorAll(".sum")]) each.textContent = format.format(sum / 10 ** decimals);
+  const shown = hasUnreadPrice() ? "…" : format.format(sum / 10 ** decimals);
+  for (const each of [total, ...document.querySelectorAll(".sum")]) each.textContent = shown;
   document.getElementById("order").textContent = orderOf(seats);
   nameButton(sum);
   const invoice = document.getElementById("wants-invoice");

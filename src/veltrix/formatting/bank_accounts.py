@@ -1,0 +1,66 @@
+"""Reads IBANs and BICs as people paste them."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from stdnum import iban as iban_registry
+
+from veltrix.domain import limits
+from veltrix.formatting.pasted_text import Labels, plain_text
+
+_IBAN: Final = re.compile(r"[A-Z]{2}[0-9]{2}[A-Z0-9]{10,30}")
+_IBAN_START: Final = re.compile(r"(?:(?<![A-Z0-9])|(?<=IBAN))[A-Z] ?[A-Z] ?[0-9] ?[0-9]")
+_IBAN_MAX_CHARS: Final = 34
+_SEPARATORS: Final = re.compile(r"[\W_]+")
+_BIC: Final = re.compile(r"[A-Z]{6}[A-Z0-9]{2}(?:[A-Z0-9]{3})?")
+_BEFORE_BIC: Final = re.compile(r".*\b(?:BIC|SWIFT)\b(?=.*\w{2})|^[^:]*:")
+_BIC_LABELS: Final = Labels(
+    "(?:bic|swift)?(?:code|kod|kode|koodi|codice|c[oó]digo|adresse?|address|adres|number|nummer) nr no n[°º]"
+)
+_AFTER_BIC: Final = re.compile(r"[(,;|].*|\bIBAN\b.*")
+
+
+def is_iban(text: str) -> bool:
+    """Whether the text is an IBAN without spaces and with correct check digits (ISO 13616)."""
+    if not _IBAN.fullmatch(text):
+        return False
+    return int("".join(str(int(char, 36)) for char in text[4:] + text[:4])) % 97 == 1
+
+
+def parse_iban(text: str) -> str | None:
+    """The IBAN in a text, without spaces; None if there is no valid one, or several."""
+    if len(text) > limits.PASTED_VALUE_MAX_CHARS:
+        return None
+    spaced = _SEPARATORS.sub(" ", plain_text(text).upper())
+    tails = [spaced[start.start() :].split() for start in _IBAN_START.finditer(spaced)]
+    ibans = {iban for groups in tails if (iban := _leading_iban(groups))}
+    if not ibans and tails and is_iban(whole := "".join(tails[0])):
+        return whole  # some countries use IBANs without being in the registry
+    return ibans.pop() if len(ibans) == 1 else None
+
+
+def _leading_iban(groups: list[str]) -> str:
+    """The first groups, if they have the format of their country and no further digit follows."""
+    iban = ""
+    for group, following in zip(groups, [*groups[1:], ""], strict=True):
+        iban += group
+        if len(iban) > _IBAN_MAX_CHARS:
+            break
+        if is_iban(iban) and not following[:1].isdigit() and iban_registry.is_valid(iban, False):
+            return iban
+    return ""
+
+
+def parse_bic(text: str) -> str | None:
+    """The BIC in a text, without spaces; empty for a blank text, and None if it has no valid one."""
+    plain = plain_text(text).upper()
+    if not plain:
+        return ""
+    unlabelled = _BIC_LABELS.remove(_BEFORE_BIC.sub("", plain, count=1))
+    for candidate in (unlabelled, plain):  # a bank's own letters may be a label: `CODE DE FF`
+        bic = _SEPARATORS.sub("", _AFTER_BIC.sub("", candidate))
+        if _BIC.fullmatch(bic) and not re.match(r"\W*(?:BIC|SWIFT)\b", candidate):
+            return bic
+    return None

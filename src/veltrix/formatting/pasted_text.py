@@ -1,0 +1,46 @@
+"""Removes what is copied along with a value: labels, quotes, typographic and invisible characters.
+
+The readers of amounts, bank accounts, tax numbers and codes all begin here.
+"""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from typing import Final
+
+from veltrix.formatting.sanitizing import remove_invisible
+
+_TO_ASCII: Final = str.maketrans(
+    {chr(code + 0xFEE0): chr(code) for code in range(ord("!"), ord("~") + 1)}  # full-width forms
+    | dict.fromkeys("\u2010\u2011\u2012\u2013\u2014\u2015\u2043\u2212\ufe58\ufe63", "-")
+    | dict.fromkeys("\u2018\u2019\u201a\u201b\u2039\u203a`\u00b4\u02bc\u02b9\u2032\u066c", "'")
+    | dict.fromkeys("\u201c\u201d\u201e\u201f\u00ab\u00bb\u2033\u300c\u300d\u300e\u300f", '"')
+    | {"\u066b": ",", "\u060c": ",", "\u3001": ",", "\u3002": ".", "\u2800": " "}
+)
+_OTHER_DIGIT: Final = re.compile(r"(?![0-9])\d")
+_AROUND: Final = " \"'()[]<>*.,;:!?\u2022"
+
+
+def plain_text(text: str) -> str:
+    """The text without invisible characters, with ASCII digits, dashes and quotes, and single spaces."""
+    text = remove_invisible(text).translate(_TO_ASCII)
+    return " ".join(_OTHER_DIGIT.sub(lambda digit: str(unicodedata.decimal(digit[0])), text).split())
+
+
+def unwrapped(text: str) -> str:
+    """A plain text without the quotes, brackets and punctuation around it."""
+    return text.strip(_AROUND)
+
+
+class Labels:
+    """The words that people write before one kind of value. `words` are patterns, separated by spaces."""
+
+    def __init__(self, words: str) -> None:
+        word = "|".join(words.split())
+        self._pattern = re.compile(rf"(?:[\W_]*(?:{word})(?![^\W_])){{1,8}}[\W_]*(?=\w)", re.IGNORECASE)
+
+    def remove(self, text: str) -> str:
+        """A plain text without such words at its start, unwrapped."""
+        label = self._pattern.match(text)
+        return unwrapped(text if label is None else text[label.end() :])

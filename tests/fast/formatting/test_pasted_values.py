@@ -1,0 +1,145 @@
+"""What is copied along with a value never changes what is read."""
+
+from random import Random
+
+import pytest
+
+from tests.support.house import a_house, person
+from tests.support.pasted_values import AMOUNTS, TICKET, decorated, grouped
+from veltrix.domain.money.payment_reference import payment_reference
+from veltrix.formatting.bank_accounts import parse_bic, parse_iban
+from veltrix.formatting.codes import loose_spellings, parse_colour, parse_secret
+from veltrix.formatting.number_parsing import parse_amount
+from veltrix.payments.bank.refund_file_operations import account_of
+from veltrix.schemas.vat_ids import EXAMPLES, parse_tax_number, parse_vat_id
+from veltrix.web.links import parse_scan
+
+IBAN = "DE02120300000000202051"
+IBANS = (IBAN, "NL91ABNA0417164300", "FR1420041010050500013M02606", "MT84MALT011000012345MTLCAST001S")
+VAT_LABELS = (
+    *(
+        "USt-IdNr. ",
+        "USt-IdNr.: ",
+        "UID ",
+        "Umsatzsteuer-Identifikationsnummer ",
+        "VAT ",
+        "VAT No. ",
+        "VAT ID ",
+    ),
+    *(
+        "VAT Reg. No: ",
+        "N° TVA ",
+        "Numéro de TVA intracommunautaire : ",
+        "BTW-nummer ",
+        "P.IVA ",
+        "NIF ",
+        "DIČ ",
+    ),
+    *("ΑΦΜ ", "Org.nr. ", "Company VAT no ", "Tax ID # "),
+)
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_decoration_never_changes_what_is_read(seed):
+    """For every kind of value."""
+    random = Random(seed)
+    for iban in IBANS * 10:
+        text = decorated(
+            random, grouped(random, iban), ("IBAN ", "IBAN: ", "IBAN-Nr. ", "Numéro de compte : ")
+        )
+        assert parse_iban(text) == iban, text
+    for bic in ("COBADEFFXXX", "BICSITMM", "GENODEF1M04") * 10:
+        text = decorated(random, bic, ("BIC ", "SWIFT/BIC: ", "Code BIC : ", "SWIFT code ", "BIC-Code: "))
+        assert parse_bic(text) == bic, text
+    for vat_id in [*EXAMPLES.values(), "XI123456727"] * 4:
+        text = decorated(random, vat_id, VAT_LABELS)
+        assert parse_vat_id(text, random.choice(("DE", "US", "NO", ""))) == vat_id, text
+    for _ in range(30):
+        text = decorated(random, grouped(random, TICKET), ("Ticket ", "Code: ", "Ticket 1: "))
+        assert parse_scan(text).ticket == TICKET, text
+        text = decorated(random, "sk_test_4aB-c", ("Secret key: ", "STRIPE_KEY=", "Bearer "))
+        assert parse_secret(text) == "sk_test_4aB-c", text
+        text = decorated(random, random.choice(("#33AA66", "3a6", "rgb(51, 170, 102)")), ("HEX ", "Farbe: "))
+        assert parse_colour(text) == "#33aa66", text
+        text = decorated(
+            random, random.choice(("SUMMER-2031", "summer 2031", "Summer2031")), ("Code ", "Bon: ")
+        )
+        assert "summer-2031" in loose_spellings(text), text
+    for value, currency, language, minor in AMOUNTS:
+        if minor and not set(value) & set(":“"):
+            text = decorated(random, value, ("Betrag: ", "Ticket-Preis: ", "Montant : "))
+            assert parse_amount(text, currency, language) == minor, text
+
+
+@pytest.mark.parametrize(("text", "currency", "language", "minor"), AMOUNTS)
+def test_amounts_are_read_or_refused(text, currency, language, minor):
+    """The page's script is tested with the same table."""
+    read = parse_amount(text, currency, language)
+    assert (read if isinstance(read, int) else None) == minor
+
+
+@pytest.mark.parametrize(
+    "text", [f"IBAN{IBAN}", f"{IBAN} BIC BYLADEM1001", f"Ada, {IBAN} (DKB)", f"\u202a{IBAN}"]
+)
+def test_a_refund_account_is_taken_as_the_bank_shows_it(text):
+    """Other words may stand around the IBAN."""
+    assert account_of("Ada", text).iban == IBAN
+
+
+@pytest.mark.parametrize("text", [IBAN[:-1], f"{IBAN}7", f"{IBAN} 7", f"{IBAN} or {IBANS[1]}", "IBAN", ""])
+def test_an_iban_is_never_guessed(text):
+    """A missing or extra digit is an error, and so are two accounts."""
+    assert parse_iban(text) is None
+
+
+def test_bics():
+    """A label is never taken for a part of one."""
+    texts = ("coba de ff xxx", f"IBAN: {IBAN} BIC: COBADEFFXXX", "COBADEFFXXX (Commerzbank)")
+    assert {parse_bic(text) for text in texts} == {"COBADEFFXXX"}
+    assert [parse_bic(text) for text in ("BIC COBAD", "SWIFT COBADE", "COBADEFFX", " ")] == [None] * 3 + [""]
+
+
+def test_a_tax_number_keeps_its_separators():
+    """Only the label goes."""
+    labels = ("", "Steuernummer: ", "St.-Nr. ", "Tax no. ")
+    assert {parse_tax_number(f"{label}22/815/08154") for label in labels} == {"22/815/08154"}
+
+
+async def test_access_codes_match_however_they_are_pasted():
+    """A code that is written exactly so wins, even if it looks like a label and another code."""
+    percents = {"EARLY-BIRD": 10, "Code Red": 20, "Red": 30}
+    async with a_house() as house:
+        event = await house.open_event(
+            categories=[{"key": "conf", "title": "Evening", "price": {"amount_minor": 1000}}],
+            payment={"at_door": True},
+            access_codes=[{"code": code, "discount": {"percent": off}} for code, off in percents.items()],
+        )
+        typed = {
+            "Code: „early–bird“.": 900,
+            "earlybird": 900,
+            "code red": 800,
+            "“Code Red”": 800,
+            "Code: red": 700,
+        }
+        for number, (text, minor) in enumerate(typed.items()):
+            body = person(f"Ada{number}") | {"access_code": text, "seats": [{"category": "conf"}]}
+            made = (await house.register(event, body)).json()
+            assert made["registration"]["seats"][0]["price"]["amount_minor"] == minor, text
+
+
+async def test_pasted_codes_find_their_registration():
+    """A search for a payment reference or a ticket code may have its label."""
+    async with a_house() as house:
+        event = await house.open_event(
+            categories=[{"key": "std", "title": "Evening", "price": {"amount_minor": 1000}}],
+            payment={
+                "transfer": {"account_holder": "Club", "iban": f"IBAN: {IBAN}", "bic": "BIC: BYLADEM1001"}
+            },
+        )
+        made = [(await house.register(event, person(name))).json() for name in ("Ada", "Bob")]
+        registration = await house.externals.ports.queries.registration(made[0]["registration"]["id"])
+        ticket = house.signer.ticket(event, registration.seats[0].number, 1)
+        for code in (payment_reference(registration), ticket, ticket[:12]):
+            text = decorated(Random(len(code)), code, ("Verwendungszweck: ", "Ref. ", "Code: "))
+            page = (await house.organizer.get(f"/v1/events/{event}/registrations", params={"q": text})).json()
+            assert [row["id"] for row in page["items"]] == [registration.id], text
