@@ -145,8 +145,11 @@ def addon_field(seat: int, key: str, group: str | None) -> str:
     return f"s{seat}.a.{key}" if group is None else f"s{seat}.g.{group}"
 
 
-def register_body_from_form(values: dict[str, str], spec: EventSpec, language: str) -> RegisterBody:
-    """The API request body for these fields. Raises `Problem` invalid_body."""
+def register_body_from_form(
+    values: dict[str, str], spec: EventSpec, language: str, locale: str
+) -> RegisterBody:
+    """The API request body for these fields. `language` is the page's, and `locale` that of mails. Raises
+    `Problem` invalid_body."""
     count = requested_seat_count(values, limits.SEATS_PER_REGISTRATION_MAX)
     seats = []
     for index in range(count):
@@ -171,7 +174,7 @@ def register_body_from_form(values: dict[str, str], spec: EventSpec, language: s
         seats.append(seat)
     version = values.get("form_version", "")
     body: dict[str, Any] = {
-        "contact": {"name": values.get("name", ""), "email": values.get("email", ""), "locale": language},
+        "contact": {"name": values.get("name", ""), "email": values.get("email", ""), "locale": locale},
         "seats": seats,
         "answers": parse_form_answers(values, "q.", spec.form.questions, QuestionScope.REGISTRATION),
         "form_version": int(version) if re.fullmatch(r"[0-9]{1,9}", version) else None,

@@ -394,7 +394,7 @@ class EventPages:
         if values.get("form_version", "") not in ("", str(form.version)):
             raise Problem("form_version_outdated")  # a checkbox that was not shown would count as no
         locale = self._pages.mail_locale(request, event)
-        body = register_body_from_form(values, event.spec, locale)
+        body = register_body_from_form(values, event.spec, self._pages.language(request), locale)
         request_identity = RequestIdentity(REGISTER, PUBLIC, key[:256], False, Actor.REGISTRANT)
         return await self._register_handler.build_envelope(
             request_identity, entry, body, Source.PUBLIC, locale

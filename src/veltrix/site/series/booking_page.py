@@ -538,7 +538,8 @@ class BookingPages:
         ]
         spec = (await self._event_cache.find(events[0] if events else "")).event.spec
         _apply_ticket_choice(values, spec)
-        registration_body = register_body_from_form(values, spec, self._pages.language(request))
+        language = self._pages.language(request)
+        registration_body = register_body_from_form(values, spec, language, language)
         occurrences = [DateIn(event, registration_body.seats, registration_body.answers) for event in events]
         return BookingBody(
             registration_body.contact,
