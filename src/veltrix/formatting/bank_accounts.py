@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
+from stdnum import bic as bic_format
 from stdnum import iban as iban_registry
 
 from veltrix.domain import limits
@@ -14,8 +15,7 @@ _IBAN: Final = re.compile(r"[A-Z]{2}[0-9]{2}[A-Z0-9]{10,30}")
 _IBAN_START: Final = re.compile(r"(?:(?<![A-Z0-9])|(?<=IBAN))[A-Z] ?[A-Z] ?[0-9] ?[0-9]")
 _IBAN_MAX_CHARS: Final = 34
 _SEPARATORS: Final = re.compile(r"[\W_]+")
-_BIC: Final = re.compile(r"[A-Z]{6}[A-Z0-9]{2}(?:[A-Z0-9]{3})?")
-_BEFORE_BIC: Final = re.compile(r".*\b(?:BIC|SWIFT)\b(?=.*\w{2})|^[^:]*:")
+_BEFORE_BIC: Final = re.compile(r".*\b(?:B\.?I\.?C|SWIFT)\b(?=.*\w{2})|^[^:]*:")
 _BIC_LABELS: Final = Labels(
     "(?:bic|swift)?(?:code|kod|kode|koodi|codice|c[oó]digo|adresse?|address|adres|number|nummer) nr no n[°º]"
 )
@@ -61,6 +61,6 @@ def parse_bic(text: str) -> str | None:
     unlabelled = _BIC_LABELS.remove(_BEFORE_BIC.sub("", plain, count=1))
     for candidate in (unlabelled, plain):  # a bank's own letters may be a label: `CODE DE FF`
         bic = _SEPARATORS.sub("", _AFTER_BIC.sub("", candidate))
-        if _BIC.fullmatch(bic) and not re.match(r"\W*(?:BIC|SWIFT)\b", candidate):
+        if bic.isascii() and bic_format.is_valid(bic) and not re.match(r"\W*(?:BIC|SWIFT)\b", candidate):
             return bic
     return None

@@ -28,9 +28,9 @@ _COUNTRY_PREFIXES: Final = frozenset({*COUNTRIES, "EL", "XI"})
 _LABELS: Final = Labels(
     r"vat tax gst hst ust uid mwst tva btw iva moms mva abn ein tin trn gstin bn rfc siren siret id nr cf st "
     r"\w*steuer\w* \w*nummer \w*nr n[°º] number num[ée]ro fiscale? reg(?:istration)? identification "
-    r"(?<=.)no(?!.*MVA) no(?=\.)"
+    r"(?<=.)(?-i:[Nn]o)(?!.*MVA) no(?=\.)"
 )
-_ALSO_LABELS: Final = frozenset({"BN", "CF", "ID", "NO", "NR", "ST"})
+_ALSO_LABELS: Final = frozenset({"BN", "CF", "ID", "NR", "ST"})
 """Country codes that are also the last word of labels."""
 _ATTACHED_LABEL: Final = re.compile(
     r"^(?:VAT|TVA|BTW|UID|USTID(?:NR)?|P?IVA|NI[PF]|CIF|CVR|ABN)", re.IGNORECASE
@@ -54,7 +54,7 @@ EXAMPLES: Final = {
 def example_vat_id(text: str, country: str) -> str:
     """An example for an error message, by the entered prefix or else the address's `country`; empty if there
     is none."""
-    typed_prefix = "".join(_candidates(text)[:1])[:2].upper()
+    typed_prefix = "".join(_candidates(text, country)[:1])[:2].upper()
     return EXAMPLES.get(_prefix_of(typed_prefix)) or EXAMPLES.get(_prefix_of(country), "")
 
 
@@ -66,7 +66,7 @@ def parse_tax_number(text: str) -> str:
 def parse_vat_id(text: str, country: str) -> str | None:
     """The entered VAT ID as it is printed on invoices; None if it is invalid. `country` is that of the
     address."""
-    candidates = _candidates(text)
+    candidates = _candidates(text, country)
     if not candidates:
         return None
     for candidate in _with_fewer_words(candidates):
@@ -94,7 +94,7 @@ def international_vat_id(vat_id: str, country: str) -> str:
     return written if has_country and written.startswith(prefix) else ""
 
 
-def _candidates(text: str) -> list[str]:
+def _candidates(text: str, country: str) -> list[str]:
     """What may be the number in a text. The first has no word before its digits but its country; the others
     have more, because some numbers have letters there."""
     plain = _LABELS.remove(re.sub(r"^\D*:", "", _REMARK.sub("", plain_text(text))))
@@ -102,11 +102,19 @@ def _candidates(text: str) -> list[str]:
     first = next((index for index, word in enumerate(words) if re.search("[0-9]", word[0])), None)
     if first is None:
         return []
-    before = words[first - 1][0].upper() if first else ""
-    is_label = (first > 1 and before in _ALSO_LABELS) or words[first][0][:2].upper() in _CHECKED
-    if before in {*_COUNTRY_PREFIXES, "EU", "CHE", "ATU"} and not is_label:
+    before, rest = words[first - 1][0] if first else "", _compact(plain[words[first].start() :])
+    is_label = _compact(plain_text(text)) != before.upper() + rest and _is_label(before, rest, country)
+    if before.upper() in {*_COUNTRY_PREFIXES, "EU", "CHE", "ATU"} and not is_label:
         first -= 1
     return [plain[word.start() :] for word in reversed(words[max(0, first - 2) : first + 1])]
+
+
+def _is_label(word: str, number: str, country: str) -> bool:
+    """Whether the last of several words before a number belongs to the label, though it may be a country."""
+    if word == "NO":
+        is_local = country != "NO" and _checked(_prefix_of(country) + number, number)
+        return bool(is_local or not _checked(word + number, number))
+    return not word.isupper() or word in _ALSO_LABELS or number[:2] in _CHECKED
 
 
 def _with_fewer_words(candidates: list[str]) -> Iterator[str]:

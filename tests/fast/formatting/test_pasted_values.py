@@ -94,7 +94,12 @@ def test_an_iban_is_never_guessed(text):
 
 def test_bics():
     """A label is never taken for a part of one."""
-    texts = ("coba de ff xxx", f"IBAN: {IBAN} BIC: COBADEFFXXX", "COBADEFFXXX (Commerzbank)")
+    texts = (
+        "coba de ff xxx",
+        "B.I.C. COBADEFFXXX",
+        f"IBAN: {IBAN} BIC: COBADEFFXXX",
+        "COBADEFFXXX (Commerzbank)",
+    )
     assert {parse_bic(text) for text in texts} == {"COBADEFFXXX"}
     assert [parse_bic(text) for text in ("BIC COBAD", "SWIFT COBADE", "COBADEFFX", " ")] == [None] * 3 + [""]
 
