@@ -584,7 +584,8 @@ SERIES_IN_FEED_MAX: Final = (
     100  # the next dates of a series in a calendar feed, which is read again each hour
 )
 MAIL_INVITATIONS_MAX: Final = 10  # calendar files in one mail; more entries share one file
-SERIES_RULE_MAX_CHARS: Final = 200
+SERIES_RULE_MAX_CHARS: Final = 4_000  # with pasted EXDATE lines; also of one such line
+SERIES_SEARCHED_MAX: Final = 10_000  # occurrences of a rule among which an exception's one is looked up
 SERIES_WARN_DAYS_MAX: Final = 90
 
 # -- messages of organizers ----------------------------------------------------------------------

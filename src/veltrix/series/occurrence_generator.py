@@ -33,7 +33,13 @@ from veltrix.records.brandings import BrandingStore, StoredBranding
 from veltrix.records.store import Record
 from veltrix.series.occupancy import is_underbooked
 from veltrix.series.records import KIND, Occurrence, Series, SeriesStore, spec_fingerprint
-from veltrix.series.recurrence import LOCAL_TIME_FORMAT, expand_recurrence, is_finite, shift_local_time
+from veltrix.series.recurrence import (
+    LOCAL_TIME_FORMAT,
+    expand_recurrence,
+    is_excluded,
+    is_finite,
+    shift_local_time,
+)
 from veltrix.web.problems import Problem
 
 _SLUG_ATTEMPTS: Final = 20
@@ -160,6 +166,10 @@ class OccurrenceGenerator:
                 return
         series = with_planned_occurrences(msgspec.structs.replace(record.value, unannounced=[]), now_ms)
         pending = pending_occurrences(series, now_ms)
+        prune = prune or any(  # the event from which the series was created may be an exception
+            occurrence.event and is_excluded(datetime.fromisoformat(occurrence.at), series.calendar.without)
+            for occurrence in pending
+        )
         awaits_events = any(not occurrence.problem for occurrence in pending)
         if not awaits_events:  # wait until all events exist, so that one mail covers them
             series = await self._warn_of_low_occupancy(organizer, record.id, series, now_ms)

@@ -17,6 +17,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import CloseEvent
 from veltrix.domain.event import EventStatus
 from veltrix.domain.identifiers import EVENT, SERIES, command_id, is_id
+from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
 from veltrix.encoding.change_webhooks import ChangeKind
 from veltrix.events.copies import copy_request_body
 from veltrix.jobs.system_commands import SystemCommands
@@ -28,15 +29,16 @@ from veltrix.records.store import Record
 from veltrix.schemas.events import event_out
 from veltrix.series.occurrence_generator import OccurrenceGenerator, unscheduled_occurrences
 from veltrix.series.records import Occurrence, Series
-from veltrix.series.recurrence import Recurrence, is_finite, validate_recurrence
+from veltrix.series.recurrence import Recurrence, is_finite, is_known_to_old_releases, validate_recurrence
 from veltrix.series.schemas import (
     SeriesDatePage,
     SeriesIn,
     SeriesOut,
     SeriesPage,
     SeriesSettings,
+    changed_recurrence,
+    new_recurrence,
     occurrence_out,
-    recurrence_from_body,
     series_out,
     settings_of,
 )
@@ -138,9 +140,10 @@ class SeriesOperations:
         if len(await self._store.list_all(organizer)) >= limits.SERIES_PER_ORGANIZER_MAX:
             raise invalid_body(FieldFault("/event", "many_series", {"most": limits.SERIES_PER_ORGANIZER_MAX}))
         calendar = self._validate(
-            recurrence_from_body(spec.starts_local[: len("2031-03-18T19:00")], body), spec.time_zone
+            new_recurrence(spec.starts_local[: len("2031-03-18T19:00")], spec.time_zone, body), spec.time_zone
         )
         _validate_course(calendar, spec.time_zone, only_together=body.only_together)
+        await self._require_upgrade(calendar)
         series = Series(
             template=copy_request_body(msgspec.to_builtins(event_out(event, "", full=True)), body.codes),
             model=calendar.starts,
@@ -159,6 +162,10 @@ class SeriesOperations:
         (added,) = await self._store.records.add(record)
         if added:
             await self._generator.reconcile(record)
+
+    async def _require_upgrade(self, calendar: Recurrence) -> None:
+        if not is_known_to_old_releases(calendar.rule):
+            await self._submitter.gateway.require_rules(0, JOURNAL_RULES)
 
     @staticmethod
     def _validate(calendar: Recurrence, zone: str) -> Recurrence:
@@ -228,7 +235,7 @@ class SeriesOperations:
                 body = msgspec.convert(merge_patch(settings_of(series), patch), SeriesSettings)
             except msgspec.ValidationError as error:
                 raise invalid_body(parse_msgspec_error(str(error))) from None
-            calendar = self._validate(recurrence_from_body(series.calendar.starts, body), series.zone)
+            calendar = self._validate(changed_recurrence(series, body), series.zone)
             _validate_course(calendar, series.zone, only_together=body.only_together)
             after = msgspec.structs.replace(
                 series,
@@ -240,6 +247,10 @@ class SeriesOperations:
             )
             return series if after == series else _with_change(after, ChangeKind.SERIES_CHANGED, once)
 
+        if "rule" in patch:
+            await self._require_upgrade(
+                changed((await self._store.find(organizer, series_id)).value).calendar
+            )
         record = await self._store.update(organizer, series_id, changed, self._lease_end_ms())
         await self._generator.reconcile(record, prune=True)
         return self._response(await self._store.find(organizer, series_id))

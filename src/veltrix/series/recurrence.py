@@ -1,18 +1,16 @@
 """Parses, validates and expands the recurrence of a series: an RRULE (RFC 5545), additional times, and
 exceptions.
 
-All times are local and naive, so that 10:00 stays 10:00 under daylight saving time. Only rule parts that
-cannot contradict each other are accepted, because dateutil would search a rule without any match until the
-year 9999.
+All times are local and naive, so that 10:00 stays 10:00 under daylight saving time. A rule is accepted if
+calendar programs offer it, and if it ever applies.
 """
 
 from __future__ import annotations
 
 import re
-from calendar import monthrange
 from collections.abc import Iterable, Iterator, Mapping
-from datetime import UTC, date, datetime, time, timedelta
-from itertools import islice
+from datetime import date, datetime, time, timedelta
+from functools import lru_cache
 from typing import Final, NamedTuple
 from zoneinfo import ZoneInfo
 
@@ -22,27 +20,52 @@ from veltrix.domain import limits
 from veltrix.web.problems import FieldFault
 
 LOCAL_TIME_FORMAT: Final = "%Y-%m-%dT%H:%M"
-_DAY: Final = r"(?:MO|TU|WE|TH|FR|SA|SU)"
-_DAYS: Final = rf"{_DAY}(?:,{_DAY}){{0,6}}"
+DAYS: Final = ("MO", "TU", "WE", "TH", "FR", "SA", "SU")
+ENDS: Final = ("COUNT", "UNTIL")
+SHORTEST_MONTH_DAYS: Final = 28
+
+
+def _list_of(item: str, most: int) -> str:
+    return rf"(?:{item})(?:,(?:{item})){{0,{most - 1}}}"
+
+
+_DAY: Final = rf"(?:{'|'.join(DAYS)})"
+_DAYS: Final = _list_of(_DAY, 7)
+_POSITION: Final = r"-?[1-5]"
 _COMMON_PARTS: Final[Mapping[str, str]] = {
     "FREQ": r"DAILY|WEEKLY|MONTHLY|YEARLY",
-    "INTERVAL": r"[1-9]\d?",
+    "INTERVAL": r"[1-9]\d{0,2}",
     "COUNT": r"[1-9]\d{0,3}",
     "UNTIL": r"[1-9]\d{7}(?:T\d{6}Z?)?",
     "WKST": _DAY,
 }
-_POSITION: Final = r"-?[1-5]"
-_PARTS_BY_FREQUENCY: Final[Mapping[str, Mapping[str, str]]] = {
-    "DAILY": {},
-    "WEEKLY": {"BYDAY": _DAYS},
-    "MONTHLY": {
-        "BYDAY": rf"(?:{_DAYS}|{_POSITION}{_DAY}(?:,{_POSITION}{_DAY}){{0,4}})",
-        "BYMONTHDAY": r"(?:[12]?[1-9]|[123]0|31|-1)(?:,(?:[12]?[1-9]|[123]0|31|-1)){0,9}",
-        "BYSETPOS": _POSITION,
-    },
-    "YEARLY": {},
+_PARTS_IN_MONTH: Final[Mapping[str, str]] = {
+    "BYDAY": rf"{_DAYS}|{_list_of(_POSITION + _DAY, 49)}",
+    "BYMONTHDAY": _list_of(r"[12]?[1-9]|[123]0|31|-1", 32),
+    "BYSETPOS": _list_of(_POSITION, 10),
 }
-_MONTHS_MAX: Final = 11  # every twelfth month may never have a 31st
+_PARTS_BY_FREQUENCY: Final[Mapping[str, Mapping[str, str]]] = {
+    "DAILY": {"BYDAY": _DAYS},
+    "WEEKLY": {"BYDAY": _DAYS},
+    "MONTHLY": _PARTS_IN_MONTH,
+    "YEARLY": {**_PARTS_IN_MONTH, "BYMONTH": _list_of(r"[1-9]|1[0-2]", 12)},
+}
+_DAY_OR_LAST: Final = r"28,29(?:,30(?:,31)?)?"  # with BYSETPOS=-1: that day, or the last of a shorter month
+_OLD_MONTHS_MAX: Final = 11
+_CALENDAR_CYCLE_YEARS: Final = 400
+_PROBE_YEAR: Final = 9200  # begins the last cycle but one before dateutil stops searching
+
+
+class Pattern(NamedTuple):
+    """The days that a rule selects, however it is written. `weekdays` are pairs of a position in the month
+    (0 for all) and a weekday (0 for Monday). `positions` select among the days of a month that the other
+    fields give. Negative numbers count from the end."""
+
+    frequency: str
+    weekdays: frozenset[tuple[int, int]]
+    month_days: frozenset[int]
+    positions: frozenset[int]
+    months: frozenset[int]
 
 
 class ParsedRule(NamedTuple):
@@ -59,7 +82,11 @@ class ParsedRule(NamedTuple):
 
 class Recurrence(NamedTuple):
     """When a series takes place: at `starts`, then by `rule` (which may be empty), and at the `further`
-    times, except on the days or at the times in `without`. All times are local."""
+    times, except on the days or at the times in `without`. All times are local.
+
+    As in all stored series, a COUNT in `rule` does not include a first occurrence that the rule does not
+    select. RFC 5545 and the API include it; `recurrence_input` converts.
+    """
 
     starts: str
     rule: str = ""
@@ -80,54 +107,103 @@ def parse_local_time(text: str) -> datetime | None:
     )
 
 
+def split_rule(text: str) -> dict[str, str]:
+    """The parts of an RRULE by name, not validated."""
+    return {name: value for name, _, value in (part.partition("=") for part in text.split(";") if part)}
+
+
+def join_rule(parts: Mapping[str, str]) -> str:
+    return ";".join(f"{name}={value}" for name, value in parts.items())
+
+
 def parse_rule(text: str, starts: datetime, zone: str) -> ParsedRule | None:
     """Parse an RRULE; None if it is invalid or unsupported. An UNTIL without a time includes that day."""
-    pairs = [part.partition("=") for part in text.strip().upper().removeprefix("RRULE:").split(";")]
-    parts = {name: value for name, _, value in pairs}
-    patterns = {**_COMMON_PARTS, **_PARTS_BY_FREQUENCY.get(parts.get("FREQ", ""), {})}
-    supported = all(
-        name in patterns and re.fullmatch(patterns[name], value, re.ASCII) for name, value in parts.items()
-    )
-    if not supported or "FREQ" not in parts or len(parts) < len(pairs) or {"COUNT", "UNTIL"} <= parts.keys():
-        return None
-    monthly = parts["FREQ"] == "MONTHLY"
-    if monthly and int(parts.get("INTERVAL", "1")) > _MONTHS_MAX:
-        return None
-    if "BYSETPOS" in parts and ("BYMONTHDAY" in parts or not re.fullmatch(_DAYS, parts.get("BYDAY", ""))):
-        return None
-    if "BYMONTHDAY" in parts and "BYDAY" in parts and not _days_can_coincide(parts, starts):
+    parts = split_rule(text)
+    if join_rule(parts) != text or not _is_supported(parts):
         return None
     try:
-        until = _local_until(parts["UNTIL"], zone) if "UNTIL" in parts else ""
+        until = {"UNTIL": f"{local_until(parts['UNTIL'], zone):%Y%m%dT%H%M%S}"} if "UNTIL" in parts else {}
     except (ValueError, OverflowError):
         return None
-    local_parts = parts | ({"UNTIL": until} if until else {})
-    return ParsedRule(
-        parts, rrulestr(";".join(f"{name}={value}" for name, value in local_parts.items()), dtstart=starts)
+    endless = join_rule({name: value for name, value in parts.items() if name not in ENDS})
+    if not _ever_applies(endless, starts):
+        return None
+    return ParsedRule(parts, rrulestr(join_rule(parts | until), dtstart=starts))
+
+
+def _is_supported(parts: Mapping[str, str]) -> bool:
+    patterns = {**_COMMON_PARTS, **_PARTS_BY_FREQUENCY.get(parts.get("FREQ", ""), {})}
+    if "FREQ" not in parts or parts.keys() >= set(ENDS):
+        return False
+    if not all(
+        name in patterns and re.fullmatch(patterns[name], value, re.ASCII) for name, value in parts.items()
+    ):
+        return False
+    if parts["FREQ"] == "DAILY":
+        return "BYDAY" not in parts or parts.get("INTERVAL", "1") == "1"
+    if parts["FREQ"] == "YEARLY" and "BYMONTH" not in parts:
+        return not parts.keys() & _PARTS_IN_MONTH.keys()
+    return "BYSETPOS" not in parts or _are_positions_supported(parts)
+
+
+def _are_positions_supported(parts: Mapping[str, str]) -> bool:
+    if "," in parts.get("BYMONTH", ""):  # they would count through the year
+        return False
+    if "BYMONTHDAY" not in parts:
+        return bool(re.fullmatch(_DAYS, parts.get("BYDAY", "")))
+    is_last = parts["BYSETPOS"] == "-1" and "BYDAY" not in parts
+    return is_last and bool(re.fullmatch(_DAY_OR_LAST, parts["BYMONTHDAY"]))
+
+
+def is_known_to_old_releases(rule: str) -> bool:
+    """Whether release 0.7.0 can expand a valid rule. It would take another one for no rule at all."""
+    parts = split_rule(rule)
+    selectors = {name: value for name, value in parts.items() if name.startswith("BY")}
+    if parts.get("FREQ") != "MONTHLY":
+        return len(parts.get("INTERVAL", "")) <= len("99") and (not selectors or parts["FREQ"] == "WEEKLY")
+    most = {"BYDAY": 5 if re.search(r"\d", parts.get("BYDAY", "")) else 7, "BYMONTHDAY": 10, "BYSETPOS": 1}
+    return (
+        int(parts.get("INTERVAL", "1")) <= _OLD_MONTHS_MAX
+        and not selectors.keys() >= {"BYMONTHDAY", "BYSETPOS"}
+        and all(value.count(",") < most[name] for name, value in selectors.items())
     )
 
 
-def _days_can_coincide(parts: Mapping[str, str], starts: datetime) -> bool:
-    """Whether a day of BYMONTHDAY is ever one of BYDAY: the 31st is never a first Monday."""
-    positions = {int(weekday[:-2] or 0) for weekday in parts["BYDAY"].split(",")}
-    months = {(starts.month - 1 + step * int(parts.get("INTERVAL", "1"))) % 12 + 1 for step in range(12)}
-    lengths = {monthrange(year, month)[1] for year in (2027, 2028) for month in months}
-    return any(
-        day <= length and positions & {0, (day + 6) // 7, -((length - day) // 7) - 1}
-        for length in lengths
-        for day in (length if text == "-1" else int(text) for text in parts["BYMONTHDAY"].split(","))
+@lru_cache(maxsize=256)
+def _ever_applies(endless_rule: str, starts: datetime) -> bool:
+    """Whether a rule selects any day: the 31st is never a first Monday. dateutil would search until the year
+    9999, so the search begins in a late year with the same calendar."""
+    late = starts.replace(year=_PROBE_YEAR + starts.year % _CALENDAR_CYCLE_YEARS)
+    return next(iter(rrulestr(endless_rule, dtstart=late)), None) is not None
+
+
+def pattern_of(parts: Mapping[str, str], starts: datetime) -> Pattern:
+    """The pattern of a valid rule. What the rule leaves open is as in the first occurrence."""
+    month_days, positions, months = (
+        frozenset(int(number) for number in parts.get(name, "").split(",") if number)
+        for name in ("BYMONTHDAY", "BYSETPOS", "BYMONTH")
     )
+    weekdays = {
+        (int(day[:-2] or 0), DAYS.index(day[-2:])) for day in parts.get("BYDAY", "").split(",") if day
+    }
+    frequency = "WEEKLY" if parts["FREQ"] == "DAILY" and weekdays else parts["FREQ"]
+    if positions and len(weekdays) == 1:
+        weekdays, positions = {(position, day) for position in positions for _, day in weekdays}, frozenset()
+    if frequency == "WEEKLY":
+        weekdays = weekdays or {(0, starts.weekday())}
+    elif frequency != "DAILY" and not weekdays:
+        month_days = month_days or frozenset({starts.day})
+    if frequency == "YEARLY":
+        months = months or frozenset({starts.month})
+    return Pattern(frequency, frozenset(weekdays), month_days, positions, months)
 
 
-def _local_until(text: str, zone: str) -> str:
+def local_until(text: str, zone: str) -> datetime:
     """Convert the value of UNTIL to a local time."""
-    day = datetime.strptime(text[:8], "%Y%m%d")  # noqa: DTZ007 - it is local
-    if len(text) == len("20270630"):
-        return f"{datetime.combine(day, time(23, 59)):%Y%m%dT%H%M%S}"
-    until = datetime.strptime(text.rstrip("Z"), "%Y%m%dT%H%M%S")  # noqa: DTZ007 - likewise
-    if text.endswith("Z"):
-        until = until.replace(tzinfo=UTC).astimezone(ZoneInfo(zone)).replace(tzinfo=None)
-    return f"{until:%Y%m%dT%H%M%S}"
+    until = datetime.fromisoformat(text)
+    if "T" not in text:
+        return datetime.combine(until, time(23, 59))
+    return until if until.tzinfo is None else until.astimezone(ZoneInfo(zone)).replace(tzinfo=None)
 
 
 def validate_recurrence(calendar: Recurrence, zone: str) -> Iterator[FieldFault]:
@@ -146,16 +222,23 @@ def validate_recurrence(calendar: Recurrence, zone: str) -> Iterator[FieldFault]
     if calendar.rule and rule is None:
         yield FieldFault("/rule", "no_rule")
     for name, times in (("dates", calendar.further), ("without", calendar.without)):
+        if len(times) > limits.SERIES_DATES_MAX:
+            yield FieldFault(f"/{name}", "many_dates", {"most": limits.SERIES_DATES_MAX})
         for index, text in enumerate(times):
-            if parse_local_time(text) is None and (name == "dates" or _parse_day(text) is None):
+            if parse_local_time(text) is None and (name == "dates" or parse_day(text) is None):
                 yield FieldFault(f"/{name}/{index}", "no_local_time", {"given": text})
     if rule is not None and rule.ends:
-        most = limits.SERIES_DATES_MAX
-        dates = list(islice(rule.dates, most + 1))
-        if len(dates) + len(calendar.further) > most:
-            yield FieldFault("/rule", "many_dates", {"most": most})
-        elif dates and dates[-1].year > limits.SERIES_YEAR_MAX:
+        yield from _validate_length(rule, len(calendar.further))
+
+
+def _validate_length(rule: ParsedRule, further_count: int) -> Iterator[FieldFault]:
+    for count, start in enumerate(rule.dates, further_count + 1):
+        if count > limits.SERIES_DATES_MAX:
+            yield FieldFault("/rule", "many_dates", {"most": limits.SERIES_DATES_MAX})
+            return
+        if start.year > limits.SERIES_YEAR_MAX:
             yield _too_late("/rule")
+            return
 
 
 def _too_late(field: str) -> FieldFault:
@@ -182,6 +265,16 @@ def is_finite(calendar: Recurrence, zone: str) -> bool:
     return rule is None or rule.ends
 
 
+def truncate_recurrence(calendar: Recurrence, at: str, zone: str) -> Recurrence:
+    """The recurrence without this time and all later ones. A rule that ends earlier keeps its end."""
+    last = datetime.fromisoformat(at) - timedelta(minutes=1)
+    rule = parse_rule(calendar.rule, datetime.fromisoformat(calendar.starts), zone)
+    if rule is not None and rule.dates.after(last) is not None:
+        parts = {name: value for name, value in rule.parts.items() if name not in ENDS}
+        calendar = calendar._replace(rule=join_rule(parts | {"UNTIL": f"{last:%Y%m%dT%H%M%S}"}))
+    return calendar._replace(further=tuple(start for start in calendar.further if start < at))
+
+
 def is_excluded(at: datetime, without: Iterable[str]) -> bool:
     """Whether this time, or its whole day, is an exception."""
     return f"{at:%Y-%m-%d}" in without or f"{at:{LOCAL_TIME_FORMAT}}" in without
@@ -195,7 +288,7 @@ def _between(rule: rrule, after: datetime, upto: datetime | None) -> Iterator[da
             yield start
 
 
-def _parse_day(text: str) -> date | None:
+def parse_day(text: str) -> date | None:
     try:
         return date.fromisoformat(text)
     except ValueError:

@@ -4,67 +4,169 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import Final
+from typing import Any, Final
 
-from veltrix.series.recurrence import Recurrence, shift_local_time
+from veltrix.series.recurrence import (
+    DAYS,
+    SHORTEST_MONTH_DAYS,
+    Pattern,
+    Recurrence,
+    join_rule,
+    pattern_of,
+    shift_local_time,
+    split_rule,
+)
 from veltrix.texts import texts
 
-DAYS: Final = ("MO", "TU", "WE", "TH", "FR", "SA", "SU")
-_WORKDAYS: Final = ",".join(DAYS[:5])
+_KINDS_OF_DAYS: Final[Mapping[tuple[int, ...], str]] = {
+    (0, 1, 2, 3, 4): "workday",
+    (5, 6): "weekend_day",
+    (0, 1, 2, 3, 4, 5, 6): "day",
+}
+_LEAP_DAY: Final = (2, 29)
 
 
 def describe_recurrence(calendar: Recurrence, language: str) -> str:
-    """Describe the days on which a series takes place, without the time of day."""
-    words = texts(language, "series")
+    """Describe the days on which a series takes place, without the time of day and without its end."""
+    wording = _Wording(language)
     if not calendar.rule:
-        return str(words["single"])
-    parts = dict(part.split("=") for part in calendar.rule.split(";"))
-    starts, count = datetime.fromisoformat(calendar.starts), int(parts.get("INTERVAL", "1"))
-    days, set_position, day = parts.get("BYDAY", ""), parts.get("BYSETPOS", ""), parts.get("BYMONTHDAY", "")
-    text_key, values = "months", dict[str, object]()
-    frequency = parts["FREQ"]
-    if frequency in ("DAILY", "YEARLY"):
-        text_key = "days" if frequency == "DAILY" else "years"
-    elif frequency == "WEEKLY":
-        text_key, values["days"] = (
-            "weeks",
-            _format_weekdays((days or DAYS[starts.weekday()]).split(","), language),
-        )
-    elif (days, set_position) == (_WORKDAYS, "-1"):
-        text_key = "workday"
-    elif days and not day and "," not in days:
-        text_key, values["days"] = "month_week", _format_weekdays([days[-2:]], language)
-        week_number = int(set_position or days[:-2] or "0")
-        values["place"] = words["places" if count == 1 else "places_inside"][
-            week_number - 1 if week_number > 0 else -1
+        return wording.text("single")
+    parts = split_rule(calendar.rule)
+    pattern = pattern_of(parts, datetime.fromisoformat(calendar.starts))
+    interval = int(parts.get("INTERVAL", "1"))
+    if pattern.frequency == "DAILY":
+        return wording.text("days", count=interval)
+    if pattern.frequency == "WEEKLY":
+        return wording.weekly(pattern, interval, DAYS.index(parts.get("WKST", "MO")))
+    text = (wording.monthly if pattern.frequency == "MONTHLY" else wording.yearly)(pattern, interval)
+    return text[0].upper() + text[1:]
+
+
+def name_position(position: int, language: str) -> str:
+    """The word for a position in the month, such as “third” or “last”."""
+    return str(texts(language, "series")["positions" if position > 0 else "from_end"][abs(position) - 1])
+
+
+class _Wording:
+    def __init__(self, language: str) -> None:
+        self._language = language
+        self._words = texts(language, "series")
+        self._formats = texts(language, "formats")
+
+    def text(self, key: str, **values: Any) -> str:
+        return str(self._words[key].format(**values))
+
+    def weekly(self, pattern: Pattern, interval: int, week_start: int = 0) -> str:
+        days = _weekdays(pattern)
+        if interval > 1:  # their order tells which days are in the same week
+            names = self._names(sorted(days, key=lambda day: (day - week_start) % len(DAYS)))
+            listed = self._join([self.text("weekday", day=name) for name in names])
+            return self.text("weeks", count=interval, days=listed)
+        if _KINDS_OF_DAYS.get(days) == "day":
+            return self.text("days", count=1)
+        if _KINDS_OF_DAYS.get(days) == "workday":
+            return self.text("workdays")
+        return self.text("weekly", days=self._join(self._names(days)))
+
+    def monthly(self, pattern: Pattern, interval: int) -> str:
+        if interval == 1 and pattern.month_days == {-1} and not pattern.weekdays:
+            return self.text("monthly_day", days=self._nth([-1], self.text("day")))
+        if interval == 1 and not pattern.month_days:
+            if not _has_positions(pattern):
+                return self.weekly(pattern, 1)
+            is_kind = pattern.positions and _weekdays(pattern) in _KINDS_OF_DAYS
+            return self.text("monthly_day" if is_kind else "monthly_weekday", days=self._nth_days(pattern))
+        text = self.text("within", period=self.text("months", count=interval), days=self._on_days(pattern))
+        is_skipped = len(pattern.month_days) == 1 and max(pattern.month_days) > SHORTEST_MONTH_DAYS
+        return self.text("long_months", rule=text) if is_skipped and not pattern.weekdays else text
+
+    def yearly(self, pattern: Pattern, interval: int) -> str:
+        period = self.text("years", count=interval)
+        months = [self._formats["months"][month - 1] for month in sorted(pattern.months)]
+        day = max(pattern.month_days, default=0)
+        if len(months) == len(pattern.month_days) == 1 and day > 0 and not pattern.weekdays:
+            date = self._formats["day"].format(day=self._number(day), month=months[0])
+            text = self.text("within", period=period, days=self.text("on_date", date=date))
+            return self.text("leap_years", rule=text) if (*pattern.months, day) == _LEAP_DAY else text
+        period = self.text("in_months", period=period, months=self._join(months))
+        return self.text("within", period=period, days=self._on_days(pattern))
+
+    def _on_days(self, pattern: Pattern) -> str:
+        """The days within a month, with their preposition."""
+        names = self._names(_weekdays(pattern))
+        if not pattern.month_days:
+            if _has_positions(pattern):
+                return self.text("on_nth", days=self._nth_days(pattern))
+            return self.text("on_every", days=self._join(names))
+        if pattern.positions:
+            return self.text("day_or_last", day=max(pattern.month_days))
+        numbers = [self.text("number", day=self._number(day)) for day in sorted(pattern.month_days - {-1})]
+        phrases = [self.text("on_numbers", count=len(numbers), days=self._join(numbers))] if numbers else []
+        if -1 in pattern.month_days:
+            phrases.append(self.text("on_nth", days=self._nth([-1], self.text("day"))))
+        days = self._join(phrases)
+        if not names:
+            return days
+        if _has_positions(pattern):
+            return self.text("if_nth", days=days, weekdays=self._nth_days(pattern, "or"))
+        return self.text("if_weekday", days=days, weekdays=self._join(names, "or"))
+
+    def _nth_days(self, pattern: Pattern, conjunction: str = "and") -> str:
+        """Such as “first and third Tuesday” or “last working day”."""
+        days = _weekdays(pattern)
+        if pattern.positions:
+            kind = _KINDS_OF_DAYS.get(days)
+            return self._nth(
+                pattern.positions, self.text(kind) if kind else self._join(self._names(days), "or")
+            )
+        phrases = [
+            self._nth([position for position, other in pattern.weekdays if other == day], name, conjunction)
+            for day, name in zip(days, self._names(days), strict=True)
         ]
-        text_key = "months" if not week_number or week_number < -1 else text_key
-    elif not days and "," not in day:
-        text_key, values["day"] = "last_day" if day == "-1" else "month_day", day or starts.day
-    return str(words[text_key].format(count=count, **values))
+        return self._join(phrases, conjunction)
+
+    def _nth(self, positions: Collection[int], day: str, conjunction: str = "and") -> str:
+        ordered = sorted(positions, key=lambda position: (position < 0, position))
+        names = [name_position(position, self._language) for position in ordered]
+        return self.text("nth", positions=self._join(names, conjunction), day=day)
+
+    def _number(self, day: int) -> str:
+        return str(self._formats["first_day"] if day == 1 else day)
+
+    def _names(self, weekdays: Iterable[int]) -> list[str]:
+        return [self._formats["weekdays"][day] for day in weekdays]
+
+    def _join(self, items: Sequence[str], conjunction: str = "and") -> str:
+        if len(items) == 1:
+            return items[0]
+        return self.text(conjunction, first=", ".join(items[:-1]), last=items[-1])
+
+
+def _weekdays(pattern: Pattern) -> tuple[int, ...]:
+    return tuple(sorted({day for _, day in pattern.weekdays}))
+
+
+def _has_positions(pattern: Pattern) -> bool:
+    return bool(pattern.positions) or any(position for position, _ in pattern.weekdays)
 
 
 def shift_recurrence(calendar: Recurrence, occurrences: Iterable[tuple[str, str]]) -> Recurrence:
     """Shift a recurrence by the offset by which most occurrences were moved, so that its description is true.
-    Each occurrence is a pair of planned and actual start. A monthly rule is dropped if the day changes."""
+    Each occurrence is a pair of planned and actual start. A rule about days of the month is dropped if the
+    day changes."""
     offsets = Counter(
         datetime.fromisoformat(starts) - datetime.fromisoformat(at) for at, starts in occurrences
     )
     starts = shift_local_time(calendar.starts, max(offsets, key=offsets.__getitem__, default=timedelta()))
     days = (datetime.fromisoformat(starts).date() - datetime.fromisoformat(calendar.starts).date()).days
-    if days and "MONTHLY" in calendar.rule:
+    if not days or not calendar.rule:
+        return Recurrence(starts, calendar.rule)
+    if "MONTH" in calendar.rule:
         return Recurrence(starts)
+    rule = join_rule({"WKST": "MO"} | split_rule(calendar.rule))
     weekday = rf"\b(?:{'|'.join(DAYS)})\b"
     return Recurrence(
-        starts, re.sub(weekday, lambda day: DAYS[(DAYS.index(day[0]) + days) % len(DAYS)], calendar.rule)
+        starts, re.sub(weekday, lambda day: DAYS[(DAYS.index(day[0]) + days) % len(DAYS)], rule)
     )
-
-
-def _format_weekdays(days: Sequence[str], language: str) -> str:
-    names = [texts(language, "formats")["weekdays"][DAYS.index(day)] for day in days]
-    if len(names) == 1:
-        return str(names[0])
-    pattern: str = texts(language, "series")["and"]
-    return pattern.format(first=", ".join(names[:-1]), last=names[-1])

@@ -18,10 +18,11 @@ from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.series.occupancy import is_underbooked, occupancy_of
 from veltrix.series.occurrence_generator import active_occurrences, template_title
 from veltrix.series.records import Occurrence, Series, Warn, spec_fingerprint
-from veltrix.series.recurrence import LOCAL_TIME_FORMAT, Recurrence, parse_local_time
+from veltrix.series.recurrence import Recurrence
+from veltrix.series.recurrence_input import Moves, read_recurrence, written_rule
 
 LocalTime = Annotated[str, Meta(max_length=40, examples=["2031-03-18T19:00"])]
-_Day = Annotated[str, Meta(max_length=40, examples=["2031-04-15"])]
+_Day = Annotated[str, Meta(max_length=limits.SERIES_RULE_MAX_CHARS, examples=["2031-04-15"])]
 _Times = Annotated[list[LocalTime], Meta(max_length=limits.SERIES_DATES_MAX)]
 _Rule = Annotated[str, Meta(max_length=limits.SERIES_RULE_MAX_CHARS, examples=["FREQ=WEEKLY;COUNT=10"])]
 _Hours = Annotated[int, Meta(ge=0, le=limits.RETURNING_UNTIL_MAX_H)]
@@ -141,7 +142,7 @@ def series_out(record: Record[Series], base_url: str, now_ms: int) -> SeriesOut:
         title=msgspec.convert(template_title(series.template), TextOut),
         time_zone=series.zone,
         starts_at=series.calendar.starts,
-        rule=series.calendar.rule,
+        rule=written_rule(series.calendar, series.zone),
         dates=list(series.calendar.further),
         without=list(series.calendar.without),
         moved_minutes=series.moved_by // timedelta(minutes=1),
@@ -158,22 +159,23 @@ def series_out(record: Record[Series], base_url: str, now_ms: int) -> SeriesOut:
     )
 
 
-def recurrence_from_body(starts: str, body: SeriesSettings | SeriesIn) -> Recurrence:
-    """Build the recurrence of a request. Unparsable times are kept unchanged, so that validation reports
-    them."""
-    return Recurrence(
-        starts,
-        body.rule.strip().upper().removeprefix("RRULE:"),
-        tuple(dict.fromkeys(_normalize_time(text) for text in body.dates)),
-        tuple(dict.fromkeys(_normalize_time(text) for text in body.without)),
-    )
+def new_recurrence(starts: str, zone: str, body: SeriesIn) -> Recurrence:
+    """The recurrence of a new series, not validated."""
+    return read_recurrence(Recurrence(starts, body.rule, tuple(body.dates), tuple(body.without)), zone)
+
+
+def changed_recurrence(series: Series, body: SeriesSettings) -> Recurrence:
+    """The recurrence of a series after a change, not validated."""
+    written = Recurrence(series.calendar.starts, body.rule, tuple(body.dates), tuple(body.without))
+    moves = Moves({occurrence.at: occurrence.starts for occurrence in series.dates}, series.moved_by)
+    return read_recurrence(written, series.zone, moves, frozenset(series.calendar.without))
 
 
 def settings_of(series: Series) -> dict[str, Any]:
     """The current settings as a request body, to which a merge patch is applied."""
     calendar = series.calendar
     return {
-        "rule": calendar.rule,
+        "rule": written_rule(calendar, series.zone),
         "dates": list(calendar.further),
         "without": list(calendar.without),
         "open": series.open,
@@ -225,8 +227,3 @@ def occurrence_out(
 def is_manually_edited(occurrence: Occurrence, view: EventView) -> bool:
     """Whether the occurrence's event was edited since the series last wrote it."""
     return bool(occurrence.made) and occurrence.made != spec_fingerprint(view.event.spec)
-
-
-def _normalize_time(text: str) -> str:
-    parsed = parse_local_time(text)
-    return text.strip() if parsed is None else f"{parsed:{LOCAL_TIME_FORMAT}}"

@@ -8,7 +8,6 @@ gets one mail about all their occurrences.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping, Sequence
 from dataclasses import fields as fields_of
 from dataclasses import replace
@@ -49,7 +48,7 @@ from veltrix.series.occurrence_generator import (
     upcoming_occurrences,
 )
 from veltrix.series.records import Occurrence, Series, spec_fingerprint
-from veltrix.series.recurrence import Recurrence
+from veltrix.series.recurrence import truncate_recurrence
 from veltrix.series.schemas import is_manually_edited
 from veltrix.web.links import Links
 from veltrix.web.problems import FieldFault, Problem, invalid_body
@@ -344,7 +343,7 @@ class SeriesUpdates:
         def change(current: Series) -> Series:
             if params.what is What.CANCEL:
                 return msgspec.structs.replace(
-                    current, calendar=_truncate_recurrence(current.calendar, occurrence.at)
+                    current, calendar=truncate_recurrence(current.calendar, occurrence.at, current.zone)
                 )
             offset = datetime.fromisoformat(current.model) - datetime.fromisoformat(occurrence.at)
             template = current.template | shifted_fields(editable_fields(view.event), params.fields, offset)
@@ -523,16 +522,6 @@ def _cancelled_by_series(view: EventView) -> bool:
     series = view.event.spec.series
     by_series = series is not None and series.told in (Told.CANCELLATION, Told.REFUNDS)
     return by_series and view.event.status is EventStatus.CANCELLED
-
-
-def _truncate_recurrence(calendar: Recurrence, at: str) -> Recurrence:
-    """The recurrence without this time and all later ones."""
-    last = datetime.fromisoformat(at) - timedelta(minutes=1)
-    rule = re.sub(r";(?:COUNT|UNTIL)=\w+", "", calendar.rule)
-    until = f";UNTIL={last:%Y%m%dT%H%M%S}" if rule else ""
-    return calendar._replace(
-        rule=rule + until, further=tuple(start for start in calendar.further if start < at)
-    )
 
 
 def _cancellation_kind(params: SeriesUpdateParams) -> Told:

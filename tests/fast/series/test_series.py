@@ -282,12 +282,12 @@ async def test_what_is_wrong_is_named(body, field):
             ["Last Saturday of each month", "Jeden letzten Samstag im Monat"],
         ),
         ("FREQ=MONTHLY", ["Every month on day 18", "Jeden Monat am 18."]),
-        ("FREQ=MONTHLY;BYDAY=MO,WE", ["Every month", "Jeden Monat"]),
+        ("FREQ=MONTHLY;BYDAY=MO,WE", ["Every Monday and Wednesday", "Jeden Montag und Mittwoch"]),
         ("", ["On several dates", "An mehreren Terminen"]),
     ],
 )
 def test_a_calendar_is_said_in_words(rule, said):
-    """What has no short name is only said to repeat."""
+    """In the reader's language."""
     calendar = Recurrence("2031-03-18T19:00", rule)
     assert [describe_recurrence(calendar, language) for language in ("en", "de")] == said
 

@@ -1,8 +1,13 @@
-"""The form that says when a series takes place: how it repeats, until when, and a box for each date."""
+"""The form that says when a series takes place: how it repeats, until when, and a checkbox for each
+occurrence. Saving it changes only what the organizer changed.
+
+Rules are written as in the API here, where COUNT includes the first occurrence.
+"""
 
 from __future__ import annotations
 
 import re
+from calendar import monthrange
 from collections.abc import Mapping
 from contextlib import suppress
 from datetime import datetime, timedelta
@@ -11,137 +16,181 @@ from typing import Any, Final, NamedTuple
 from veltrix.console.common.pages import Fields
 from veltrix.domain import limits
 from veltrix.series.recurrence import (
+    DAYS,
+    ENDS,
     LOCAL_TIME_FORMAT,
+    SHORTEST_MONTH_DAYS,
     Recurrence,
     expand_recurrence,
+    is_excluded,
+    join_rule,
+    local_until,
     parse_local_time,
-    parse_rule,
+    pattern_of,
+    split_rule,
     validate_recurrence,
 )
-from veltrix.series.recurrence_text import DAYS
+from veltrix.series.recurrence_input import read_recurrence
+from veltrix.series.recurrence_text import describe_recurrence, name_position
 
 _BOX: Final = "on."
 _KEPT: Final = "kept"
-_WEEKLY: Final = "FREQ=WEEKLY"
-_NTH: Final = 7
-_LAST_WEEK: Final = 5
+_POSITIONS: Final = (1, 2, 3, 4, 5, -2, -1)
+_WORKDAYS: Final = ",".join(DAYS[:5])
+_LONGEST_MONTH_DAYS: Final = 31
+_FEBRUARY: Final = 2
 
 
 class Planned(NamedTuple):
-    """What a form says: the fields of the API, all dates to come, and the texts of what is wrong."""
+    """What a form says: the fields of the API, the upcoming occurrences with whether they take place, and
+    error messages."""
 
     body: dict[str, Any]
     dates: list[tuple[str, bool]]
     faults: list[str]
 
 
+def _choices(fields: Fields, starts: datetime) -> dict[str, str]:
+    """The rule of each choice for a series with this first occurrence, without interval and end."""
+    weekday, nth = DAYS[starts.weekday()], (starts.day - 1) // len(DAYS) + 1
+    days_left = monthrange(starts.year, starts.month)[1] - starts.day
+    is_fifth, is_last = starts.day > SHORTEST_MONTH_DAYS, days_left < len(DAYS)
+    own = f"{-1 if is_fifth else nth}{weekday}"
+    weekdays = [day for day in DAYS if fields.get(f"day.{day}")] or [weekday]
+    positions = [str(position) for position in _POSITIONS if fields.get(f"position.{position}")]
+    nth_weekdays = ",".join(position + day for position in positions or [str(nth)] for day in weekdays)
+    set_positions = ",".join(positions) or "1"
+    numbers = re.findall(r"(?<!\d)-1\b|\d+", fields.get("day_numbers", "")) or [str(starts.day)]
+    month_end = ",".join(map(str, range(SHORTEST_MONTH_DAYS, starts.day + 1)))
+    monthly, yearly = "FREQ=MONTHLY", f"FREQ=YEARLY;BYMONTH={starts.month}"
+    rules = {
+        "day": "FREQ=DAILY",
+        "workdays": f"FREQ=WEEKLY;BYDAY={_WORKDAYS}",
+        "week": f"FREQ=WEEKLY;BYDAY={','.join(weekdays)}",
+        "month_day": monthly,
+        "month_day_or_last": is_fifth
+        and starts.day < _LONGEST_MONTH_DAYS
+        and f"{monthly};BYMONTHDAY={month_end};BYSETPOS=-1",
+        "month_week": f"{monthly};BYDAY={own}",
+        "month_last_week": is_last and not is_fifth and f"{monthly};BYDAY=-1{weekday}",
+        "month_two_weeks": not is_fifth and f"{monthly};BYDAY={2 - nth % 2}{weekday},{4 - nth % 2}{weekday}",
+        "month_last_day": f"{monthly};BYMONTHDAY=-1",
+        "month_last_workday": f"{monthly};BYDAY={_WORKDAYS};BYSETPOS=-1",
+        "month_weeks": f"{monthly};BYDAY={nth_weekdays}",
+        "month_workdays": f"{monthly};BYDAY={_WORKDAYS};BYSETPOS={set_positions}",
+        "month_weekend_days": f"{monthly};BYDAY=SA,SU;BYSETPOS={set_positions}",
+        "month_days": f"{monthly};BYMONTHDAY={','.join(dict.fromkeys(numbers))}",
+        "year": "FREQ=YEARLY",
+        "year_last_day": starts.month == _FEBRUARY and not days_left and f"{yearly};BYMONTHDAY=-1",
+        "year_week": f"{yearly};BYDAY={own}",
+        "year_last_week": is_last and not is_fifth and f"{yearly};BYDAY=-1{weekday}",
+    }
+    return {name: rule for name, rule in rules.items() if rule}
+
+
+def choice_labels(calendar: Recurrence, zone: str, words: Mapping[str, str], language: str) -> dict[str, str]:
+    """The choices of how a series repeats. A rule that none of them gives is the first."""
+    is_kept = fields_of(calendar, zone)["repeat"] == _KEPT
+    labels = {_KEPT: describe_recurrence(calendar, language)} if is_kept else {}
+    for name, rule in _choices({}, datetime.fromisoformat(calendar.starts)).items():
+        labels[name] = words.get(name) or describe_recurrence(Recurrence(calendar.starts, rule), language)
+    return labels | {"none": words["none"]}
+
+
+def position_labels(language: str) -> dict[str, str]:
+    """The checkboxes for positions in the month, by field name."""
+    return {f"position.{position}": name_position(position, language) for position in _POSITIONS}
+
+
 def fields_of(calendar: Recurrence, zone: str) -> Fields:
-    """The form for a calendar. A rule that it cannot show is kept as it is."""
-    starts = datetime.fromisoformat(calendar.starts)
-    rule = parse_rule(calendar.rule, starts, zone) if calendar.rule else None
-    parts = {} if rule is None else dict(rule.parts)
-    fields = {"rule": calendar.rule, "every": parts.get("INTERVAL", "1"), "repeat": "none"}
+    """The form for a recurrence."""
+    starts, parts = datetime.fromisoformat(calendar.starts), split_rule(calendar.rule)
+    fields = {"repeat": "none", "every": parts.get("INTERVAL", "1"), "end": "never"}
     if "COUNT" in parts:
         fields |= {"end": "count", "count": parts["COUNT"]}
     elif "UNTIL" in parts:
-        until = parts["UNTIL"]
-        fields |= {"end": "until", "until": f"{until[:4]}-{until[4:6]}-{until[6:8]}"}
-    else:
-        fields["end"] = "never"
-    for day in parts.get("BYDAY", DAYS[starts.weekday()]).split(","):
-        fields[f"day.{day[-2:]}"] = "1"
-    for repeat in ("day", "week", "month_day", "month_week"):
-        if rule is not None and rule_of(fields | {"repeat": repeat}, starts) == _plain(calendar.rule, starts):
-            return fields | {"repeat": repeat}
-    return fields | {"repeat": _KEPT if calendar.rule else "none"}
+        until = local_until(parts["UNTIL"], zone)
+        last_day = until.date() - timedelta(days=until.time() < starts.time())
+        fields |= {"end": "until", "until": last_day.isoformat()}
+    if not parts:
+        return fields | {f"day.{DAYS[starts.weekday()]}": "1"}
+    pattern = pattern_of(parts, starts)
+    for position, day in pattern.weekdays or [(0, starts.weekday())]:
+        fields[f"day.{DAYS[day]}"] = "1"
+        fields |= {f"position.{number}": "1" for number in (position, *pattern.positions) if number}
+    if "BYMONTHDAY" in parts and not pattern.positions:
+        fields["day_numbers"] = parts["BYMONTHDAY"].replace(",", ", ")
+    choices = _choices(fields, starts).items()
+    same = (name for name, rule in choices if pattern_of(split_rule(rule), starts) == pattern)
+    return fields | {"repeat": next(same, _KEPT)}
 
 
-def rule_of(fields: Fields, starts: datetime) -> str:
-    """The rule that a form means; empty if only single dates are listed."""
-    repeat = fields.get("repeat", "")
-    if repeat == _KEPT:
-        return _ending(fields.get("rule", ""), fields)
-    nth = -1 if starts.day > _NTH * 4 else (starts.day - 1) // _NTH + 1
-    chosen = [day for day in DAYS if fields.get(f"day.{day}")] or [DAYS[starts.weekday()]]
-    forms = {
-        "day": "FREQ=DAILY",
-        "week": f"FREQ=WEEKLY;BYDAY={','.join(chosen)}",
-        "month_day": "FREQ=MONTHLY",
-        "month_week": f"FREQ=MONTHLY;BYDAY={nth}{DAYS[starts.weekday()]}",
-    }
-    rule, every = forms.get(repeat, ""), fields.get("every", "").strip()
-    if not rule:
+def rule_of(fields: Fields, calendar: Recurrence, zone: str) -> str:
+    """The rule that a form means; empty if it only lists single dates. Of the rule of `calendar`, the days,
+    the interval and the end each stay as they are written unless the form changes them."""
+    starts, shown = datetime.fromisoformat(calendar.starts), fields_of(calendar, zone)
+    parts, repeat = split_rule(calendar.rule), fields.get("repeat", "")
+    chosen = _choices(fields, starts).get(repeat)
+    if not chosen and (repeat != _KEPT or not parts):
         return ""
-    if every not in ("", "1"):
-        rule += f";INTERVAL={every}"
-    return rule + _end_of(fields)
+    if chosen and chosen != _choices(shown, starts).get(shown["repeat"]):
+        parts = split_rule(chosen) | {
+            name: parts[name] for name in parts if not name.startswith(("FREQ", "BY"))
+        }
+    every = fields.get("every", shown["every"]).strip() or "1"
+    if every != shown["every"]:
+        parts["INTERVAL"] = every
+        if parts["FREQ"] == "DAILY" and "BYDAY" in parts:  # the form shows it as weekly
+            parts["FREQ"] = "WEEKLY"
+    if "end" in fields and _end_of(fields) != _end_of(shown):
+        parts = {name: value for name, value in parts.items() if name not in ENDS} | _end_of(fields)
+    return join_rule(parts)
 
 
-def _end_of(fields: Fields) -> str:
-    """The part of a rule that says until when, as a form has it; empty without an end."""
-    if fields.get("end") == "count":
-        return f";COUNT={fields.get('count', '').strip()}"
-    if fields.get("end") == "until":
-        return f";UNTIL={fields.get('until', '').replace('-', '')}"
-    return ""
-
-
-def _ending(rule: str, fields: Fields) -> str:
-    """A rule that is kept, as often and with the end that the form says. What is the same stays as it is."""
-    if "end" not in fields:
-        return rule
-    interval = re.search(r";INTERVAL=(\d+)", rule)
-    every = fields.get("every", "").strip() or "1"
-    if every != (interval[1] if interval else "1"):
-        rule = re.sub(r";INTERVAL=\d+", "", rule) + f";INTERVAL={every}"
-    end = re.search(r";(?:COUNT=\d+|UNTIL=\d{8})", rule)
-    if _end_of(fields) != (end[0] if end else ""):
-        rule = re.sub(r";(?:COUNT|UNTIL)=\w*", "", rule) + _end_of(fields)
-    return rule
+def _end_of(fields: Fields) -> dict[str, str]:
+    if fields["end"] == "count":
+        return {"COUNT": fields.get("count", "").strip()}
+    if fields["end"] == "until":
+        return {"UNTIL": fields.get("until", "").strip().replace("-", "")}
+    return {}
 
 
 def planned(
     fields: Fields, calendar: Recurrence, zone: str, now: datetime, words: Mapping[str, str], moved: timedelta
 ) -> Planned:
-    """What a form says about a series that takes place as `calendar` says now. `now` is local. New dates
-    begin later than it says by `moved`, so one that is added is planned that much earlier."""
-    starts = datetime.fromisoformat(calendar.starts)
-    rule, before = rule_of(fields, starts), fields.get("for", calendar.rule)
-    boxes = {name.removeprefix(_BOX): on for name, on in fields.items() if name.startswith(_BOX)}
-    by_rule = _times(calendar.starts, rule, zone, now)
-    if by_rule is None:
-        return Planned({"rule": rule}, [], [words["no_rule"]])
-    earlier = set(_times(calendar.starts, before, zone, now) or ())
-    further = [each for each in (*calendar.further, *boxes) if each not in earlier and boxes.get(each, "1")]
-    if added := parse_local_time(fields.get("add", "")):
+    """What a form says about a series whose stored recurrence is `calendar`. `now` is local. New occurrences
+    start `moved` later than planned, so an added one is planned that much earlier."""
+    rule = rule_of(fields, calendar, zone)
+    by_rule = _upcoming(Recurrence(calendar.starts, rule), zone, now)
+    boxes = {
+        name.removeprefix(_BOX): bool(ticked)
+        for name, ticked in fields.items()
+        if name.startswith(_BOX) and name.removeprefix(_BOX) > f"{now:{LOCAL_TIME_FORMAT}}"
+    }
+    by_shown_rule = _upcoming(Recurrence(calendar.starts, fields.get("for", calendar.rule)), zone, now)
+    added = [at for at, ticked in boxes.items() if ticked and at not in (by_shown_rule or ())]
+    if start := parse_local_time(fields.get("add", "")):
         with suppress(OverflowError):  # such as in the year 1, which was mistyped
-            further.append(f"{added - moved:{LOCAL_TIME_FORMAT}}")
-    further = [each for each in dict.fromkeys(further) if each not in by_rule]
-    off = {each for each, on in boxes.items() if not on} if boxes else set(calendar.without)
-    without = [each for each in by_rule if each in off or each[:10] in off]
-    old = [
-        each for each in calendar.without if each < f"{now:{LOCAL_TIME_FORMAT}}"
-    ]  # those that are over stay
-    body = {"rule": rule, "dates": further, "without": list(dict.fromkeys([*old, *without]))}
-    shown = sorted({*by_rule, *(each for each in further if each > f"{now:{LOCAL_TIME_FORMAT}}")})
-    faults = list(validate_recurrence(Recurrence(calendar.starts, rule, tuple(further)), zone))
-    return Planned(
-        body, [(each, each not in without) for each in shown], [words["no_rule"]] if faults else []
-    )
-
-
-def _times(starts: str, rule: str, zone: str, now: datetime) -> list[str] | None:
-    """The times to come by a rule; None if it is none."""
-    calendar = Recurrence(starts, rule)
-    if list(validate_recurrence(calendar, zone)):
-        return None
-    return [
-        f"{each:{LOCAL_TIME_FORMAT}}"
-        for each in expand_recurrence(calendar, zone, now, limits.SERIES_AHEAD_DAYS)
+            added.append(f"{start - moved:{LOCAL_TIME_FORMAT}}")
+            boxes[added[-1]] = True
+    further = tuple(dict.fromkeys([*calendar.further, *(at for at in added if at not in (by_rule or ()))]))
+    shown = _upcoming(Recurrence(calendar.starts, rule, further), zone, now)
+    if shown is None:
+        return Planned({"rule": rule}, [], [words["no_rule"]])
+    stored = read_recurrence(calendar, zone, stored_exceptions=calendar.without).without
+    dates = [(at, boxes.get(at, not is_excluded(datetime.fromisoformat(at), stored))) for at in sorted(shown)]
+    lifted = {name for at, ticked in dates if ticked for name in (at, at[:10])}
+    without = [exception for exception in stored if exception not in lifted]
+    without += [
+        at for at, ticked in dates if not ticked and not is_excluded(datetime.fromisoformat(at), without)
     ]
+    return Planned({"rule": rule, "dates": list(further), "without": without}, dates, [])
 
 
-def _plain(rule: str, starts: datetime) -> str:
-    """A rule as this form writes it. Every week is every week on the day of the first date."""
-    plain = re.sub(r"(UNTIL=\d{8})\w*", r"\1", re.sub(r";?INTERVAL=1(?=;|$)|;WKST=\w\w", "", rule))
-    return plain if "BYDAY" in plain else plain.replace(_WEEKLY, f"{_WEEKLY};BYDAY={DAYS[starts.weekday()]}")
+def _upcoming(written: Recurrence, zone: str, now: datetime) -> set[str] | None:
+    """The upcoming times of a recurrence; None if it is invalid."""
+    calendar = read_recurrence(written, zone)
+    if any(validate_recurrence(calendar, zone)):
+        return None
+    starts = expand_recurrence(calendar, zone, now, limits.SERIES_AHEAD_DAYS)
+    return {f"{start:{LOCAL_TIME_FORMAT}}" for start in starts}

@@ -11,7 +11,7 @@ from veltrix.console.common.course_prices import events_of_course, prices_for
 from veltrix.console.common.events import event_of, is_paid, practises
 from veltrix.console.common.forms import new_key, price_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.console.setup.recurrence_form import Planned, fields_of, planned, rule_of
+from veltrix.console.setup.recurrence_form import Planned, choice_labels, fields_of, planned, position_labels
 from veltrix.domain import limits
 from veltrix.formatting.formats import format_month
 from veltrix.formatting.number_parsing import parse_count
@@ -54,6 +54,9 @@ class SeriesPages:
         plan = self._planned(visitor, fields, calendar, event)
         if plan.faults or not _is_sure(fields, plan):
             return await self._form(visitor, event, calendar, fields, plan)
+        if plan.dates and not any(ticked for _, ticked in plan.dates):  # the event would be deleted
+            refused = plan._replace(faults=[visitor.text["series"]["no_dates"]])
+            return await self._form(visitor, event, calendar, fields, refused)
         codes = {each["id"]: fields.get(f"code.{each['id']}", "") for each in event["access_codes"]}
         body = plan.body | _settings(fields) | {"event": event["id"], "codes": codes}
         try:
@@ -200,7 +203,6 @@ class SeriesPages:
     ) -> HttpResponse:
         """The form about an event or a series, with its dates once they are planned."""
         new = what["id"].startswith("evt_")
-        starts = datetime.fromisoformat(calendar.starts)
         known = {} if new else await _dates_from(visitor, what, self._now(what))
         gone = {at for at, each in known.items() if each["status"] == "cancelled"}
         listed = [] if plan is None or plan.faults else plan.dates
@@ -223,21 +225,12 @@ class SeriesPages:
             count=len(wanted),
             not_in_course=booked and what["only_together"] and any(at not in known for at in wanted),
             course=prices_for(visitor, dates) if len(dates) > 1 else [],
-            starts=starts,
-            choices={
-                name: describe_recurrence(Recurrence(calendar.starts, rule), visitor.language)
-                for name, rule in _examples(starts).items()
-            },
-            kept=describe_recurrence(calendar, visitor.language) if fields.get("repeat") == "kept" else "",
+            choices=choice_labels(calendar, what["time_zone"], visitor.text["series"], visitor.language),
+            positions=position_labels(visitor.language),
             key=fields.get("key") or new_key(visitor),
             hours=[2, 12, 24, 48, 72, 168],
             most=limits.SERIES_DATES_MAX,
         )
-
-
-def _examples(starts: datetime) -> dict[str, str]:
-    """The rules of the form's monthly choices, for their names."""
-    return {name: rule_of({"repeat": name}, starts) for name in ("month_day", "month_week")}
 
 
 def _is_sure(fields: Fields, plan: Planned) -> bool:

@@ -131,12 +131,12 @@ async def test_a_rule_that_the_form_cannot_show_ends_as_it_says():
     """How it repeats stays."""
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await a_course(house)
-        body = {"event": event, "rule": "FREQ=MONTHLY;BYMONTHDAY=1,15;COUNT=4"}
+        body = {"event": event, "rule": "FREQ=MONTHLY;BYMONTHDAY=1,15;BYDAY=TU,TH;COUNT=4"}
         series = (await house.organizer.post("/v1/series", json=body)).json()["id"]
         await settled(house, series)
         await ada.open(f"/console/series/{series}/calendar")
         await ada.send(chosen(ada) | {"count": "6"})
-        assert ada.hidden()["for"] == "FREQ=MONTHLY;BYMONTHDAY=1,15;COUNT=6"
+        assert ada.hidden()["for"] == "FREQ=MONTHLY;BYMONTHDAY=1,15;BYDAY=TU,TH;COUNT=6"
 
 
 async def test_the_page_of_a_series_has_all_dates_and_lists_have_one_line():
@@ -193,7 +193,11 @@ async def test_dates_change_on_the_same_form():
     """It shows the calendar as it is. A rule that the form cannot show stays."""
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await a_course(house)
-        body = {"event": event, "rule": "FREQ=MONTHLY;BYMONTHDAY=1,15;COUNT=4", "without": ["2031-04-15"]}
+        body = {
+            "event": event,
+            "rule": "FREQ=MONTHLY;BYMONTHDAY=1,15;BYDAY=TU,TH;COUNT=4",
+            "without": ["2031-04-15"],
+        }
         series = (await house.organizer.post("/v1/series", json=body)).json()["id"]
         await settled(house, series)
         path = f"/console/series/{series}/calendar"

@@ -1,0 +1,166 @@
+"""Reads a recurrence as people and calendar programs write it, and converts it to the stored form.
+
+What cannot be read is kept unchanged, so that validation reports it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
+from datetime import UTC, datetime, time, timedelta
+from functools import cache
+from itertools import islice, takewhile
+from typing import Final, NamedTuple
+from zoneinfo import ZoneInfo, available_timezones
+
+from veltrix.domain import limits
+from veltrix.series.recurrence import (
+    DAYS,
+    LOCAL_TIME_FORMAT,
+    Recurrence,
+    join_rule,
+    parse_day,
+    parse_local_time,
+    parse_rule,
+    split_rule,
+    validate_recurrence,
+)
+
+_PROPERTY: Final = re.compile(r"(DTSTART|RDATE|EXDATE)((?:;[^:]*)?):(.*)", re.IGNORECASE | re.DOTALL)
+_PROPERTY_START: Final = re.compile(r"(?<=\s)(?=(?:DTSTART|RRULE|RDATE|EXDATE)[;:])", re.IGNORECASE)
+_ZONE_PARAMETER: Final = re.compile(r';TZID="?([^;"]*)', re.IGNORECASE)
+_DAY_WITH_OFFSET: Final = re.compile(r"(\d{4}-\d\d-\d\d)(?:Z|[+-]\d\d:\d\d)")
+_DAY_CHARS: Final = len("2031-03-18")
+
+
+class Moves(NamedTuple):
+    """When occurrences really start: `starts` by planned time for those that exist, and `offset` later than
+    planned for the others."""
+
+    starts: Mapping[str, str] = {}
+    offset: timedelta = timedelta()
+
+
+_NO_MOVES: Final = Moves()
+
+
+def read_recurrence(
+    written: Recurrence, zone: str, moves: Moves = _NO_MOVES, stored_exceptions: Collection[str] = ()
+) -> Recurrence:
+    """The recurrence that a request means. Its rule may have the lines DTSTART, RDATE and EXDATE. A new
+    exception is stored by the planned time of the occurrence that it names."""
+    rules, lines = list[str](), {"RDATE": [*written.further], "EXDATE": [*written.without]}
+    for line in _PROPERTY_START.split(written.rule):
+        name = match[1].upper() if (match := _PROPERTY.fullmatch(line.strip())) else ""
+        if name in lines:
+            lines[name].append(line)
+        elif name != "DTSTART" or not written.starts.startswith(next(_readings(line, zone))[0] or "?"):
+            rules.append("".join(line.split()).upper().removeprefix("RRULE:"))
+    rule = _recount(_tidy_rule(";".join(filter(None, rules))), written.starts, zone, -1)
+    further = (readings[0] for line in lines["RDATE"] for readings in _readings(line, zone))
+    calendar = Recurrence(written.starts, rule, tuple(dict.fromkeys(further)))
+    exceptions = [readings for line in lines["EXDATE"] for readings in _readings(line, zone)]
+    latest = max((readings[0] for readings in exceptions if readings[0] not in stored_exceptions), default="")
+    names = _occurrence_names(calendar, zone, moves, latest) if latest else {}
+    without = list[str]()
+    for readings in exceptions:
+        named = next((names[reading] for reading in readings if reading in names), None)
+        without += readings[:1] if named is None or readings[0] in stored_exceptions else named
+    return calendar._replace(without=tuple(dict.fromkeys(without)))
+
+
+def written_rule(calendar: Recurrence, zone: str) -> str:
+    """The rule of a stored recurrence as RFC 5545 counts: the inverse of `read_recurrence`."""
+    return _recount(calendar.rule, calendar.starts, zone, 1)
+
+
+def _recount(text: str, starts: str, zone: str, change: int) -> str:
+    """Change the COUNT of a rule that does not select the first occurrence."""
+    first = parse_local_time(starts)
+    rule = parse_rule(text, first, zone) if first and "COUNT" in text else None
+    if rule is None or next(iter(rule.dates), None) == first:
+        return text
+    count = int(rule.parts["COUNT"]) + change
+    return re.sub(r"COUNT=\d+", f"COUNT={count}" if count else f"UNTIL={first:%Y%m%dT%H%M%S}", text)
+
+
+def _tidy_rule(text: str) -> str:
+    """Remove what does not change the meaning: plus signs, leading zeros, separators in UNTIL, empty parts.
+    Several positions of one weekday become a list of weekdays, which earlier releases understand."""
+    text = re.sub(r"(?<=[=,])\+?0*(?=\d)", "", ";".join(filter(None, text.split(";"))))
+    text = re.sub(r"UNTIL=[^;]*", lambda until: re.sub("[-:]", "", until[0]), text)
+    parts = split_rule(text)
+    if join_rule(parts) != text or parts.get("BYDAY") not in DAYS or "," not in parts.get("BYSETPOS", ""):
+        return text
+    if "BYMONTHDAY" in parts or "," in parts.get("BYMONTH", ""):
+        return text
+    weekdays = ",".join(position + parts["BYDAY"] for position in parts.pop("BYSETPOS").split(","))
+    return join_rule(parts | {"BYDAY": weekdays})
+
+
+def _readings(text: str, zone: str) -> Iterator[list[str]]:
+    """For each value in a text or an iCalendar line, the local times or days that it may mean, the literal
+    one first."""
+    match = _PROPERTY.fullmatch(text.strip())
+    named_zone = _ZONE_PARAMETER.search(match[2]) if match else None
+    written_zone = _zones().get(named_zone[1].strip().lower()) if named_zone else zone
+    if written_zone is None:
+        yield [text.strip()]
+        return
+    for value in "".join(match[3].split()).split(",") if match else [text.strip()]:
+        yield _readings_of_value(value.upper(), written_zone, zone) or [value]
+
+
+def _readings_of_value(value: str, written_zone: str, zone: str) -> list[str]:
+    """Programs write a day as its midnight, and people add `Z` or the winter's offset to a local time."""
+    if day := parse_day(match[1] if (match := _DAY_WITH_OFFSET.fullmatch(value)) else value):
+        return [day.isoformat()]
+    try:
+        written = local = datetime.fromisoformat(value)
+        if written.tzinfo is not None or written_zone != zone:
+            local = written.replace(tzinfo=written.tzinfo or ZoneInfo(written_zone)).astimezone(
+                ZoneInfo(zone)
+            )
+    except (ValueError, OverflowError):
+        return []
+    times = [moment.replace(tzinfo=None).isoformat(timespec="minutes") for moment in (local, written)]
+    return [*times, *(moment.date().isoformat() for moment in (local, written) if moment.time() == time())]
+
+
+@cache
+def _zones() -> Mapping[str, str]:
+    """The time zones by their names in lower case, also by those that Outlook writes."""
+    from babel.core import get_global  # loading it would delay every start
+
+    known = available_timezones()
+    names = {**get_global("windows_zone_mapping"), **{name: name for name in known}}
+    return {name.lower(): zone for name, zone in names.items() if zone in known}
+
+
+def _occurrence_names(calendar: Recurrence, zone: str, moves: Moves, latest: str) -> dict[str, Sequence[str]]:
+    """Map the times and days that name occurrences, up to about `latest`, to the exceptions for them. If a
+    name is both a planned and an actual start, it means the planned one."""
+    if any(validate_recurrence(calendar._replace(without=(latest,)), zone)):
+        return {}
+    last = datetime.fromisoformat(latest)
+    planned = {calendar.starts, *calendar.further, *moves.starts}
+    if rule := parse_rule(calendar.rule, datetime.fromisoformat(calendar.starts), zone):
+        margin = abs(moves.offset) + timedelta(days=2)
+        dates = takewhile(
+            lambda start: start.year <= limits.SERIES_YEAR_MAX and start - last <= margin, rule.dates
+        )
+        planned |= {f"{start:{LOCAL_TIME_FORMAT}}" for start in islice(dates, limits.SERIES_SEARCHED_MAX)}
+    actual = dict[str, list[str]]()
+    for at in sorted(planned):
+        with suppress(OverflowError):
+            starts = moves.starts.get(at) or _existing_time(datetime.fromisoformat(at) + moves.offset, zone)
+            for name in (starts, starts[:_DAY_CHARS]):
+                actual.setdefault(name, []).append(at)
+    return {**actual, **{name: [name] for at in planned for name in (at, at[:_DAY_CHARS])}}
+
+
+def _existing_time(local: datetime, zone: str) -> str:
+    """A local time, or the later one that replaces it if daylight saving time skips it."""
+    instant = local.replace(tzinfo=ZoneInfo(zone)).astimezone(UTC)
+    return f"{instant.astimezone(ZoneInfo(zone)):{LOCAL_TIME_FORMAT}}"

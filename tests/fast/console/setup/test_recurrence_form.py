@@ -1,0 +1,106 @@
+"""The form for a recurrence offers what calendar programs offer, and changes only what somebody changed."""
+
+import random
+from datetime import timedelta
+
+import pytest
+
+from tests.support.console.browsing import a_console
+from tests.support.series.rules import NOW, ZONE, random_rule, random_start, starts_of
+from tests.support.series.series import dates, settled
+from veltrix.console.setup.recurrence_form import choice_labels, fields_of, planned, position_labels, rule_of
+from veltrix.series.recurrence import DAYS, Recurrence
+from veltrix.series.recurrence_input import read_recurrence
+from veltrix.texts import texts
+
+WORDS = texts("en", "console")["series"]
+FIRST = "2031-03-18T19:00"
+
+
+def plan_of(fields, calendar):
+    return planned(fields, calendar, ZONE, NOW, WORDS, timedelta())
+
+
+@pytest.mark.parametrize(
+    ("first", "fields", "expected"),
+    [
+        ("2031-03-18", {"repeat": "week", "day.TH": "1"}, "2031-03-20 2031-03-27"),
+        ("2031-03-21", {"repeat": "workdays"}, "2031-03-24 2031-03-25"),
+        ("2031-03-28", {"repeat": "month_week"}, "2031-04-25 2031-05-23"),
+        ("2031-03-28", {"repeat": "month_last_week"}, "2031-04-25 2031-05-30"),
+        ("2031-03-18", {"repeat": "month_two_weeks"}, "2031-04-01 2031-04-15"),
+        ("2031-01-31", {"repeat": "month_day"}, "2031-03-31 2031-05-31"),
+        ("2031-01-31", {"repeat": "month_last_day"}, "2031-02-28 2031-03-31"),
+        ("2031-01-30", {"repeat": "month_day_or_last"}, "2031-02-28 2031-03-30"),
+        ("2031-04-30", {"repeat": "month_last_workday"}, "2031-05-30 2031-06-30"),
+        ("2031-04-01", {"repeat": "month_workdays", "position.1": "1"}, "2031-05-01 2031-06-02"),
+        ("2031-04-01", {"repeat": "month_days", "day_numbers": "1. und 15."}, "2031-04-15 2031-05-01"),
+        ("2031-04-01", {"repeat": "month_day", "every": "12"}, "2032-04-01 2033-04-01"),
+        ("2032-02-29", {"repeat": "year"}, "2036-02-29 2040-02-29"),
+        ("2032-02-29", {"repeat": "year_last_day"}, "2033-02-28 2034-02-28"),
+        ("2031-11-27", {"repeat": "year_week"}, "2032-11-25 2033-11-24"),
+    ],
+)
+def test_a_choice_gives_its_dates(first, fields, expected):
+    """Three times, or until the last day inclusive."""
+    calendar = Recurrence(f"{first}T19:00")
+    assert fields["repeat"] in choice_labels(calendar, ZONE, WORDS, "en")
+    for end in ({"end": "count", "count": "3"}, {"end": "until", "until": expected[-10:]}):
+        assert [at[:10] for at, _ in plan_of(fields | end, calendar).dates] == [first, *expected.split()]
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_a_form_comes_back_from_its_rule(seed):
+    """With the same dates, as many as it asked for."""
+    chance = random.Random(seed)
+    for _ in range(80):
+        new, count = Recurrence(random_start(chance)), chance.randint(1, 6)
+        boxes = chance.sample([*(f"day.{day}" for day in DAYS), *position_labels("en")], 4)
+        fields = dict.fromkeys(boxes, "1") | {"end": "count", "count": str(count), "day_numbers": "3, 17"}
+        repeat = chance.choice([name for name in choice_labels(new, ZONE, WORDS, "en") if name != "none"])
+        fields |= {"repeat": repeat, "every": chance.choice("135")}
+        again = fields_of(new._replace(rule=rule_of(fields, new, ZONE)), ZONE)
+        assert again["repeat"] != "kept"
+        assert plan_of(again, new).dates == plan_of(fields, new).dates
+        assert len(plan_of(fields, new).dates) == count, (new, fields)
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_saving_an_unchanged_form_changes_nothing(seed):
+    """Neither the rule as it was written, nor added dates, nor exceptions that are not listed."""
+    chance = random.Random(seed)
+    for _ in range(60):
+        first = random_start(chance)
+        rule = random_rule(chance, first) + chance.choice(["", ";COUNT=5", ";UNTIL=20330301T120000Z"])
+        further = (random_start(chance), first)
+        without = (further[0][:10], random_start(chance), "2029-01-01", "2040-12-24")
+        calendar = Recurrence(first, rule, further, without)
+        fields = fields_of(calendar, ZONE)
+        shown = plan_of(fields, calendar).dates
+        saved = plan_of(fields | {f"on.{at}": "1" * ticked for at, ticked in shown}, calendar)
+        assert saved.body == {"rule": rule, "dates": list(further), "without": list(without)}
+        assert [at for at, ticked in shown if ticked] == starts_of(read_recurrence(calendar, ZONE))
+
+
+def test_a_change_keeps_what_the_form_does_not_show():
+    """The first day of the week, and the other date of a day that was an exception."""
+    rule = "FREQ=WEEKLY;WKST=SU;INTERVAL=2;BYDAY=TU,SU;COUNT="
+    calendar = Recurrence(FIRST, f"{rule}4", ("2031-04-01T10:00",), ("2031-04-01",))
+    body = plan_of(fields_of(calendar, ZONE) | {"count": "5", "on.2031-04-01T10:00": "1"}, calendar).body
+    assert (body["rule"], body["without"]) == (f"{rule}5", ["2031-04-01T19:00"])
+
+
+async def test_an_unticked_first_date_is_not_sold():
+    """A series without any date is refused."""
+    async with a_console() as (house, _, browser):
+        ada = await browser()
+        event = await house.open_event(starts_at=FIRST, ends_at="2031-03-18T21:00")
+        path, form = f"/console/events/{event}/repeat", {"repeat": "day", "end": "count", "count": "2"}
+        await ada.open(path)
+        await ada.send(form)
+        assert "Tick at least one date." in await ada.send(form | {"step": "save"})
+        await ada.send(form)
+        await ada.send(form | {"on.2031-03-19T19:00": "1", "step": "save"})
+        series = ada.page.url.path.rpartition("/")[2]
+        await settled(house, series)
+        assert [date["starts_at"] for date in await dates(house, series)] == ["2031-03-19T19:00"]

@@ -1,0 +1,203 @@
+"""Rules and exceptions as people write them: their dates, their number, and their descriptions."""
+
+import random
+from datetime import UTC, datetime, timedelta
+from itertools import islice
+from zoneinfo import ZoneInfo
+
+import pytest
+
+from tests.support.house import a_house
+from tests.support.series.changes import moved_later
+from tests.support.series.rules import ZONE, random_rule, random_start, starts_of
+from tests.support.series.series import a_series, dates, settled
+from veltrix.domain import limits
+from veltrix.series.recurrence import Recurrence, parse_rule, truncate_recurrence, validate_recurrence
+from veltrix.series.recurrence_input import read_recurrence, written_rule
+from veltrix.series.recurrence_text import describe_recurrence
+from veltrix.texts import LANGUAGES
+
+FIRST = "2031-03-18T19:00"
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_a_rule_has_as_many_dates_as_it_counts(seed):
+    """The first date is one of them, also if the rule does not select it. An exception takes one away."""
+    chance = random.Random(seed)
+    for _ in range(100):
+        first, count = random_start(chance), chance.randint(1, 8)
+        rule = f"{random_rule(chance, first)};COUNT={count}"
+        calendar = read_recurrence(Recurrence(first, rule), ZONE)
+        starts = starts_of(calendar)
+        assert (len(starts), starts[0]) == (count, first), rule
+        assert count == 1 or written_rule(calendar, ZONE) == rule
+        holiday = chance.choice(starts)
+        fewer = read_recurrence(Recurrence(first, rule, without=(holiday[:10],)), ZONE)
+        assert starts_of(fewer) == [start for start in starts if start != holiday]
+
+
+def test_a_stored_series_keeps_its_dates():
+    """Earlier releases did not count a first date that the rule does not select."""
+    stored = Recurrence(FIRST, "FREQ=WEEKLY;BYDAY=TH;COUNT=4")
+    assert (len(starts_of(stored)), written_rule(stored, ZONE)) == (5, "FREQ=WEEKLY;BYDAY=TH;COUNT=5")
+    assert read_recurrence(stored._replace(rule=written_rule(stored, ZONE)), ZONE) == stored
+
+
+def spellings(at):
+    local = datetime.fromisoformat(at).replace(tzinfo=ZoneInfo(ZONE))
+    utc, west = local.astimezone(UTC), local.astimezone(ZoneInfo("America/New_York"))
+    return [
+        *(at, at[:10], f" {at}:00 ", at.replace("T", " "), f"{local:%Y%m%d}", f"{local:%Y%m%dT%H%M%S}"),
+        *(local.isoformat(), west.isoformat(), f"{utc:%Y-%m-%dT%H:%M:%S}.000Z", f"{at[:10]}T00:00:00Z"),
+        f"{at}+01:00",
+        f"EXDATE:{utc:%Y%m%dT%H%M%SZ}",
+        f"EXDATE;VALUE=DATE:{local:%Y%m%d}",
+        f"EXDATE;TZID=America/New_York:{west:%Y%m%dT%H%M%S},{west:%Y%m%dT%H%M%S}",
+        f'EXDATE;TZID="W. Europe Standard Time":{local:%Y%m%dT%H%M%S}',
+    ]
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_an_exception_holds_however_it_is_written(seed):
+    """In any case of letters, in the list or pasted with the rule, in summer and in winter."""
+    chance = random.Random(seed)
+    for _ in range(12):
+        first = random_start(chance)
+        rule = f"FREQ=WEEKLY;INTERVAL={chance.randint(1, 9)};COUNT=8"
+        starts = starts_of(Recurrence(first, rule))
+        holiday = chance.choice(starts)
+        for text in spellings(holiday):
+            written = [Recurrence(first, rule, without=(case,)) for case in (text, text.lower())]
+            if text.startswith("EXDATE"):
+                pasted = f"DTSTART;TZID={ZONE}:{first}\r\nRRULE:{rule};\r\n{text}\r\n"
+                written += [Recurrence(first, pasted), Recurrence(first, pasted.lower())]
+            for calendar in written:
+                assert starts_of(read_recurrence(calendar, ZONE)) == [at for at in starts if at != holiday], (
+                    calendar
+                )
+
+
+def test_an_exception_names_only_its_own_date():
+    """Not another one of its day. In the night in which 02:30 is skipped, it may say 03:30."""
+    other = Recurrence(FIRST, "FREQ=DAILY;COUNT=2", without=("2031-03-19T15:00",))
+    assert len(starts_of(read_recurrence(other, ZONE))) == 2
+    night = Recurrence("2031-03-29T02:30", "FREQ=DAILY;COUNT=2", without=("2031-03-30T01:30Z",))
+    assert starts_of(read_recurrence(night, ZONE)) == ["2031-03-29T02:30"]
+
+
+@pytest.mark.parametrize(
+    "rule",
+    [
+        "DTSTART:20310319T190000\nRRULE:FREQ=DAILY",
+        "RRULE:FREQ=DAILY\nRRULE:FREQ=WEEKLY",
+        "FREQ=DAILY\nEXDATE;TZID=Nowhere:20310319T190000",
+        "FREQ=DAILY\nEXDATE:00010101T000000+1400,",
+        "FREQ=DAILY;COUNT=0",
+        "FREQ=YEARLY;BYMONTH=2;BYMONTHDAY=30",
+        "FREQ=YEARLY;BYDAY=1MO",
+        "FREQ=WEEKLY;INTERVAL=999;COUNT=999",
+    ],
+)
+def test_what_cannot_be_followed_is_refused(rule):
+    """Nothing of a pasted rule is ignored."""
+    assert list(validate_recurrence(read_recurrence(Recurrence(FIRST, rule), ZONE), ZONE))
+
+
+def test_equal_descriptions_mean_equal_dates():
+    """In every language, from any date of the rule on."""
+    chance, rules = random.Random(1), {}
+    for _ in range(1500):
+        rule = random_rule(chance, FIRST)
+        for language in LANGUAGES:
+            text = describe_recurrence(Recurrence(FIRST, rule), language)
+            rules.setdefault((language, text), set()).add(rule)
+    shared = {frozenset(same) for same in rules.values() if len(same) > 1}
+    assert len(shared) > 20
+    for same in shared:
+        first = parse_rule(min(same), datetime.fromisoformat(FIRST), ZONE).dates[0]
+        assert len({tuple(islice(parse_rule(rule, first, ZONE).dates, 12)) for rule in same}) == 1, same
+
+
+DESCRIPTIONS = """
+MONTHLY;BYMONTHDAY=1 | Every month on day 1 | Jeden Monat am 1. | Chaque mois, le 1er
+MONTHLY;BYMONTHDAY=15,1 | Every month on days 1 and 15 | Jeden Monat am 1. und 15.
+  | Chaque mois, les 1er et 15
+MONTHLY;BYMONTHDAY=31 | Every month on day 31 (not in shorter months)
+  | Jeden Monat am 31. (nicht in kürzeren Monaten) | Chaque mois, le 31 (sauf les mois plus courts)
+MONTHLY;BYMONTHDAY=-1 | On the last day of each month | Am letzten Tag jedes Monats
+  | Le dernier jour de chaque mois
+MONTHLY;BYDAY=3TU,1TU | First and third Tuesday of each month | Jeden ersten und dritten Dienstag im Monat
+  | Le premier et le troisième mardi de chaque mois
+MONTHLY;BYDAY=-2FR | Second to last Friday of each month | Jeden vorletzten Freitag im Monat
+  | L’avant-dernier vendredi de chaque mois
+MONTHLY;INTERVAL=3;BYDAY=FR,MO,TU,WE,TH;BYSETPOS=1 | Every 3 months on the first working day
+  | Alle 3 Monate am ersten Werktag | Tous les 3 mois, le premier jour ouvré
+MONTHLY;BYMONTHDAY=13;BYDAY=FR | Every month on day 13, if that is a Friday
+  | Jeden Monat am 13., wenn der Tag auf einen Freitag fällt | Chaque mois, le 13, si c’est un vendredi
+WEEKLY;INTERVAL=2;BYDAY=TH,TU,TU | Every 2 weeks on Tuesday and Thursday
+  | Alle 2 Wochen am Dienstag und Donnerstag | Toutes les 2 semaines, le mardi et le jeudi
+DAILY;BYDAY=MO,TU,WE,TH,FR | Every weekday (Monday to Friday) | Jeden Wochentag (Montag bis Freitag)
+  | Chaque jour du lundi au vendredi
+YEARLY;BYMONTH=5;BYMONTHDAY=1 | Every year on 1 May | Jedes Jahr am 1. Mai | Chaque année, le 1er mai
+YEARLY;BYMONTH=11;BYDAY=TH;BYSETPOS=4 | Every year in November on the fourth Thursday
+  | Jedes Jahr im November am vierten Donnerstag | Chaque année en novembre, le quatrième jeudi
+"""
+
+
+@pytest.mark.parametrize("row", DESCRIPTIONS.replace("\n  |", " |").strip().splitlines())
+def test_a_rule_is_described(row):
+    """With the ordinals and articles of each language."""
+    rule, *expected = row.split(" | ")
+    calendar = Recurrence(FIRST, f"FREQ={rule}")
+    assert list(validate_recurrence(calendar, ZONE)) == []
+    texts = [describe_recurrence(calendar, language) for language in ("en", "de", "fr")]
+    assert [text.replace("\xa0", " ") for text in texts] == expected
+
+
+def test_cancelling_from_an_added_date_on_adds_no_dates():
+    """The rule had ended before it."""
+    calendar = Recurrence(FIRST, "COUNT=2;FREQ=WEEKLY", ("2031-06-01T10:00",))
+    assert starts_of(truncate_recurrence(calendar, "2031-06-01T10:00", ZONE)) == [FIRST, "2031-03-25T19:00"]
+    assert starts_of(truncate_recurrence(calendar, "2031-03-25T19:00", ZONE)) == [FIRST]
+
+
+async def test_an_exception_holds_after_the_series_has_moved():
+    """Earlier ones stay, and a new one may name the day or the time at which the date now begins."""
+    async with a_house() as house:
+        series = await a_series(house, without=["2031-04-01T17:00:00Z"])
+        await moved_later(house, series, 1, starts_at="2031-03-26T18:00", ends_at="2031-03-26T20:00")
+        without = [*(await settled(house, series))["without"], "2031-04-09", "2031-04-16T18:00"]
+        patch = {"rule": "FREQ=WEEKLY;COUNT=7", "without": [*without, "2031-04-30T16:00Z"]}
+        assert (await house.organizer.patch(f"/v1/series/{series}", json=patch)).is_success
+        await settled(house, series)
+        starts = [date["starts_at"] for date in await dates(house, series)]
+        assert starts == [FIRST, "2031-03-26T18:00", "2031-04-23T18:00"]
+
+
+@pytest.mark.parametrize("is_booked", [False, True])
+async def test_a_first_date_that_is_an_exception_is_not_sold(is_booked):
+    """Like any other, it is deleted, or closed if it has registrations."""
+    async with a_house() as house:
+        ends = (datetime.fromisoformat(FIRST) + timedelta(hours=2)).isoformat()
+        event = await house.open_event(starts_at=FIRST, ends_at=ends)
+        if is_booked:
+            await house.register(event)
+        series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=3", without=[FIRST[:10]])
+        listed = [(date["status"], date["taken"], date["extra"]) for date in await dates(house, series)]
+        assert listed == [("closed", 1, True)] * is_booked + [("open", 0, False)] * 2
+
+
+@pytest.mark.parametrize(("rules_version", "is_accepted"), [(10, False), (11, True)])
+async def test_new_kinds_of_rules_wait_for_the_upgrade(monkeypatch, rules_version, is_accepted):
+    """Release 0.7.0 would not create their dates, and might delete them."""
+    monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0.2 if rules_version == 10 else 30)
+    async with a_house(rules_version=rules_version) as house:
+        series = await a_series(house, rule="FREQ=MONTHLY;BYDAY=TU;BYSETPOS=1,3;COUNT=2")
+        for rule in ("YEARLY;BYMONTH=3", "MONTHLY;INTERVAL=12", "MONTHLY;BYMONTHDAY=28,29;BYSETPOS=-1"):
+            body = {"rule": f"FREQ={rule};COUNT=2"}
+            changed = await house.organizer.patch(f"/v1/series/{series}", json=body)
+            created = await house.organizer.post(
+                "/v1/series", json=body | {"event": await house.open_event()}
+            )
+            for response in (changed, created):
+                assert (response.is_success, "upgrade_in" in response.text) == (is_accepted, not is_accepted)
