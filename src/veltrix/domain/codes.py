@@ -10,8 +10,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final
 
-from veltrix.domain.commands import Register
-from veltrix.domain.event import AccessCode, Category, EventSpec
+from veltrix.domain.event import AccessCode, EventSpec
 
 _BITS: Final = 48
 
@@ -39,26 +38,6 @@ def locked_categories(spec: EventSpec) -> frozenset[str]:
         if code.locks:
             locked.update(code.categories or ("",))
     return frozenset(locked)
-
-
-def price_with(code: AccessCode | None, category: Category) -> int:
-    """The price of a category in minor units, reduced if the code is for it."""
-    if code is None or code.discount is None or not code.opens((category.key,)):
-        return category.price_minor
-    return code.discount.applied(category.price_minor)
-
-
-def ordered_minor(spec: EventSpec, body: Register) -> list[int]:
-    """The price of each ticket and add-on that is ordered, in minor units."""
-    code = None if body.access_code is None else find_code(spec, body.access_code)
-    addons = [addon.category for addon in body.addons or ()]
-    chosen = [*(body.prices or ()), *[None] * (len(body.categories) + len(addons))]
-    categories = [spec.category(key) for key in (*body.categories, *addons)]
-    return [
-        price_with(code, category) if price_minor is None else price_minor
-        for category, price_minor in zip(categories, chosen, strict=False)
-        if category is not None
-    ]
 
 
 def times_used(uses: Mapping[str, int], name: str) -> int:

@@ -123,6 +123,8 @@ class Register:
     course: bool | UnsetType = UNSET
     order: str | UnsetType = UNSET
     """The order that it continues, if it replaces a registration for another occurrence."""
+    max_total_minor: int | UnsetType = UNSET
+    """The total that the buyer was shown. It is refused if it costs more; since rules version 11."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,6 +17,7 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.commands.single_use_codes import derive_batch_codes
 from veltrix.domain.codes import locked_categories, times_used
 from veltrix.domain.event import AccessCode, EventStatus
+from veltrix.domain.money.pricing import price_with
 from veltrix.domain.outcomes import Refusal
 from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
@@ -147,10 +148,7 @@ class AccessCodeOperations:
         for category in cached_event.event.spec.categories:
             reserved = category.hidden or category.key in locked
             if code.unlocks((category.key,)) if reserved else code.opens((category.key,)):
-                price_minor = category.price_minor
-                if code.discount is not None:
-                    price_minor = code.discount.applied(price_minor)
-                prices.append(CodePrice(category.key, Price(price_minor, category.currency)))
+                prices.append(CodePrice(category.key, Price(price_with(code, category), category.currency)))
         return json_response(CodeOut(prices, seats_left))
 
     def find_valid_code(self, request: HttpRequest, cached_event: CachedEvent, text: str) -> AccessCode:

@@ -15,13 +15,13 @@ from veltrix.commands.feature_interfaces import OnlineSales
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
-from veltrix.domain.codes import ordered_minor
 from veltrix.domain.commands import IssueInvoice, Register
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventSpec
 from veltrix.domain.money.invoicing import needs_address
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.payment_reference import payment_reference
+from veltrix.domain.money.pricing import ordered_minor
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import Invoice, InvoiceWish, PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.statement import order_statement

@@ -19,9 +19,9 @@ from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.intake import DemandEstimator, QueueEntry
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, canonical_json
-from veltrix.domain.codes import ordered_minor
 from veltrix.domain.commands import ChosenAddOn, Envelope, Guest, Register
 from veltrix.domain.event import Event, Form
+from veltrix.domain.money.pricing import ordered_minor
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import InvoiceWish, PaymentMethod, Source
 from veltrix.domain.rules.bridge.versions import TICKETING_RULES
@@ -198,7 +198,11 @@ class RegisterHandler:
         return await request.unsanitized_json(_decoder, self._settings.current.body_max_bytes)
 
     async def submit_registration(
-        self, request: HttpRequest, body: RegisterBody, standing: QueueEntry | None = None
+        self,
+        request: HttpRequest,
+        body: RegisterBody,
+        standing: QueueEntry | None = None,
+        shown_total_minor: int | None = None,
     ) -> HttpResponse:
         """Submit a parsed registration and respond with its decision. `standing` is filled in for a caller
         that tracks the request's queue position."""
@@ -228,6 +232,7 @@ class RegisterHandler:
             return await self._submitter.decided(request, decided)
         if b"if-match" in request.headers:
             await self._check_if_match(request, cached_event, envelope)
+        await self.limit_total(cached_event, envelope, shown_total_minor)
         self._demand.add(event_id, [seat.category for seat in body.seats])
         if standing is not None:
             standing.email = body.contact.email
@@ -235,6 +240,14 @@ class RegisterHandler:
         return await self._submitter.submit(
             request, identity, envelope, cached_event.partition, standing=standing
         )
+
+    async def limit_total(
+        self, cached_event: CachedEvent, envelope: Envelope, shown_minor: int | None
+    ) -> None:
+        """Have the registration refused if it costs more than a page has shown. Older rules cannot do so."""
+        if shown_minor is not None and await self._submitter.gateway.has_journal(cached_event.partition):
+            assert isinstance(envelope.body, Register)
+            envelope.body.max_total_minor = shown_minor
 
     async def _earlier_decision(
         self, identity: RequestIdentity, cached_event: CachedEvent, body: RegisterBody

@@ -215,6 +215,34 @@ async def test_the_script_sends_what_the_form_sends(tmp_path):
         assert (row["payment"]["method"], row["payment"]["total_minor"]) == ("at_door", 17500)
 
 
+async def test_the_script_spreads_a_party_across_price_steps(tmp_path):
+    """If the early ticket is gone before they order, the page shows the new total and keeps their name."""
+    steps = [
+        {"key": "early", "pools": ["room", "early"], "price": {"amount_minor": 1500}},
+        {"key": "std", "pools": ["room"], "price": {"amount_minor": 2000}, "after": "early"},
+    ]
+    pools = [{"key": "room", "capacity": 9}, {"key": "early", "capacity": 1}]
+    fill_in = """for (const [id, value] of [["name", "Ada"], ["email", "ada@example.org"], ["n.early", 3]]) {
+      const field = Object.assign(document.getElementById(id), { value });
+      field.dispatchEvent(new Event("change", { bubbles: true }));
+    }"""
+    order = "document.querySelector('#form > button[type=submit]').click()"
+    async with a_house() as house, served(house) as url:
+        event = await house.open_event(
+            pools=pools, categories=steps, payment={"at_door": True}, waitlist={"size": 5}
+        )
+        with browser(tmp_path) as tab:
+            await tab.open(f"{url}/e/{event}?lang=en")
+            await tab.run(fill_in)
+            assert json.loads(await tab.run(SENT))["total"] == "€55.00"
+            await house.register(event, person("Eve", category="early"))
+            await tab.leave(order)
+            assert json.loads(await tab.run(SENT))["total"] == "€60.00"
+            await tab.leave(order)
+        _, row = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        assert (row["status"], row["payment"]["total_minor"]) == ("confirmed", 6000)
+
+
 async def test_only_an_invoice_over_a_large_sum_needs_the_address(tmp_path):
     """The form asks for it as soon as the server would refuse the order."""
     vip = TAXED["categories"][0] | {"key": "vip", "price": {"amount_minor": 25001, "currency": "EUR"}}

@@ -7,10 +7,10 @@ from collections.abc import Iterator, Sequence
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.codes import price_with
 from veltrix.domain.commands import ChooseAddOn, Register
 from veltrix.domain.event import AccessCode
 from veltrix.domain.facts import FactKind
+from veltrix.domain.money.pricing import price_with
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.registration import SEATED, AddOn, AddOnStatus, Registration, Seat
 from veltrix.domain.rules.admission import category_refusal, closed_refusal, ticket_code

@@ -8,9 +8,10 @@ from __future__ import annotations
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.codes import find_code, ordered_minor, times_used
+from veltrix.domain.codes import find_code, times_used
 from veltrix.domain.commands import Register
 from veltrix.domain.event import AccessCode, Category, EventStatus
+from veltrix.domain.money.pricing import ordered_minor
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.registration import PaymentMethod, Seat
 from veltrix.domain.rules.context import Context, refused

@@ -7,12 +7,12 @@ from dataclasses import replace
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.codes import price_with
 from veltrix.domain.commands import AddTicket, ChangeAnswers, Move
 from veltrix.domain.event import AccessCode
 from veltrix.domain.facts import TICKET_ADDED, TICKET_CLAIMED, FactKind
 from veltrix.domain.money.allocation import settle
 from veltrix.domain.money.fees import charge_downgrade_fee
+from veltrix.domain.money.pricing import price_with
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.passes import cards_of
 from veltrix.domain.registration import SEATED, Registration, RegistrationStatus, Seat

@@ -11,6 +11,13 @@ from veltrix.domain.commands import Register
 from veltrix.domain.event import AccessCode
 from veltrix.domain.facts import FactKind
 from veltrix.domain.identifiers import REGISTRATION, entity_id
+from veltrix.domain.money.pricing import (
+    AppliedCode,
+    TicketChoice,
+    price_lines,
+    price_with,
+    seats_across_steps,
+)
 from veltrix.domain.money.refunds import promised_now
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.registration import Payment, PaymentMethod, Registration, RegistrationStatus, Seat
@@ -49,12 +56,15 @@ def register(context: Context, body: Register) -> Decided:
     if refusal is not None:
         return _record_refusal(context, body, refusal)
     event = context.event
-    if not can_seat(event, event.need_of(body.categories)):
-        if refusal := _waitlist_refusal(context, body):
-            return _record_refusal(context, body, refusal)
-        registration = _with_seats(context, body, RegistrationStatus.WAITLISTED)
+    is_seated = can_seat(event, event.need_of(body.categories))
+    if not is_seated and (refusal := _price_step_refusal(context, body) or _waitlist_refusal(context, body)):
+        return _record_refusal(context, body, refusal)
+    status = RegistrationStatus.CONFIRMED if is_seated else RegistrationStatus.WAITLISTED
+    registration = _with_seats(context, body, status)
+    if refusal := _total_refusal(body, registration):
+        return _record_refusal(context, body, refusal)
+    if not is_seated:
         return accepted(context.fact(FactKind.REGISTRATION_WAITLISTED, registration))
-    registration = _with_seats(context, body, RegistrationStatus.CONFIRMED)
     if _is_for_series(body) and (refusal := _bank_transfer_refusal(context, body, registration)):
         return _record_refusal(context, body, refusal)
     ttl_s = hold_s(event, registration)
@@ -70,6 +80,28 @@ def register(context: Context, body: Register) -> Decided:
 def _is_for_series(body: Register) -> bool:
     """Whether the registration is part of a booking, or is paid with a pass."""
     return body.booking is not UNSET or body.visit is not UNSET
+
+
+def _price_step_refusal(context: Context, body: Register) -> Decided | None:
+    """A buyer whose price step ran out while they ordered is asked again, instead of waiting for a price that
+    does not come back."""
+    if body.max_total_minor is UNSET:
+        return None
+    event, spec = context.event, context.event.event.spec
+    code = None if body.access_code is None else find_code(spec, body.access_code)
+    seats = seats_across_steps(spec, body.categories, context.now_ms, event.free_seats(), code)
+    if tuple(seats) == body.categories:
+        return None
+    return refused(Refusal.PRICE_REFUSED, "there are not enough tickets left at this price")
+
+
+def _total_refusal(body: Register, registration: Registration) -> Decided | None:
+    if body.max_total_minor is UNSET:
+        return None
+    total_minor = sum(seat.price_minor for seat in registration.seats if seat.has_place)
+    if total_minor <= body.max_total_minor:
+        return None
+    return refused(Refusal.PRICE_REFUSED, f"the total is {total_minor} now")
 
 
 def _waitlist_refusal(context: Context, body: Register) -> Decided | None:
@@ -141,17 +173,12 @@ def _with_seats(context: Context, body: Register, status: RegistrationStatus) ->
 
 def _tickets(context: Context, body: Register) -> tuple[Seat, ...]:
     tickets: list[Seat] = []
+    chosen = iter(body.prices or ())
     for number, key in enumerate(body.categories, context.event.next_seat):
         category = context.event.event.spec.category(key)
         assert category is not None, "an unknown category is refused"
-        tickets.append(Seat(number, key, category.price_minor, category.currency))
-    if body.visit is not UNSET:  # the pass has paid for them
-        for ticket in tickets:
-            ticket.price_minor = 0
-    elif body.prices is not UNSET:
-        for ticket, price_minor in zip(tickets, body.prices, strict=False):
-            if price_minor is not None:
-                ticket.price_minor = price_minor
+        price_minor = price_with(None, category, next(chosen, None)) if body.visit is UNSET else 0
+        tickets.append(Seat(number, key, price_minor, category.currency))
     if body.guests is not UNSET:
         for ticket, guest in zip(tickets, body.guests, strict=False):
             if guest is not None:
@@ -174,17 +201,14 @@ def _new_payment(context: Context, body: Register) -> Payment | UnsetType:
 
 
 def _apply_code(context: Context, code: AccessCode, registration: Registration) -> None:
-    """Apply a code to as many tickets as it has uses left. Tickets that cannot do without it come first."""
+    """Lower the prices of the seats that the code covers. Tickets that a pass pays for stay free."""
     attendees = [[ticket, *addon_seats(registration, ticket.number)] for ticket in registration.tickets()]
-    covered = [seats for seats in attendees if any(code.opens((seat.category,)) for seat in seats)]
-    if code.uses is not None:
-        locked = context.event.locked
-        covered.sort(key=lambda seats: all(seat.category not in locked for seat in seats))
-        covered = covered[: code.uses - times_used(context.event.code_uses, code.hash)]
-    for seats in covered:
-        seats[0].code = code.hash
-        for seat in seats:
-            if code.opens((seat.category,)):
-                seat.code = code.hash
-                if code.discount is not None:
-                    seat.price_minor = code.discount.applied(seat.price_minor)
+    choices = [
+        TicketChoice(ticket.category, tuple(addon.category for addon in addons), ticket.price_minor)
+        for ticket, *addons in attendees
+    ]
+    left = None if code.uses is None else code.uses - times_used(context.event.code_uses, code.hash)
+    lines = price_lines(context.event.event.spec, choices, AppliedCode(code, left))
+    for seat, line in zip((seat for seats in attendees for seat in seats), lines, strict=True):
+        if line.uses_code:
+            seat.code, seat.price_minor = code.hash, min(seat.price_minor, line.price_minor)

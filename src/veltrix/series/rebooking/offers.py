@@ -12,6 +12,7 @@ from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.mail_limit import MailLimit
 from veltrix.domain import limits
 from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.money.pricing import sells_at
 from veltrix.domain.money.refunds import may_return_moved
 from veltrix.domain.registration import (
     ACTIVE,
@@ -230,7 +231,7 @@ def _may_rebook(series: Series, registration: Registration, event: Event, now_ms
 
 
 def _can_take(view: EventView, registration: Registration, now_ms: int) -> bool:
-    """Whether an occurrence takes registrations, has room for all seats, and has the same prices."""
+    """Whether an occurrence takes registrations, has room for all seats, and sells them at their prices."""
     spec, seats = view.event.spec, [seat for seat in registration.seats if seat.active]
     if view.event.status is not EventStatus.OPEN or spec.starts_ms() <= now_ms or view.waiting:
         return False
@@ -239,7 +240,7 @@ def _can_take(view: EventView, registration: Registration, now_ms: int) -> bool:
     free = {pool.key: pool.free for pool in view.pools}
     for seat in seats:
         category = spec.category(seat.category)
-        if category is None or category.price_minor != seat.price_minor or category.currency != seat.currency:
+        if category is None or not sells_at(category, seat.price_minor) or category.currency != seat.currency:
             return False
         for pool in category.pools:
             free[pool] = free.get(pool, 0) - 1

@@ -165,7 +165,7 @@ class Replacements:
             raise Problem("person_erased")
         await self._submitter.gateway.require_rules(target.partition, REBOOKING_RULES)
         old_event = (await self._event_cache.latest(old.event)).event
-        body = _request_body(old, decrypted, person, old_event.spec)
+        body = _request_body(old, decrypted, person, old_event.spec, target.event.spec)
         if buyer is not None:
             body["invoice"] = msgspec.to_builtins(buyer)
         envelope = await self._register.build_envelope(
@@ -209,9 +209,9 @@ def keeps_confirmation(event: Event, registration: Registration) -> bool:
 
 
 def _request_body(
-    registration: Registration, decrypted: PersonalData, person: Person, spec: EventSpec
+    registration: Registration, decrypted: PersonalData, person: Person, spec: EventSpec, target: EventSpec
 ) -> dict[str, Any]:
-    """Build the request body that registers the same attendees with the same tickets."""
+    """Build the request body that registers the same attendees with the same tickets and chosen prices."""
     seats = []
     for index, seat in enumerate(registration.seats):
         if not seat.active or seat.addon is not UNSET:
@@ -220,6 +220,9 @@ def _request_body(
         attendee = person.attendees[index] if index < len(person.attendees) else None
         answers = person.seat_answers[index] if index < len(person.seat_answers) else None
         seat_body: dict[str, Any] = {"category": seat.category}
+        category = target.category(seat.category)
+        if category is not None and category.minimum_minor is not None:
+            seat_body["price_minor"] = seat.price_minor
         if guest is not None:
             seat_body |= {"attendee": {"name": guest.name, "email": guest.email}, "answers": guest.answers}
         else:

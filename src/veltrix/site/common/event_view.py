@@ -26,6 +26,7 @@ from veltrix.domain.event import (
     Text,
     Window,
 )
+from veltrix.domain.money.pricing import AppliedCode
 from veltrix.domain.money.refunds import Course, promised_now, promised_until
 from veltrix.domain.registration import PaymentMethod
 from veltrix.formatting.formats import format_event_time, format_instant, format_local_datetime, format_price
@@ -34,7 +35,6 @@ from veltrix.formatting.refund_terms import refund_terms
 from veltrix.ports.queries import PoolView
 from veltrix.site.common.ticket_types import (
     ON_SALE,
-    AppliedCode,
     CategoryAvailability,
     CategoryView,
     CategoryViewBuilder,
@@ -106,6 +106,16 @@ class EventPageView(NamedTuple):
     names: bool
 
     @property
+    def orderable(self) -> list[CategoryView]:
+        """The tickets on sale, and their later price steps."""
+        return _with_later_steps(self.on_sale, self.tickets)
+
+    def ticket_of(self, category: str) -> str:
+        """The ticket on sale of which this category is a price step; empty if there is none."""
+        tickets = sorted(self.on_sale, key=lambda ticket: ticket.key != category)
+        return next((ticket.key for ticket in tickets if category in ticket.steps), "")
+
+    @property
     def asks_friends(self) -> bool:
         """Whether the form needs a name or a required answer from every attendee, not only from the
         contact."""
@@ -175,7 +185,7 @@ def event_view(
         form_version=spec.form.version,
         questions=_question_views(spec, QuestionScope.REGISTRATION, language),
         seat_questions=_question_views(spec, QuestionScope.SEAT, language),
-        seats_most=_max_seats(spec, on_sale, pools),
+        seats_most=_max_seats(spec, _with_later_steps(on_sale, tickets), pools),
         strict=has_strict_waitlist(spec),
         version=event.version,
         returning=cancellation_policy_text(spec, language, now_ms),
@@ -270,6 +280,11 @@ def _next_open_ms(windows: Sequence[Window], now_ms: int) -> int | None:
     """When one of the windows is open next; None if all are over."""
     remaining = [window for window in windows if window.closes_ms is None or window.closes_ms > now_ms]
     return min((max(now_ms, window.opens_ms or 0) for window in remaining), default=None)
+
+
+def _with_later_steps(on_sale: Sequence[CategoryView], tickets: Sequence[CategoryView]) -> list[CategoryView]:
+    keys = {key for ticket in on_sale for key in ticket.steps}
+    return [ticket for ticket in tickets if ticket.key in keys]
 
 
 def _max_seats(spec: EventSpec, on_sale: Sequence[CategoryView], pools: Sequence[PoolView]) -> int:

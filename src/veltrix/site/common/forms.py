@@ -11,7 +11,7 @@ questions the page rendered. With `s0.later`, the attendee answers them later.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 from urllib.parse import parse_qsl
 
@@ -20,6 +20,7 @@ import msgspec
 from veltrix.domain import limits
 from veltrix.domain.countries import COUNTRIES
 from veltrix.domain.event import Category, EventSpec, Form, Question, QuestionKind, QuestionScope
+from veltrix.domain.money.pricing import TicketChoice, price_steps
 from veltrix.encoding.encryption import Answer
 from veltrix.formatting.number_parsing import ParseFailure, parse_amount
 from veltrix.schemas.registration_requests import BUYER_FIELDS, YES_OR_NO, RegisterBody, is_asked
@@ -51,12 +52,17 @@ def requested_seat_count(values: dict[str, str], maximum: int) -> int:
     return min(max(int(match[1]), 1), maximum) if match else 1
 
 
+def whole_number(text: str) -> int | None:
+    """The value of a hidden field that holds a count or an amount in minor units; None if it has none."""
+    return int(text) if re.fullmatch(r"[0-9]{1,15}", text) else None
+
+
 def apply_quantities(values: dict[str, str], spec: EventSpec) -> list[int]:
     """Rewrite the seat fields in `values` to match the quantity fields, and return the indexes of the new
     seats.
 
-    Seats keep their input, with another category if necessary. The first seat always stays, because it is the
-    contact's; if no ticket is chosen, its category is "".
+    Seats keep their input, with another category if necessary. A seat at a later price step counts for its
+    ticket. The first seat always stays, because it is the contact's; without a ticket, its category is "".
     """
     if not any(name.startswith(QUANTITY_PREFIX) for name in values):
         return []
@@ -69,10 +75,10 @@ def apply_quantities(values: dict[str, str], spec: EventSpec) -> list[int]:
     unassigned = unassigned[: limits.SEATS_PER_REGISTRATION_MAX]
     seats: list[tuple[int, str]] = []
     while (category := values.get(f"s{len(seats)}.category")) is not None:
-        still_requested = category in unassigned
-        if still_requested:
-            unassigned.remove(category)
-        seats.append((len(seats), category if still_requested else ""))
+        requested = category if category in unassigned else _earlier_step_among(unassigned, category, spec)
+        if requested:
+            unassigned.remove(requested)
+        seats.append((len(seats), category if requested else ""))
     for position, (index, category) in enumerate(seats):
         if not category and unassigned:
             seats[position] = index, unassigned.pop(0)
@@ -87,6 +93,11 @@ def apply_quantities(values: dict[str, str], spec: EventSpec) -> list[int]:
     values |= {f"s{index}.category": category for index, category in enumerate(categories)}
     values["seats"] = str(len(categories))
     return list(range(len(kept_seats), len(categories)))
+
+
+def _earlier_step_among(keys: Iterable[str], category: str, spec: EventSpec) -> str:
+    later = spec.category(category)
+    return next((key for key in dict.fromkeys(keys) if later in price_steps(spec, key)), "")
 
 
 def _renumber_seats(values: dict[str, str], kept_indexes: list[int]) -> None:
@@ -214,6 +225,21 @@ def chosen_prices(
         for seat, key in enumerate(tickets)
     )
     return [price if isinstance(price, int) and price >= 0 else None for price in prices]
+
+
+def ticket_choices(
+    values: Mapping[str, str], tickets: Sequence[str], spec: EventSpec, language: str
+) -> list[TicketChoice]:
+    """The selection to quote: these tickets, with the add-ons and prices that the form has for them."""
+    prices = chosen_prices(values, tickets, spec, language)
+    return [
+        TicketChoice(
+            key,
+            tuple(addons_chosen(values, seat, (addon for addon in spec.categories if addon.adds_to(key)))),
+            prices[seat],
+        )
+        for seat, key in enumerate(tickets)
+    ]
 
 
 def price_field(seat: int, key: str) -> str:

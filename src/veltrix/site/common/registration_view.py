@@ -19,6 +19,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.currencies import SEPA_CURRENCY
 from veltrix.domain.event import Event, EventStatus, QuestionKind, QuestionScope, Window
 from veltrix.domain.money.orders import order_of
+from veltrix.domain.money.pricing import AppliedCode
 from veltrix.domain.money.refunds import may_return
 from veltrix.domain.passes import is_late, visit_returns_until_ms
 from veltrix.domain.registration import (
@@ -44,7 +45,7 @@ from veltrix.site.common.payment_view import (
     payment_view,
     preview_cancellation,
 )
-from veltrix.site.common.ticket_types import ON_SALE, AppliedCode, CategoryView, CategoryViewBuilder
+from veltrix.site.common.ticket_types import ON_SALE, CategoryView, CategoryViewBuilder
 from veltrix.texts import texts
 from veltrix.web.links import Links
 

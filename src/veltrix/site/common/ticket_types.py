@@ -12,8 +12,9 @@ from collections.abc import Collection, Mapping, Sequence
 from enum import StrEnum
 from typing import Final, NamedTuple
 
-from veltrix.domain.codes import locked_categories, price_with
-from veltrix.domain.event import AccessCode, Category, Discount, EventSpec, EventStatus, WaitlistMode, Window
+from veltrix.domain.codes import locked_categories
+from veltrix.domain.event import Category, Discount, EventSpec, EventStatus, WaitlistMode, Window
+from veltrix.domain.money.pricing import AppliedCode, first_step, price_steps, price_with, steps_on_sale
 from veltrix.formatting.formats import (
     amount,
     format_amount_input,
@@ -47,14 +48,6 @@ class CategoryAvailability(StrEnum):
 ON_SALE: Final = (CategoryAvailability.FREE, CategoryAvailability.WAITLIST)
 
 
-class AppliedCode(NamedTuple):
-    """An access code that the visitor entered. `left`: for how many more tickets it is valid; None is
-    unlimited."""
-
-    code: AccessCode
-    left: int | None
-
-
 class PriceChoice(NamedTuple):
     """The price input of a pay-what-you-want ticket: a hint, the suggested price, and `amount_rules` as
     JSON. `discount` comes from the entered access code."""
@@ -71,7 +64,8 @@ class CategoryView(NamedTuple):
     `price_minor` is the price with the entered access code, `full_minor` the price without it; `before` is
     the full price as text, if they differ. `free`: the seats left in its scarcest pool. `note` describes the
     availability, and `period` until when it is sold. `live`: the page's script updates the note. `leads`:
-    another category follows this one. `choice` is set if buyers choose the price.
+    another category follows this one. `choice` is set if buyers choose the price. `steps`: this category and
+    its later price steps that are sold now, each with the pools that end it. `coded`: the code is for it.
     """
 
     key: str
@@ -94,6 +88,8 @@ class CategoryView(NamedTuple):
     addon_to: tuple[str, ...] | None
     group: str | None
     choice: PriceChoice | None
+    steps: dict[str, list[str]]
+    coded: bool
 
     def fits(self, ticket: str) -> bool:
         """Whether it is an add-on to tickets of this category."""
@@ -119,6 +115,7 @@ class CategoryViewBuilder:
         self._free_by_pool = {pool.key: pool.free for pool in pools}
         self._waiting = waiting
         self._applied_code = applied
+        self._code = None if applied is None else applied.code
         self._locked = locked_categories(spec)
         self._predecessor_keys = {
             category.after for category in spec.categories if category.after is not None
@@ -136,7 +133,7 @@ class CategoryViewBuilder:
     def _view(self, category: Category) -> CategoryView:
         text, language, currency = self._text, self._language, category.currency
         availability = self._availability(category)
-        price_minor = price_with(None if self._applied_code is None else self._applied_code.code, category)
+        price_minor = price_with(self._code, category)
         full_minor = category.price_minor
         free = seats_in_scarcest_pool(self._free_by_pool, category.pools)
         note = text[f"offer_{availability.value}"]
@@ -175,6 +172,11 @@ class CategoryViewBuilder:
             category.addon_to,
             category.group,
             self._price_choice(category),
+            {
+                step.key: pools
+                for step, pools in steps_on_sale(self._spec, category.key, self._now_ms, self._code)
+            },
+            self._code is not None and self._code.opens((category.key,)),
         )
 
     def _price_text(self, category: Category, price_minor: int) -> str:
@@ -213,7 +215,10 @@ class CategoryViewBuilder:
         ):
             return CategoryAvailability.LOCKED
         predecessor = None if category.after is None else self._spec.category(category.after)
-        if predecessor is not None and self._is_still_sold(predecessor, category):
+        if predecessor is not None and any(
+            self._is_still_sold(earlier, category)
+            for earlier in (predecessor, *self._earlier_steps(category))
+        ):
             return CategoryAvailability.NEXT
         successors = [other for other in self._spec.categories if other.after == category.key]
         if availability is CategoryAvailability.WAITLIST and any(
@@ -221,6 +226,10 @@ class CategoryViewBuilder:
         ):
             return CategoryAvailability.FULL  # nobody waits for the old price, which does not come back
         return availability
+
+    def _earlier_steps(self, category: Category) -> list[Category]:
+        steps = price_steps(self._spec, first_step(self._spec, category.key, self._code), self._code)
+        return steps[: steps.index(category)]
 
     def _is_still_sold(self, category: Category, following: Category) -> bool:
         """Whether `category` is still sold or will be, so that `following` is not on sale yet. While only the
@@ -290,46 +299,10 @@ def would_be_waitlisted(view: EventView, tickets: Sequence[str]) -> bool:
     return is_short or (has_strict_waitlist(spec) and view.waiting > 0)
 
 
+def free_by_pool(view: EventView) -> dict[str, int]:
+    return {pool.key: pool.free for pool in view.pools}
+
+
 def seats_in_scarcest_pool(seats_by_pool: Mapping[str, int], pools: Collection[str]) -> int:
     """The number of seats in the scarcest of these pools."""
     return min((seats_by_pool.get(pool, 0) for pool in pools), default=0)
-
-
-def total_minor(
-    seats: Sequence[Collection[str]],
-    views: Sequence[CategoryView],
-    applied: AppliedCode | None,
-    chosen_minor: Sequence[int | None] = (),
-) -> int:
-    """The total price of seats, each given as the category keys of its ticket and add-ons. If the access code
-    covers fewer seats, those that it unlocks come first. `chosen_minor` are the prices that the buyer
-    chose."""
-    by_key = {view.key: view for view in views}
-    chosen = [[by_key[key] for key in keys if key in by_key] for keys in seats]
-    for seat_items, custom_minor in zip(chosen, chosen_minor, strict=False):
-        seat_items[:] = [
-            item if custom_minor is None else _at_price(item, custom_minor) for item in seat_items
-        ]
-    discounted = [
-        index
-        for index, seat_items in enumerate(chosen)
-        if any(item.price_minor != item.full_minor for item in seat_items)
-    ]
-    discounted.sort(key=lambda index: not any(item.locked for item in chosen[index]))
-    covered = set(discounted if applied is None else discounted[: applied.left])
-    return sum(
-        item.price_minor if index in covered else item.full_minor
-        for index, seat_items in enumerate(chosen)
-        for item in seat_items
-        if item.addon_to is None
-        or item.offer is CategoryAvailability.FREE  # a waitlisted add-on costs nothing yet
-    )
-
-
-def _at_price(view: CategoryView, custom_minor: int) -> CategoryView:
-    """The category at the price that the buyer chose; unchanged if its price is fixed."""
-    if view.choice is None:
-        return view
-    discount = view.choice.discount
-    price_minor = custom_minor if discount is None else discount.applied(custom_minor)
-    return view._replace(price_minor=price_minor, full_minor=custom_minor)

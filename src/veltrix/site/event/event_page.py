@@ -26,6 +26,14 @@ from veltrix.domain.commands import Actor, Envelope, Register
 from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.event import Event, EventSpec, EventStatus, QuestionScope
 from veltrix.domain.identifiers import EVENT, SERIES, is_id
+from veltrix.domain.money.pricing import (
+    AppliedCode,
+    Quote,
+    first_step,
+    price_steps,
+    quote,
+    seats_across_steps,
+)
 from veltrix.domain.money.refunds import Course
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import PaymentMethod, Source
@@ -48,7 +56,6 @@ from veltrix.site.common.forms import (
     QUANTITY_PREFIX,
     addons_chosen,
     apply_quantities,
-    chosen_prices,
     copy_first_seat,
     faults_by_field,
     is_decided,
@@ -57,15 +64,16 @@ from veltrix.site.common.forms import (
     register_body_from_form,
     requested_seat_count,
     seat_questions,
+    ticket_choices,
+    whole_number,
 )
 from veltrix.site.common.page_cache import PageCache, event_cache_key, placeholder
 from veltrix.site.common.pages import FORM_MEDIA_TYPES, RERENDER_FIELD, Pages, forces_light_theme, is_framed
 from veltrix.site.common.ticket_types import (
-    AppliedCode,
     CategoryAvailability,
     CategoryView,
+    free_by_pool,
     seats_in_scarcest_pool,
-    total_minor,
     would_be_waitlisted,
 )
 from veltrix.site.event.event_list import PublicEventListPages
@@ -90,6 +98,7 @@ _FREE_PLACEHOLDER: Final = "free "
 _ATTENDEE_FIELD: Final = re.compile(r"s[0-9]+\.(attendee|email)")
 _PREVIEW_NOTICE: Final = "preview"
 """The `notice` of a page that previews a draft."""
+_PRICE_NOTICE: Final = "price_now"
 
 
 class SeatForm(NamedTuple):
@@ -238,14 +247,33 @@ class EventPages:
         if any(lacks_fields(values, seat, view.event.spec) for seat in seats):
             return self._render(request, view, values, notice="fields_added", code=code)
         tickets = [values.get(f"s{seat}.category", "") for seat in seats]
-        waits = values.get("gets") == "seat" and self._would_be_waitlisted(request, view, code, tickets)
+        return await self._order(request, view, values, code, tickets)
+
+    async def _order(
+        self, request: HttpRequest, view: EventView, values: dict[str, str], code: AccessCodeCheck,
+        tickets: list[str],
+    ) -> HttpResponse:  # fmt: skip
+        """Submit a complete form, unless the buyer would get or pay something else than it showed."""
+        now_ms, language, notice = self._ports.clock.now_ms(), self._pages.language(request), ""
+        shown_minor = _shown_total_minor(view, values, tickets, now_ms, code.applied, language)
+        current = _quote_form(view, values, tickets, now_ms, code.applied, language)
+        if _has_other_steps(current, tickets) or (current.total_minor > shown_minor and not code.fault):
+            notice = _PRICE_NOTICE
+        elif values.get("gets") == "seat" and self._would_be_waitlisted(request, view, code, tickets):
+            notice = "waits_now"
         try:
-            path = await self._submit_registration(request, values, view, waits=waits)
+            path = await self._submit_registration(request, values, view, shown_minor, asks=bool(notice))
         except Problem as problem:
             if is_decided(problem):
                 values["key"] = next_idempotency_key(values["key"])
                 view = await self._views.view(request)  # free seats may have changed
                 code = await self._check_access_code(request, view, values)
+                latest = _quote_form(
+                    view, values, tickets, self._ports.clock.now_ms(), code.applied, language
+                )
+                is_dearer = problem.code == Refusal.PRICE_REFUSED and latest.total_minor > shown_minor
+                if problem.code != "key_reused" and (is_dearer or _has_other_steps(latest, tickets)):
+                    return self._render(request, view, values, status=409, notice=_PRICE_NOTICE, code=code)
             if problem.code == Refusal.ACCESS_CODE_USED_UP and code.applied is not None:
                 return self._render(
                     request, view, values, status=problem.status, notice="code_too_few", code=code
@@ -255,7 +283,7 @@ class EventPages:
                 return self._render(request, view, values, status=409, notice="sent_before", code=code)
             return self._render(request, view, values, problem, code=code)
         if path is None:
-            notice = "waits_now" if waits and not values.get("registered") else ""
+            notice = "" if values.get("registered") and notice != _PRICE_NOTICE else notice
             return self._render(
                 request, await self._views.view(request), values, status=409, notice=notice, code=code
             )
@@ -276,7 +304,7 @@ class EventPages:
             request.invoices,
         )
         key = (event_cache_key(view), pages.language(request), pages.preferred_languages(request), variant)
-        free, language = {pool.key: pool.free for pool in view.pools}, pages.language(request)
+        free, language = free_by_pool(view), pages.language(request)
 
         def fill(name: str) -> str:
             if name == "key":
@@ -325,17 +353,19 @@ class EventPages:
         language, now_ms = self._pages.language(request), self._ports.clock.now_ms()
         page_view = event_view(view.event, language, now_ms, view.pools, view.waiting, code.applied)
         offered = {
-            category.key for category in page_view.on_sale if category.offer is not CategoryAvailability.FULL
+            category.key
+            for category in page_view.orderable
+            if category.offer is not CategoryAvailability.FULL
         }
         return page_view.waits or (offered.issuperset(tickets) and would_be_waitlisted(view, tickets))
 
     async def _submit_registration(
-        self, request: HttpRequest, values: dict[str, str], view: EventView, *, waits: bool = False
+        self, request: HttpRequest, values: dict[str, str], view: EventView, shown_minor: int, *, asks: bool
     ) -> str | None:
         """Submit the registration, and return the path to redirect to.
 
-        Returns None if the visitor must confirm first: the event's terms have changed, the registration would
-        unexpectedly be waitlisted (`waits`), or this browser recently registered the same address (then
+        Returns None if the visitor must confirm first: the event's terms have changed, the caller `asks`
+        about a price or the waitlist, or this browser recently registered the same address (then
         `values["registered"]` is set to the time).
 
         Raises `Problem`: key_reused if the form's key was used for another accepted request. If that request
@@ -345,8 +375,9 @@ class EventPages:
         event = max(view.event, entry.event, key=lambda candidate: candidate.version)
         for _ in range(_KEY_ATTEMPTS_MAX):
             envelope = await self._envelope(request, values, event, entry)
+            await self._register_handler.limit_total(entry, envelope, shown_minor)
             earlier_ms = self._registered_before(request, values, envelope)
-            changed = waits or bool(self._changed_terms(request, values, event))
+            changed = asks or bool(self._changed_terms(request, values, event))
             if earlier_ms is not None or changed:
                 prior_decision = await self._ports.queries.decision(envelope.id)
                 if prior_decision is None and earlier_ms is not None:
@@ -415,15 +446,8 @@ class EventPages:
             page_view = _with_placeholders(page_view)
             waiting = placeholder("waiting")
             opens = _opens_placeholder(page_view, now_ms)
-        seat_count = requested_seat_count(values, page_view.seats_most)
-        chosen = _seat_categories(values, page_view, seat_count, code.applied)
-        errors, earlier = _field_errors(problem, code, language), _earlier_registration_time(values)
-        seat_forms = [
-            seat_form(values, index, errors, category, page_view) for index, category in enumerate(chosen)
-        ]
-        prices = chosen_prices(values, chosen, event.spec, language)
-        offered = [*page_view.on_sale, *page_view.addons]
-        total = total_minor([seat.chosen for seat in seat_forms], offered, code.applied, prices)
+        errors = _field_errors(problem, code, language)
+        earlier = _earlier_registration_time(values)
         response = self._pages.page(
             request,
             "event.html",
@@ -435,17 +459,10 @@ class EventPages:
             opens=opens,
             seats_only=_shows_seats_only(request),
             waiting=waiting if view.waiting else "",
-            seats=seat_forms,
-            counts=Counter(chosen),
-            another=seat_form({}, 0, {}, next((ticket.key for ticket in page_view.on_sale), ""), page_view),
+            **_selection_context(view, page_view, values, errors, code.applied, language, now_ms),
             redraws=""
             if page_view.closed or notice == _PREVIEW_NOTICE or is_framed(request)
             else f"/e/{view.event.id}",
-            total=amount(total, currency, language) if (currency := _currency(page_view)) else "",
-            owes=total > 0,
-            order=_order_summary([seat.chosen for seat in seat_forms], offered),
-            currency=currency,
-            decimals=MINOR_DIGITS.get(currency, 2),
             applied=code.applied,
             values=values,
             errors=errors,
@@ -497,6 +514,66 @@ class EventPages:
         chosen = {value for name, value in values.items() if re.fullmatch(r"s[0-9]+\.category", name)}
         translated_spec = self._pages.translated(request, event).spec
         return describe_changes(seen, terms, translated_spec, chosen, self._pages.language(request))
+
+
+def _selection_context(
+    view: EventView, page_view: EventPageView, values: dict[str, str], errors: dict[str, str],
+    applied: AppliedCode | None, language: str, now_ms: int,
+) -> dict[str, Any]:  # fmt: skip
+    """Template variables for the chosen tickets: their seats at the price steps of now, and their total."""
+    spec, free, currency = view.event.spec, free_by_pool(view), _currency(page_view)
+    seat_count = requested_seat_count(values, page_view.seats_most)
+    tickets = _seat_categories(values, page_view, seat_count, applied, spec)
+    steps = seats_across_steps(spec, tickets, now_ms, free, None if applied is None else applied.code)
+    seats = [seat_form(values, index, errors, category, page_view) for index, category in enumerate(steps)]
+    total_minor = _quote_form(view, values, steps, now_ms, applied, language).total_minor
+    return {
+        "seats": seats,
+        "counts": Counter(tickets),
+        "free": {pool: min(count, limits.SEATS_PER_REGISTRATION_MAX) for pool, count in free.items()},
+        "another": seat_form({}, 0, {}, next((ticket.key for ticket in page_view.on_sale), ""), page_view),
+        "total": amount(total_minor, currency, language) if currency else "",
+        "owes": total_minor > 0,
+        "order": _order_summary([seat.chosen for seat in seats], [*page_view.orderable, *page_view.addons]),
+        "currency": currency,
+        "decimals": MINOR_DIGITS.get(currency, 2),
+    }
+
+
+def _quote_form(
+    view: EventView,
+    values: dict[str, str],
+    tickets: Sequence[str],
+    now_ms: int,
+    applied: AppliedCode | None,
+    language: str,
+) -> Quote:
+    spec = view.event.spec
+    return quote(spec, ticket_choices(values, tickets, spec, language), now_ms, free_by_pool(view), applied)
+
+
+def _has_other_steps(current: Quote, tickets: Sequence[str]) -> bool:
+    """Whether a price step has run out for one of these tickets."""
+    return any(
+        line.category.addon_to is None and line.category.key != tickets[line.ticket] for line in current.lines
+    )
+
+
+def _shown_total_minor(
+    view: EventView,
+    values: dict[str, str],
+    tickets: Sequence[str],
+    now_ms: int,
+    applied: AppliedCode | None,
+    language: str,
+) -> int:
+    """The total that the page's script showed. Without it, what the selection costs with as many uses of the
+    code as the page showed."""
+    if (total_minor := whole_number(values.get("total", ""))) is not None:
+        return total_minor
+    if applied is not None and applied.left is not None:
+        applied = applied._replace(left=max(applied.left, whole_number(values.get("code_left", "")) or 0))
+    return _quote_form(view, values, tickets, now_ms, applied, language).total_minor
 
 
 def _adjust_view(
@@ -595,10 +672,15 @@ def next_idempotency_key(key: str) -> str:
 
 
 def _seat_categories(
-    values: dict[str, str], page_view: EventPageView, seat_count: int, applied: AppliedCode | None
+    values: dict[str, str],
+    page_view: EventPageView,
+    seat_count: int,
+    applied: AppliedCode | None,
+    spec: EventSpec,
 ) -> list[str]:
-    """The ticket category of each seat. A new seat defaults to the previous seat's category, and the first
-    seat to the access code's. A newly entered code switches as many seats as it covers to its category."""
+    """The ticket on sale for each seat, whichever of its price steps the form had. A new seat defaults to the
+    previous seat's ticket, and the first seat to the access code's. A newly entered code switches as many
+    seats as it covers to its category."""
     if values.get("s0.category") == "":
         return [""]
     on_sale_keys, seats_to_switch = [category.key for category in page_view.on_sale], 0
@@ -610,6 +692,8 @@ def _seat_categories(
     chosen: list[str] = []
     for index in range(seat_count):
         requested = values.get(f"s{index}.category", "")
+        steps = [requested, *(step.key for step in price_steps(spec, first_step(spec, requested)))]
+        requested = next(filter(None, map(page_view.ticket_of, steps)), "")
         if index < seats_to_switch and applied is not None and requested not in applied.code.categories:
             requested = on_sale_keys[0]
         default = chosen[-1] if chosen else next(iter(on_sale_keys), "")
@@ -621,7 +705,7 @@ def seat_form(
     values: dict[str, str], index: int, errors: dict[str, str], category: str, page_view: EventPageView
 ) -> SeatForm:
     """The fields of one ticket of this category."""
-    ticket = next((candidate for candidate in page_view.on_sale if candidate.key == category), None)
+    ticket = next((candidate for candidate in page_view.orderable if candidate.key == category), None)
     if ticket is None:
         return SeatForm("", "", (), frozenset(), asks=False)
     offered = frozenset(addon.key for addon in page_view.addons if addon.fits(category))
@@ -651,7 +735,7 @@ def _order_summary(seats: Sequence[Collection[str]], offered: Sequence[CategoryV
 
 def _currency(page_view: EventPageView) -> str:
     """The currency of the total; empty if everything is free, or with several currencies."""
-    on_sale = [*page_view.on_sale, *page_view.addons]
+    on_sale = [*page_view.orderable, *page_view.addons]
     currencies = {category.currency for category in on_sale if category.full_minor or category.choice}
     return currencies.pop() if len(currencies) == 1 else ""
 

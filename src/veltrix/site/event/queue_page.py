@@ -27,6 +27,7 @@ from veltrix.registrations.live.queue_position import PartitionWatchers, QueuePo
 from veltrix.registrations.register import RegisterHandler
 from veltrix.schemas.events import Seats, seats_out
 from veltrix.schemas.registration_requests import RegisterBody
+from veltrix.site.common.forms import whole_number
 from veltrix.site.common.ticket_types import would_be_waitlisted
 from veltrix.web.authorization import Audience
 from veltrix.web.event_streams import EventStreamResponse, StreamClient, StreamHub, event_of
@@ -195,7 +196,9 @@ class QueuedRegistrationOperations:
         if self._held is not None:  # start the earlier registration first, and ignore its seat check
             self._held()
             self._held = None
-        elif request.query("gets").get("gets") == "seat" and not self._has_queue(request.params["event"]):
+        elif request.query("gets", "total").get("gets") == "seat" and not self._has_queue(
+            request.params["event"]
+        ):
             self._held = begin
             try:
                 seats = await self._free_seats_if_waitlisted(request, body)
@@ -226,7 +229,8 @@ class QueuedRegistrationOperations:
     def _start_registration(
         self, request: HttpRequest, body: RegisterBody, standing: QueueEntry
     ) -> asyncio.Task[HttpResponse]:
-        deciding = self._register.submit_registration(request, body, standing)
+        shown_minor = whole_number(request.query("gets", "total").get("total", ""))
+        deciding = self._register.submit_registration(request, body, standing, shown_minor)
         task = asyncio.create_task(deciding, name="registration/from a page")
         self._tasks.add(task)
         task.add_done_callback(self._discard_task)

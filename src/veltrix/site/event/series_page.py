@@ -18,6 +18,7 @@ from markupsafe import Markup
 from veltrix.domain import limits
 from veltrix.domain.codes import locked_categories
 from veltrix.domain.event import Event, EventSpec, EventStatus
+from veltrix.domain.money.pricing import Quote, TicketChoice, first_step, quote
 from veltrix.formatting.formats import amount, format_local_datetime, format_month, local_day
 from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
@@ -29,7 +30,7 @@ from veltrix.series.recurrence_text import describe_recurrence, shift_recurrence
 from veltrix.site.common.cover_images import cover_svg
 from veltrix.site.common.event_view import EventPageView, event_view
 from veltrix.site.common.pages import Pages
-from veltrix.site.common.ticket_types import CategoryView
+from veltrix.site.common.ticket_types import free_by_pool
 from veltrix.site.event.page_metadata import EventHead, series_head
 from veltrix.texts import texts
 from veltrix.web.links import Links
@@ -299,7 +300,7 @@ class SeriesPages:
         event = event_view(
             self._pages.translated(request, occurrences[0].event), language, now_ms, occurrences[0].pools
         )
-        prices = booking_prices(event, occurrences, language)
+        prices = booking_prices(event, occurrences, language, now_ms)
         return CourseView(len(occurrences), [(ticket.title, prices[ticket.key]) for ticket in event.on_sale])
 
     async def _next_occurrences(
@@ -393,16 +394,22 @@ def weeks_of(month: date) -> Sequence[Sequence[int]]:
     return [cells[start : start + 7] for start in range(0, len(cells), 7)]
 
 
-def ticket_price_minor(occurrence: EventView, ticket: CategoryView) -> int:
-    """The price of a ticket for one occurrence; prices may differ between occurrences."""
-    category = occurrence.event.spec.category(ticket.key)
-    return ticket.price_minor if category is None else category.price_minor
+def quote_occurrence(occurrence: EventView, tickets: Sequence[TicketChoice], now_ms: int) -> Quote:
+    """What these tickets cost at one occurrence, which has prices and price steps of its own."""
+    spec = occurrence.event.spec
+    from_first = [ticket._replace(category=first_step(spec, ticket.category)) for ticket in tickets]
+    return quote(spec, from_first, now_ms, free_by_pool(occurrence))
 
 
-def booking_prices(event: EventPageView, occurrences: Sequence[EventView], language: str) -> dict[str, str]:
-    """The formatted total price of each ticket category for all these occurrences."""
+def booking_prices(
+    event: EventPageView, occurrences: Sequence[EventView], language: str, now_ms: int
+) -> dict[str, str]:
+    """The formatted total price of one of each ticket for all these occurrences."""
     sums = {
-        ticket.key: sum(ticket_price_minor(occurrence, ticket) for occurrence in occurrences)
+        ticket.key: sum(
+            quote_occurrence(occurrence, [TicketChoice(ticket.key)], now_ms).total_minor
+            for occurrence in occurrences
+        )
         for ticket in event.on_sale
     }
     return {

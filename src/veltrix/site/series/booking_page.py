@@ -9,12 +9,13 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Collection, Mapping, Sequence
 from functools import partial
-from typing import Final, NamedTuple
+from itertools import compress
+from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
-from msgspec import UNSET
+from msgspec import UNSET, structs
 
 from veltrix.commands.booked_occurrences import (
     BookedOccurrence,
@@ -33,6 +34,7 @@ from veltrix.domain.commands import Actor
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventSpec
 from veltrix.domain.identifiers import SERIES
+from veltrix.domain.money.pricing import Quote, TicketChoice, price_steps, seats_across_steps
 from veltrix.domain.money.refunds import Course, may_return_moved
 from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.rules.bookings import awaits_payment, is_incomplete
@@ -45,6 +47,7 @@ from veltrix.ports.registration import Ports
 from veltrix.ports.system import Clock
 from veltrix.records.bookings import BookingStage
 from veltrix.registrations.actions import RegistrationAccess
+from veltrix.schemas.registration_requests import SeatIn
 from veltrix.series.bookings.bank_transfer import BankTransferView, bank_transfer_view, format_event_day
 from veltrix.series.bookings.booking_actions import BookingActions
 from veltrix.series.bookings.operations import ROUTE, BookingBody, BookingOperations, DateIn
@@ -54,19 +57,21 @@ from veltrix.site.common.event_view import EventPageView, PaymentOption, cancell
 from veltrix.site.common.forms import (
     QUANTITY_PREFIX,
     apply_quantities,
+    chosen_prices,
     copy_first_seat,
     faults_by_field,
     register_body_from_form,
     requested_seat_count,
+    whole_number,
 )
 from veltrix.site.common.pages import RERENDER_FIELD, Pages
-from veltrix.site.common.ticket_types import CategoryView
+from veltrix.site.common.ticket_types import CategoryView, free_by_pool
 from veltrix.site.event.event_page import SeatForm, next_idempotency_key, seat_form
 from veltrix.site.event.series_page import (
     SeriesPages,
     allows_booking,
     booking_prices,
-    ticket_price_minor,
+    quote_occurrence,
 )
 from veltrix.site.registration.registration_page import RegistrationRenderer
 from veltrix.texts import texts
@@ -79,6 +84,8 @@ from veltrix.web.url_repair import lenient_query
 
 _OCCURRENCE_PREFIX: Final = "d."
 """The name prefix of the form fields that select occurrences."""
+_SEATS_MARK: Final = "|"
+"""In the value of such a field, the price step of each seat follows this mark."""
 _POLL_INTERVAL_S: Final = 1.0
 
 
@@ -180,51 +187,82 @@ def _starts_ms(occurrence: EventView) -> int:
     return occurrence.event.spec.starts_ms()
 
 
-def _differing_prices(occurrence: EventView, tickets: Sequence[CategoryView], language: str) -> str:
-    """The prices of these tickets for an occurrence, where they differ from those that the page shows."""
-    prices = [(ticket, ticket_price_minor(occurrence, ticket)) for ticket in tickets]
-    return ", ".join(
-        (f"{ticket.title} " if len(tickets) > 1 else "")
-        + format_price(price_minor, ticket.currency, language)
-        for ticket, price_minor in prices
-        if price_minor != ticket.price_minor
-    )
+def _differing_prices(
+    occurrence: EventView, tickets: Sequence[CategoryView], language: str, now_ms: int
+) -> str:
+    """The usual prices of these tickets for an occurrence, where they differ from the page's."""
+    several = len({ticket.key for ticket in tickets}) > 1
+    lines = quote_occurrence(occurrence, [TicketChoice(ticket.key) for ticket in tickets], now_ms).lines
+    prices = [
+        (f"{tickets[line.ticket].title} " if several else "")
+        + format_price(line.price_minor, line.category.currency, language)
+        for line in lines
+    ]
+    if not several and len(set(prices)) > 1:  # the party gets several price steps
+        return ", ".join(f"{count} × {price}" for price, count in Counter(prices).items())
+    differing = [line.price_minor != tickets[line.ticket].price_minor for line in lines]
+    return ", ".join(dict.fromkeys(compress(prices, differing)))
 
 
 def _occurrence_choices(
     bookable: Sequence[EventView],
-    chosen: Sequence[EventView],
+    quotes: Mapping[str, Quote],
     tickets: Sequence[CategoryView],
     language: str,
     now_ms: int,
     course: Course | None,
 ) -> list[OccurrenceChoice]:
+    """`quotes` has the chosen occurrences."""
     return [
         OccurrenceChoice(
             occurrence.event.id,
             format_local_datetime(occurrence.event.spec.starts_local, language),
             str(occupancy_of(occurrence).free),
-            occurrence in chosen,
-            _differing_prices(occurrence, tickets, language),
+            occurrence.event.id in quotes,
+            _differing_prices(occurrence, tickets, language, now_ms),
             cancellation_policy_text(occurrence.event.spec, language, now_ms, course),
-            _terms_snapshot(occurrence),
+            _SEATS_MARK.join(
+                (_terms_snapshot(occurrence), *quotes.get(occurrence.event.id, Quote([])).seats)
+            ),
         )
         for occurrence in bookable
     ]
 
 
-def _order_lines(
-    occurrences: Sequence[EventView], tickets: Sequence[CategoryView], language: str
-) -> list[str]:
-    """The order summary: one line for each ticket category and price."""
+def _total_context(quotes: Collection[Quote], page_view: EventPageView, language: str) -> dict[str, Any]:
+    """Template variables for the order summary: a line for each category and price, and the total."""
+    titles = {ticket.key: ticket.title for ticket in page_view.tickets}
+    lines = sorted((line for quoted in quotes for line in quoted.lines), key=lambda line: line.ticket)
     prices = Counter(
-        (ticket.title, ticket_price_minor(occurrence, ticket), ticket.currency)
-        for ticket in tickets
-        for occurrence in occurrences
+        (
+            titles.get(line.category.key) or line.category.title.best(language),
+            line.price_minor,
+            line.category.currency,
+        )
+        for line in lines
     )
+    total_minor = sum(quoted.total_minor for quoted in quotes)
+    return {
+        "lines": [
+            f"{count} × {title}, {format_price(price_minor, currency, language)}"
+            for (title, price_minor, currency), count in prices.items()
+        ],
+        "shown_total": total_minor,
+        "total": amount(total_minor, lines[0].category.currency, language) if lines else "",
+        "owes": total_minor > 0,
+        "currency": lines[0].category.currency if total_minor else "",
+    }
+
+
+def _seats_as_shown(seats: list[SeatIn], seen: str, spec: EventSpec) -> list[SeatIn]:
+    """The seats of one occurrence, at the price steps that the order form showed for it."""
+    steps = seen.split(_SEATS_MARK)[1:]
+    if len(steps) != len(seats):
+        return seats
+    choosable = {category.key for category in spec.categories if category.minimum_minor is not None}
     return [
-        f"{count} × {title}, {format_price(price_minor, currency, language)}"
-        for (title, price_minor, currency), count in prices.items()
+        structs.replace(seat, category=step, price_minor=seat.price_minor if step in choosable else UNSET)
+        for seat, step in zip(seats, steps, strict=True)
     ]
 
 
@@ -245,12 +283,11 @@ def _apply_ticket_choice(values: dict[str, str], spec: EventSpec) -> list[str]:
 def _booking_event_view(
     occurrence: EventView, event: Event, language: str, now_ms: int, limiting_occurrence: EventView
 ) -> EventPageView:
-    """The event view that stands for all occurrences, without add-ons or chosen prices. `limiting_occurrence`
+    """The event view that stands for all occurrences, without add-ons. `limiting_occurrence`
     determines the maximum number of tickets."""
     page_view = event_view(event, language, now_ms, occurrence.pools, 0)
     return page_view._replace(
         addons=[],
-        on_sale=[category._replace(choice=None) for category in page_view.on_sale],
         seats_most=event_view(
             limiting_occurrence.event, language, now_ms, limiting_occurrence.pools, 0
         ).seats_most,
@@ -282,16 +319,56 @@ def _terms_snapshot(occurrence: EventView) -> str:
     return " ".join((spec.starts_local, *prices))
 
 
-def _terms_unchanged(values: dict[str, str], bookable: Sequence[EventView], *, whole: bool) -> bool:
-    """Whether times and prices, and for a course the set of occurrences, are still as the page showed
-    them."""
-    current = {
-        _OCCURRENCE_PREFIX + occurrence.event.id: _terms_snapshot(occurrence) for occurrence in bookable
-    }
+def _terms_unchanged(
+    values: dict[str, str], bookable: Sequence[EventView], now_ms: int, *, whole: bool
+) -> bool:
+    """Whether times, prices and price steps, and for a course the set of occurrences, are still as the page
+    showed them."""
+    current = {_OCCURRENCE_PREFIX + occurrence.event.id: occurrence for occurrence in bookable}
     submitted = {name: value for name, value in values.items() if name.startswith(_OCCURRENCE_PREFIX)}
     if whole and set(submitted) != set(current):
         return False
-    return all(value in ("1", current.get(name, value)) for name, value in submitted.items())
+    return all(
+        _is_as_shown(current[name], seen, now_ms) for name, seen in submitted.items() if name in current
+    )
+
+
+def _exceeds_shown_total(
+    values: dict[str, str], bookable: Sequence[EventView], language: str, now_ms: int
+) -> bool:
+    """Whether the order costs more than its form said, as it does once a higher price is chosen."""
+    shown_minor, spec = whole_number(values.get("total", "")), bookable[0].event.spec
+    if shown_minor is None:
+        return False
+    selection = _selection(values, _apply_ticket_choice(values, spec), spec, language)
+    occurrences = _selected_occurrences(values, bookable)
+    return sum(quote_occurrence(view, selection, now_ms).total_minor for view in occurrences) > shown_minor
+
+
+def _selection(
+    values: dict[str, str], tickets: Sequence[str], spec: EventSpec, language: str
+) -> list[TicketChoice]:
+    """The tickets for every occurrence, each with the price that was chosen for it."""
+    return [
+        TicketChoice(key, chosen_minor=chosen_minor)
+        for key, chosen_minor in zip(
+            tickets, chosen_prices(values, _asking_steps(tickets, spec), spec, language), strict=True
+        )
+    ]
+
+
+def _asking_steps(tickets: Sequence[str], spec: EventSpec) -> list[str]:
+    """The step of each ticket whose fields the order form has: the one with a price to choose, if any."""
+    return [
+        next((step.key for step in price_steps(spec, key) if step.minimum_minor is not None), key)
+        for key in tickets
+    ]
+
+
+def _is_as_shown(occurrence: EventView, seen: str, now_ms: int) -> bool:
+    terms, *seats = seen.split(_SEATS_MARK, limits.SEATS_PER_REGISTRATION_MAX)
+    steps = seats_across_steps(occurrence.event.spec, seats, now_ms, free_by_pool(occurrence))
+    return terms in ("1", _terms_snapshot(occurrence)) and steps == seats
 
 
 class BookingPart:
@@ -528,7 +605,11 @@ class BookingPages:
             if await has_booking():
                 return True
             raise
-        return _terms_unchanged(values, bookable, whole=is_course) or await has_booking()
+        now_ms, language = self._ports.clock.now_ms(), self._pages.language(request)
+        is_as_shown = _terms_unchanged(values, bookable, now_ms, whole=is_course)
+        return (
+            is_as_shown and not _exceeds_shown_total(values, bookable, language, now_ms)
+        ) or await has_booking()
 
     async def _body(self, request: HttpRequest, values: dict[str, str]) -> BookingBody:
         """Build the API request body, with the same tickets and answers for every occurrence. Raises
@@ -537,10 +618,22 @@ class BookingPages:
             name.removeprefix(_OCCURRENCE_PREFIX) for name in values if name.startswith(_OCCURRENCE_PREFIX)
         ]
         spec = (await self._event_cache.find(events[0] if events else "")).event.spec
-        _apply_ticket_choice(values, spec)
+        steps = _asking_steps(_apply_ticket_choice(values, spec), spec)
+        fields = values | {f"s{index}.category": step for index, step in enumerate(steps)}
         language = self._pages.language(request)
-        registration_body = register_body_from_form(values, spec, language, language)
-        occurrences = [DateIn(event, registration_body.seats, registration_body.answers) for event in events]
+        registration_body = register_body_from_form(fields, spec, language, language)
+        occurrences = [
+            DateIn(
+                event,
+                _seats_as_shown(
+                    registration_body.seats,
+                    values[_OCCURRENCE_PREFIX + event],
+                    (await self._event_cache.find(event)).event.spec,
+                ),
+                registration_body.answers,
+            )
+            for event in events[: limits.BOOKED_DATES_MAX + 1]
+        ]
         return BookingBody(
             registration_body.contact,
             occurrences,
@@ -606,9 +699,10 @@ class BookingPages:
         )
         # After a POST, keep the filled-in order form; it shows which occurrence was refused.
         orders = orders and bool(selected and tickets) and (request.method == "POST" or not selection_errors)
-        priced = [category for category in page_view.on_sale if not orders or category in tickets]
-        choices = _occurrence_choices(bookable, selected, priced, language, now_ms, course)
-        total = sum(ticket_price_minor(occurrence, ticket) for occurrence in selected for ticket in tickets)
+        selection = _selection(values, [ticket.key for ticket in tickets], event.spec, language)
+        quotes = {view.event.id: quote_occurrence(view, selection, now_ms) for view in selected}
+        priced = tickets if orders else page_view.on_sale
+        choices = _occurrence_choices(bookable, quotes, priced, language, now_ms, course)
         details = await self._issuer_details.offered(organizer)
         return self._pages.render_form(
             request,
@@ -620,19 +714,16 @@ class BookingPages:
             dates=choices,
             chosen=[choice for choice in choices if choice.chosen],
             counts=Counter(ticket.key for ticket in tickets or page_view.on_sale[:1]),
-            seats=_seat_forms(values, tickets, page_view, problem, language),
+            seats=_seat_forms(values, tickets, event.spec, page_view, problem, language),
             missing=selection_errors,
             whole=is_course,
-            prices=booking_prices(page_view, bookable if is_course else bookable[:1], language),
+            prices=booking_prices(page_view, bookable if is_course else bookable[:1], language, now_ms),
             changed=changed,
-            lines=_order_lines(selected, tickets, language),
+            **_total_context(quotes.values(), page_view, language),
             orders=orders,
-            total=amount(total, tickets[0].currency, language) if tickets else "",
-            owes=total > 0,
             ways=_payment_options(page_view, event.spec, language, now_ms, whole=is_course),
             caution=await self._accounts.caution(organizer) if terms and terms.online else "",
             key=values.get("key") or self._pages.new_idempotency_key(),
-            currency=tickets[0].currency if total else "",
             invoices=None if details is None else details.buyer_form,
             address_above=limits.INVOICE_ADDRESS_ABOVE_MINOR,
             words=texts(language, "invoices")["page"],
@@ -649,7 +740,10 @@ def _selected_tickets(
 ) -> list[CategoryView]:
     """The category of each seat; empty if any is not on sale. See `_apply_ticket_choice`."""
     on_sale = {category.key: category for category in page_view.on_sale}
-    keys = _apply_ticket_choice(values, spec)
+    steps = (
+        [key, *(step.key for step in price_steps(spec, key))] for key in _apply_ticket_choice(values, spec)
+    )
+    keys = [next(filter(None, map(page_view.ticket_of, own)), "") for own in steps]
     return [on_sale[key] for key in keys] if on_sale.keys() >= set(keys) else []
 
 
@@ -664,9 +758,11 @@ def _selected_occurrences(values: dict[str, str], bookable: Sequence[EventView])
 def _seat_forms(
     values: dict[str, str],
     tickets: Sequence[CategoryView],
+    spec: EventSpec,
     page_view: EventPageView,
     problem: Problem | None,
     language: str,
 ) -> list[SeatForm]:
     errors = {} if problem is None else faults_by_field(translate_faults(problem.errors, language), language)
-    return [seat_form(values, index, errors, ticket.key, page_view) for index, ticket in enumerate(tickets)]
+    steps = _asking_steps([ticket.key for ticket in tickets], spec)
+    return [seat_form(values, index, errors, key, page_view) for index, key in enumerate(steps)]

@@ -64,16 +64,24 @@ async function lookAgain() {
 function poolsOf(tickets) {
   const taken = {};
   for (const ticket of tickets) {
-    for (const pool of kindOf(ticket)?.pools?.split(" ") || []) taken[pool] = (taken[pool] || 0) + 1;
+    for (const pool of kindOf(ticket)?.takes.split(" ") || []) taken[pool] = (taken[pool] || 0) + 1;
   }
   return taken;
+}
+
+// Whether a chosen ticket is no longer there at the price that the page shows.
+function stepRanOut() {
+  if (!seats) return false;
+  const chosen = seatsNow().map(ticketOf);
+  const free = Object.fromEntries(seats.pools.map((pool) => [pool.key, pool.free]));
+  return acrossSteps(chosen, free).some((step, index) => step !== chosen[index]);
 }
 
 // What somebody gets who registers now: a seat, a place on the waitlist, or nothing. Empty if that is not known.
 function offer() {
   const { dataset } = document.getElementById("left");
   const taken = poolsOf(seatsNow().map(ticketOf));
-  if (!seats || !Object.keys(taken).length) return "";
+  if (!seats || !Object.keys(taken).length || stepRanOut()) return "";
   const free = seats.pools.every(({ key, free }) => free >= (taken[key] || 0));
   if (free && !("strict" in dataset && seats.waiting)) return "seat";
   return seats.waiting < Number(dataset.room) ? "waitlist" : "none";

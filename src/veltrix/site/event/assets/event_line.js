@@ -31,7 +31,7 @@ function refused(problem) {
     const key = form.elements.namedItem("key");
     key.value = nextKey(key.value);
   }
-  if (problem.refusal === "form_version_outdated") {
+  if (["form_version_outdated", "price_refused", "category_not_on_sale"].includes(problem.refusal)) {
     redraw(); // comes back as the present form, with all that was filled in
     return;
   }
@@ -154,6 +154,10 @@ function again(seconds) {
 function askToWait(latest) {
   busy(false);
   showSeats(latest);
+  if (stepRanOut()) {
+    redraw();
+    return;
+  }
   form.elements.namedItem("gets").value = "waitlist";
   showWhyWaiting();
 }
@@ -167,7 +171,7 @@ function showWhyWaiting() {
 async function send() {
   let answer;
   try {
-    answer = await fetch(`${form.dataset.api}?gets=${promised}`, {
+    answer = await fetch(`${form.dataset.api}?gets=${promised}&total=${form.elements.namedItem("total").value}`, {
       method: "POST",
       headers: {
         "Content-Type": "application/json",

@@ -15,9 +15,21 @@ function number(seat, index) {
   }
 }
 
+// The price step of each ticket with so many free seats, as `seats_across_steps` has it on the server.
+function acrossSteps(tickets, free) {
+  const left = { ...free };
+  return tickets.map((ticket) => {
+    const steps = JSON.parse(kindOf(ticket)?.steps || "[]");
+    const [step] = steps.find(([, pools]) => pools.every((pool) => left[pool] > 0)) || [ticket];
+    for (const pool of kindOf(step)?.takes.split(" ") || []) left[pool] -= 1;
+    return step;
+  });
+}
+
 // As many seats as tickets are chosen. They keep what was typed, if need be with another ticket, as on the server.
 function fitSeats() {
-  const left = counts.flatMap((count) => Array(Number(count.value) || 0).fill(count.name.slice(2)));
+  const tickets = counts.flatMap((count) => Array(Number(count.value) || 0).fill(count.name.slice(2)));
+  const left = acrossSteps(tickets, JSON.parse(document.getElementById("left").dataset.free));
   const seats = seatsNow().map((seat) => {
     const at = left.indexOf(ticketOf(seat));
     return { seat, ticket: at < 0 ? "" : left.splice(at, 1)[0] };

@@ -22,7 +22,7 @@ function sumOf(seats, left) {
     const ticket = kindOf(ticketOf(seat)) || { price: 0, full: 0 };
     return [own && minorOf(own) !== null ? { ...ticket, ...costOf(own) } : ticket, ...addons.map((each) => each.dataset)];
   });
-  const reduced = priced.filter((each) => each.some((one) => one.price !== one.full));
+  const reduced = priced.filter((each) => each.some((one) => "coded" in one));
   reduced.sort((one, other) => other.some((each) => "locked" in each) - one.some((each) => "locked" in each));
   const covered = new Set(reduced.slice(0, left));
   return priced.reduce((all, each) =>
@@ -69,6 +69,7 @@ function follow() {
   const shown = hasUnreadPrice() ? "…" : format.format(sum / 10 ** decimals);
   for (const each of [total, ...document.querySelectorAll(".sum")]) each.textContent = shown;
   document.getElementById("order").textContent = orderOf(seats);
+  form.elements.namedItem("total").value = hasUnreadPrice() ? "" : sum; // the server charges no more
   nameButton(sum);
   const invoice = document.getElementById("wants-invoice");
   if (invoice) needAddress(invoice, sum);

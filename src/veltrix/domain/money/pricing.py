@@ -1,0 +1,219 @@
+"""What tickets cost, and which price step they get. The rules, the pages and the API all ask here.
+
+A price step is a ticket category that another one follows (`after`), as a regular price follows an early one.
+A registration names the step of each seat, so no rule ever moves a buyer to a higher price.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+from veltrix.domain.codes import find_code, locked_categories
+from veltrix.domain.commands import Register
+from veltrix.domain.event import AccessCode, Category, EventSpec
+
+
+class AppliedCode(NamedTuple):
+    """An access code. `left`: for how many more tickets it is valid; None is unlimited."""
+
+    code: AccessCode
+    left: int | None
+
+
+class TicketChoice(NamedTuple):
+    """One ticket of a selection. `chosen_minor` counts only if its category lets buyers choose the price."""
+
+    category: str
+    addons: tuple[str, ...] = ()
+    chosen_minor: int | None = None
+
+
+class QuoteLine(NamedTuple):
+    """A ticket or add-on. `ticket` is the index in the selection, `full_minor` the price without the code.
+    An add-on that `waits` has no seat, and costs nothing until it gets one."""
+
+    ticket: int
+    category: Category
+    full_minor: int
+    price_minor: int
+    uses_code: bool
+    waits: bool = False
+
+
+class Quote(NamedTuple):
+    """The lines of a selection: each ticket, followed by its add-ons."""
+
+    lines: list[QuoteLine]
+
+    @property
+    def total_minor(self) -> int:
+        return sum(line.price_minor for line in self.lines if not line.waits)
+
+    @property
+    def seats(self) -> list[str]:
+        """The category of each ticket, which is what a registration must ask for."""
+        return [line.category.key for line in self.lines if line.category.addon_to is None]
+
+
+def quote(
+    spec: EventSpec,
+    tickets: Sequence[TicketChoice],
+    now_ms: int,
+    free: Mapping[str, int],
+    applied: AppliedCode | None = None,
+) -> Quote:
+    """What a buyer gets and pays now, with so many `free` seats in each pool. Tickets go on to the next price
+    step where theirs has run out. Unknown categories, and full add-ons without a waitlist, are left out."""
+    code = None if applied is None else applied.code
+    seats = seats_across_steps(spec, [ticket.category for ticket in tickets], now_ms, free, code)
+    left, granted, waiting = Counter(free), [], set()
+    left.subtract(pool for category in filter(None, map(spec.category, seats)) for pool in category.pools)
+    for index, (ticket, key) in enumerate(zip(tickets, seats, strict=True)):
+        addons = []
+        for addon in filter(None, map(spec.category, ticket.addons)):
+            if all(left[pool] > 0 for pool in addon.pools):
+                left.subtract(addon.pools)
+            elif spec.waitlist is None:
+                continue
+            else:
+                waiting.add((index, addon.key))
+            addons.append(addon.key)
+        granted.append(TicketChoice(key, tuple(addons), ticket.chosen_minor))
+    lines = price_lines(spec, granted, applied)
+    return Quote([line._replace(waits=(line.ticket, line.category.key) in waiting) for line in lines])
+
+
+def price_lines(
+    spec: EventSpec, tickets: Sequence[TicketChoice], applied: AppliedCode | None
+) -> list[QuoteLine]:
+    """The prices of exactly these categories. A ticket with its add-ons is one use of the code."""
+    covered = () if applied is None else _covered_tickets(spec, tickets, applied)
+    lines = []
+    for index, ticket in enumerate(tickets):
+        code = applied.code if applied is not None and index in covered else None
+        for key in (ticket.category, *ticket.addons):
+            if (category := spec.category(key)) is not None:
+                full_minor = price_with(None, category, ticket.chosen_minor)
+                price_minor = price_with(code, category, ticket.chosen_minor)
+                uses_code = code is not None and (key == ticket.category or code.opens((key,)))
+                lines.append(QuoteLine(index, category, full_minor, price_minor, uses_code))
+    return lines
+
+
+def _covered_tickets(
+    spec: EventSpec, tickets: Sequence[TicketChoice], applied: AppliedCode
+) -> Collection[int]:
+    """As many tickets as the code has uses left. Those that cannot do without it come first."""
+    keys = [(ticket.category, *ticket.addons) for ticket in tickets]
+    covered = [index for index, own in enumerate(keys) if any(applied.code.opens((key,)) for key in own)]
+    if applied.left is None or applied.left >= len(covered):
+        return covered
+    locked = locked_categories(spec)
+    return sorted(covered, key=lambda index: locked.isdisjoint(keys[index]))[: max(0, applied.left)]
+
+
+def price_with(code: AccessCode | None, category: Category, chosen_minor: int | None = None) -> int:
+    """The price of one seat: the usual or the chosen one, reduced if the code is for its category."""
+    full_minor = (
+        category.price_minor if chosen_minor is None or category.minimum_minor is None else chosen_minor
+    )
+    if code is None or code.discount is None or not code.opens((category.key,)):
+        return full_minor
+    return code.discount.applied(full_minor)
+
+
+def sells_at(category: Category, price_minor: int) -> bool:
+    """Whether this is the category's price, or one that buyers may choose."""
+    if category.minimum_minor is None:
+        return price_minor == category.price_minor
+    return price_minor >= category.minimum_minor
+
+
+def choices_of(body: Register) -> list[TicketChoice]:
+    prices = body.prices or ()
+    return [
+        TicketChoice(
+            key,
+            tuple(addon.category for addon in body.addons or () if addon.seat == index),
+            prices[index] if index < len(prices) else None,
+        )
+        for index, key in enumerate(body.categories)
+    ]
+
+
+def ordered_minor(spec: EventSpec, body: Register) -> list[int]:
+    """The price of each ticket and add-on that is ordered, if its code has enough uses left."""
+    code = None if body.access_code is None else find_code(spec, body.access_code)
+    applied = None if code is None else AppliedCode(code, None)
+    return [line.price_minor for line in price_lines(spec, choices_of(body), applied)]
+
+
+def seats_across_steps(
+    spec: EventSpec,
+    tickets: Iterable[str],
+    now_ms: int,
+    free: Mapping[str, int],
+    code: AccessCode | None = None,
+) -> list[str]:
+    """The category of each ticket: its own while that lasts, then its later steps. With one early ticket
+    left, three times `early` is `early, regular, regular`."""
+    left, seats = Counter(free), []
+    for key in tickets:
+        steps = steps_on_sale(spec, key, now_ms, code)
+        if not steps:
+            seats.append(key)
+            continue
+        step = next(step for step, limiting in steps if all(left[pool] > 0 for pool in limiting))
+        left.subtract(step.pools)
+        seats.append(step.key)
+    return seats
+
+
+def steps_on_sale(
+    spec: EventSpec, key: str, now_ms: int, code: AccessCode | None = None
+) -> list[tuple[Category, list[str]]]:
+    """Those of a category and its later steps that are sold now, each with the pools that end it. No pool
+    ends the last one, and none that the next step needs too."""
+    steps = [
+        step for step in price_steps(spec, key, code) if step.window is None or step.window.contains(now_ms)
+    ]
+    return [
+        (step, [pool for pool in step.pools if pool not in following.pools])
+        for step, following in zip(steps, (*steps[1:], *steps[-1:]), strict=True)
+    ]
+
+
+def price_steps(spec: EventSpec, key: str, code: AccessCode | None = None) -> list[Category]:
+    """A category and its later steps. Of several that follow a step, the first that the buyer may have is
+    the next."""
+    steps: list[Category] = []
+    step = spec.category(key)
+    while step is not None and step not in steps:
+        steps.append(step)
+        followers = (other for other in spec.categories if other.after == steps[-1].key)
+        step = next((other for other in followers if _is_step_for(spec, steps[-1], other, code)), None)
+    return steps
+
+
+def first_step(spec: EventSpec, key: str, code: AccessCode | None = None) -> str:
+    """The earliest step that leads to this category. It stands for the ticket with all its prices."""
+    seen = {key}
+    while (step := spec.category(key)) is not None and step.after is not None and step.after not in seen:
+        earlier = price_steps(spec, step.after, code)
+        if earlier[1:2] != [step] or not _is_step_for(spec, step, earlier[0], code):
+            break
+        key = step.after
+        seen.add(key)
+    return key
+
+
+def _is_step_for(spec: EventSpec, step: Category, other: Category, code: AccessCode | None) -> bool:
+    """Whether the buyer of `step` may get `other` instead."""
+    if other.addon_to is not None or step.addon_to is not None:
+        return False
+    locked = locked_categories(spec)
+    if code is None:
+        return not other.hidden and other.key not in locked
+    return code.unlocks((other.key,)) or not (other.hidden or {other.key, ""} & locked)

@@ -1,0 +1,120 @@
+"""Quotes and price steps, and that the decider charges what was quoted."""
+
+from __future__ import annotations
+
+import random
+from dataclasses import replace
+
+import pytest
+
+from tests.support.domain.partition import NOW_MS, category, event_spec, sealed, under_rules
+from veltrix.domain.codes import times_used
+from veltrix.domain.commands import Actor, ChosenAddOn, OpenEvent, Register
+from veltrix.domain.event import AccessCode, Discount, DiscountKind, PaymentTerms, PoolSpec, Waitlist, Window
+from veltrix.domain.money.pricing import AppliedCode, TicketChoice, first_step, quote, seats_across_steps
+from veltrix.domain.outcomes import Refusal
+
+EARLY = category("early", "main", "early", price_minor=1500)
+REGULAR = category("std", price_minor=2000, after="early")
+STEPS = event_spec(pools=(PoolSpec("main", 50), PoolSpec("early", 1)), categories=(EARLY, REGULAR))
+
+
+def order(partition, event, tickets, shown_minor, code=None):
+    """The judgement of a registration from a page that showed this total."""
+    envelope = partition.envelope(OpenEvent(), event, actor=Actor.REGISTRANT)
+    keys = tuple(ticket.category for ticket in tickets)
+    envelope.body = body = Register(f"person-{partition.asked}", sealed(envelope.id), keys, 1, code)
+    body.addons = tuple(
+        ChosenAddOn(seat, key) for seat, ticket in enumerate(tickets) for key in ticket.addons
+    )
+    body.prices, body.max_total_minor = tuple(ticket.chosen_minor for ticket in tickets), shown_minor
+    return partition.judge(envelope)
+
+
+@pytest.mark.parametrize(
+    ("early", "regular", "free", "expected"),
+    [
+        ({}, {}, {"main": 9, "early": 1}, "early std std"),
+        ({}, {}, {"main": 9, "early": 0}, "std std std"),
+        ({}, {}, {"main": 0, "early": 2}, "early early std"),
+        ({"window": Window(None, NOW_MS)}, {}, {"main": 9, "early": 5}, "std std std"),
+        ({}, {"window": Window(NOW_MS + 1, None)}, {"main": 9, "early": 1}, "early early early"),
+        ({}, {"hidden": True}, {"main": 9, "early": 1}, "early early early"),
+        ({"after": "std"}, {}, {"main": 9, "early": 1}, "early std std"),
+    ],
+)
+def test_a_party_goes_on_to_the_next_step(early, regular, free, expected):
+    """Only to one that it may buy now, and never because the hall is full. Steps in a circle end."""
+    spec = replace(STEPS, categories=(replace(EARLY, **early), replace(REGULAR, **regular)))
+    assert seats_across_steps(spec, ["early"] * 3, NOW_MS, free) == expected.split()
+
+
+def test_a_second_follower_is_a_ticket_of_its_own():
+    """A student ticket that is sold after the early ones does not become one."""
+    spec = replace(STEPS, categories=(EARLY, REGULAR, category("student", after="early")))
+    assert [first_step(spec, key) for key in ("std", "student")] == ["early", "student"]
+
+
+def test_nobody_waits_for_a_step_that_ran_out():
+    """The slower of two buyers is refused, so that the page can ask again."""
+    partition = under_rules()
+    event = partition.create(replace(STEPS, waitlist=Waitlist(5)))
+    decisions = [order(partition, event, [TicketChoice("early")], 1500).decision for _ in range(2)]
+    assert [decision.refusal for decision in decisions] == [None, Refusal.PRICE_REFUSED]
+
+
+def random_spec(rng):
+    """Three steps by quantity and date, a chosen price, an add-on, and a code for some of them."""
+    discount = rng.choice([None, *(Discount(kind, rng.randrange(1, 3000)) for kind in DiscountKind)])
+    keys = tuple(rng.sample(["early", "mid", "std", "own", "eat"], rng.randrange(4)))
+    sizes = {"main": 99, "early": rng.randint(1, 6), "mid": rng.randint(1, 6), "eat": rng.randint(1, 9)}
+    return event_spec(
+        pools=tuple(PoolSpec(*size) for size in sizes.items()),
+        categories=(
+            replace(EARLY, window=Window(None, NOW_MS + rng.randrange(1, 9) * 1000)),
+            category("mid", "main", "mid", price_minor=1799, after="early"),
+            replace(REGULAR, after="mid", minimum_minor=rng.choice([None, 1000])),
+            category("own", price_minor=rng.choice([0, 2500]), minimum_minor=0),
+            category("eat", "eat", price_minor=333, addon_to=()),
+        ),
+        access_codes=(AccessCode("code", "", rng.choice([None, 1, 3, 7]), keys, discount, locks=False),),
+        payment=PaymentTerms(at_door=True),
+        codes_by_category=True,
+        waitlist=rng.choice([None, Waitlist(99)]),
+    )
+
+
+@pytest.mark.parametrize("seed", range(60))
+def test_the_decider_charges_what_was_quoted(seed):
+    """Seat by seat; and it refuses the same order if a cent less was shown."""
+    rng, partition = random.Random(seed), under_rules()
+    spec = random_spec(rng)
+    event, (code,) = partition.create(spec), spec.access_codes
+    for _ in range(8):
+        partition.later(1)
+        state = partition.of(event)
+        left = None if code.uses is None else code.uses - times_used(state.code_uses, code.hash)
+        applied = AppliedCode(code, left) if left != 0 and rng.random() < 0.6 else None
+        wanted = [
+            TicketChoice(
+                rng.choice(["early", "early", "own"]),
+                rng.choice([(), ("eat",)]),
+                rng.choice([None, rng.randrange(1000, 9000)]),
+            )
+            for _ in range(rng.randint(1, 4))
+        ]
+        quoted = quote(spec, wanted, partition.now_ms, state.free_seats(), applied)
+        tickets = [
+            TicketChoice(key, ticket.addons, None if spec.category(key).minimum_minor is None else ticket[2])
+            for key, ticket in zip(quoted.seats, wanted, strict=True)
+        ]
+        name = applied and code.hash
+        too_low = order(partition, event, tickets, quoted.total_minor - 1, name).decision
+        assert too_low.refusal is Refusal.PRICE_REFUSED
+        decision = order(partition, event, tickets, quoted.total_minor, name).decision
+        assert decision.refusal is None, decision.detail
+        registration = partition.registration(decision.subject)
+        assert registration.total_minor() == quoted.total_minor
+        assert sorted(
+            (seat.category, seat.price_minor) for seat in registration.seats if seat.has_place
+        ) == sorted((line.category.key, line.price_minor) for line in quoted.lines if not line.waits)

@@ -1,0 +1,140 @@
+"""Price steps and chosen prices with parties, codes, several dates and changes of date."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.house import a_house, person
+from tests.support.series.date_changes import a_course, registration
+from tests.support.site.outline import Outline
+from tests.support.site.ticket_form import registrations, shown
+from veltrix.domain.decider import NEWEST_RULES
+
+pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+both_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])
+ADA = {"name": "Ada", "email": "ada@example.org"}
+EARLY = {"key": "early", "title": "Early", "pools": ["room", "early"], "price": {"amount_minor": 1500}}
+REGULAR = {"key": "std", "title": "Regular", "pools": ["room"], "price": {"amount_minor": 2000}}
+STEPS = {
+    "pools": [{"key": "room", "capacity": 50}, {"key": "early", "capacity": 1}],
+    "categories": [EARLY, REGULAR | {"after": "early"}],
+    "payment": {"at_door": True},
+}
+CHOSEN = STEPS | {"pools": STEPS["pools"][:1], "categories": [REGULAR | {"minimum_minor": 500}]}
+
+
+async def send(house, path, page, **fields):
+    """The response to Ada's form on this page."""
+    return await house.public.post(path, data=Outline(page).hidden | ADA | fields)
+
+
+async def prices(house, event):
+    """The prices of the seats of the event's latest registration."""
+    return [seat["price"]["amount_minor"] for seat in (await registrations(house, event))[-1]["seats"]]
+
+
+async def order_form(house, series, events, **tickets):
+    """The path and the second page of booking these dates."""
+    path = f"/e/acme/{series}/dates"
+    query = {f"d.{event}": 1 for event in events} | {f"n.{key}": count for key, count in tickets.items()}
+    return path, (await house.public.get(path, params=query)).text
+
+
+@both_rules
+@pytest.mark.parametrize("waitlist", [{}, {"waitlist": {"size": 5}}])
+async def test_a_family_gets_the_last_early_ticket_and_two_regular_ones(rules, waitlist):
+    """It sees the total first, and sending the form twice registers once."""
+    async with a_house(rules_version=rules) as house:
+        event = await house.open_event(**STEPS | waitlist)
+        path = f"/e/{event}"
+        assert "€55.00" in await shown(house, f"{path}?seats=3")
+        asked = await send(house, path, (await house.public.get(path)).text, **{"n.early": "3"})
+        assert (asked.status_code, await registrations(house, event)) == (409, [])
+        assert "€55.00" in asked.text
+        for _ in range(2):
+            assert (await send(house, path, asked.text, **{"n.early": "3"})).status_code == 303
+        assert len(await registrations(house, event)) == 1
+        assert await prices(house, event) == [1500, 2000, 2000]
+
+
+@both_rules
+async def test_a_buyer_is_asked_again_if_the_step_runs_out(rules):
+    """What they typed is still there."""
+    async with a_house(rules_version=rules) as house:
+        event = await house.open_event(**STEPS, waitlist={"size": 5})
+        page = (await house.public.get(f"/e/{event}?seats=2")).text
+        await house.register(event, person("Eve", category="early"))
+        asked = await send(house, f"/e/{event}", page, **{"n.early": "2"})
+        assert asked.status_code == 409
+        assert all(text in asked.text for text in ("€40.00", "at the lower price", ADA["email"]))
+        assert (await send(house, f"/e/{event}", asked.text, **{"n.std": "2"})).status_code == 303
+        assert await prices(house, event) == [2000, 2000]
+
+
+async def test_a_buyer_is_asked_again_if_the_code_runs_low():
+    """With the form, and with the page's script."""
+    async with a_house() as house:
+        code = {"code": "half", "uses": 2, "discount": {"percent": 50}}
+        event = await house.open_event(**CHOSEN | {"categories": [REGULAR]}, access_codes=[code])
+        page = (await house.public.get(f"/e/{event}?seats=2&code=half")).text
+        await house.register(event, person("Eve") | {"access_code": "half"})
+        by_script = await house.public.post(
+            f"/line/{event}?gets=seat&total=2000",
+            json=person("Bob", 2) | {"access_code": "half"},
+            headers={"Idempotency-Key": "0123456789abcdef" * 2},
+        )
+        assert by_script.json()["refusal"] == "price_refused"
+        fields = {"n.std": "2", "code": "half"}
+        asked = await send(house, f"/e/{event}", page, **fields)
+        assert (asked.status_code, "€30.00" in asked.text) == (409, True)
+        assert (await send(house, f"/e/{event}", asked.text, **fields)).status_code == 303
+        assert await prices(house, event) == [1000, 2000]
+
+
+async def test_each_date_has_its_own_steps():
+    """Also if the first has no early ticket left, and if another runs out during the order."""
+    async with a_house() as house:
+        series, events = await a_course(house, **STEPS)
+        await house.register(events[0], person("Eve", category="early"))
+        path, page = await order_form(house, series, events[:3], std=2)
+        assert "€110.00" in page
+        await house.register(events[1], person("Eve", category="early"))
+        asked = await send(house, path, page)
+        assert (asked.status_code, "€115.00" in asked.text) == (409, True)
+        assert (await send(house, path, asked.text)).status_code == 303
+        assert [await prices(house, event) for event in events[:3]] == [[2000] * 2, [2000] * 2, [1500, 2000]]
+
+
+async def test_a_price_is_chosen_for_several_dates():
+    """A higher one shows its total first."""
+    async with a_house() as house:
+        series, events = await a_course(house, **CHOSEN)
+        path, page = await order_form(house, series, events[:3], std=1)
+        assert 'name="s0.price.std"' in page
+        asked = await send(house, path, page, **{"s0.price.std": "30"})
+        assert (asked.status_code, "€90.00" in asked.text) == (409, True)
+        assert (await send(house, path, page, **{"s0.price.std": "7"})).status_code == 303
+        assert [await prices(house, event) for event in events[:3]] == [[700]] * 3
+
+
+@both_rules
+async def test_a_chosen_price_goes_along_to_another_date(rules):
+    """It need not be the usual one."""
+    async with a_house(rules_version=rules) as house:
+        _, events = await a_course(house, **CHOSEN)
+        body = person() | {"seats": [{"category": "std", "price_minor": 700}]}
+        link = (await house.register(events[0], body)).json()["link"]
+        moved = await house.public.post(f"/v1/registrations/{link}/other-dates", json={"event": events[1]})
+        assert (await registration(house, moved.json()["link"]))["payment"]["total_minor"] == 700
+
+
+async def test_an_early_ticket_moves_only_to_an_early_ticket():
+    """A change costs nothing, so dates without one are not offered."""
+    async with a_house() as house:
+        _, events = await a_course(house, **STEPS)
+        link = (await house.register(events[0], person(category="early"))).json()["link"]
+        await house.register(events[1], person("Eve", category="early"))
+        path = f"/v1/registrations/{link}/other-dates"
+        assert (await house.public.post(path, json={"event": events[1]})).status_code == 409
+        assert (await house.public.post(path, json={"event": events[2]})).is_success
+        assert await prices(house, events[2]) == [1500]
