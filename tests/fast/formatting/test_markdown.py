@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import random
+import re
 import time
+from xml.etree import ElementTree
 
 import pytest
 
@@ -36,7 +39,21 @@ def test_everything_that_can_be_formatted():
         "Price* from 5 €, *reduced",
         "#harbour27 and -5 °C",
         "<b>no</b> & <script>alert(1)</script>",
-        "---",
+        "--",
+        "1. Mai: Tanz",
+        "3. bis 5. Oktober",
+        "§ 3 Haftung",
+        "o sole mio",
+        "z. B. Schuhe",
+        "A. Müller",
+        "+ 5 € fee",
+        "> 10 people: 5 €",
+        "Lehrer_innen und Schüler_innen, Frauen* und Männer*",
+        "Wie geht`s, wie steht`s? ~5 km or ~6 km &amp; more",
+        "Name: ____ Date: ____, \\\\server\\share",
+        "Hotel*** or Hotel****, f***ing s***t",
+        "[Venue]: Berlin",
+        "•••",
         "[x](javascript:alert(1)) [y](data:text/html,x) [z](/console)",
         "Ends with [ or ** or ](",
     ],
@@ -85,3 +102,81 @@ def test_hostile_text_takes_no_longer(part):
     markdown_to_html(text)
     markdown_to_text(text)
     assert time.process_time() - begin < 0.5
+
+
+def compact(text):
+    return re.sub(f' {LINK}|\n| align="left"', "", markdown_to_html(text))
+
+
+@pytest.mark.parametrize("bullet", [*"\uf0b7\uf0a7\uf0d8\uf0fc·•●○■◦⁃o§Øü➢-*+–"])
+@pytest.mark.parametrize("gap", ["\t", "\u00a0" * 6 + " "])
+@pytest.mark.parametrize("end", ["\r\n", "\r\n\r\n", "\n\u00a0\n", "\u2028"])
+def test_pasted_bullets_make_one_list(bullet, gap, end):
+    """Whichever font the bullet has, and whatever is between the items."""
+    text = f"{bullet}{gap}Shoes{end}{bullet}{gap}Water"
+    assert compact(text) == "<ul><li>Shoes</li><li>Water</li></ul>"
+    assert markdown_to_text(text) == "- Shoes\n- Water"
+
+
+@pytest.mark.parametrize(
+    ("text", "html"),
+    [
+        ("•\tA\no\tB\n§\tC\n•\tD", "<ul><li>A<ul><li>B<ul><li>C</li></ul></li></ul></li><li>D</li></ul>"),
+        ("1.\tA\r\n\r\n2.\tB\r\n\r\n3.\tC", "<ol><li>A</li><li>B</li><li>C</li></ol>"),
+        ("1) A\na) B\nb) C\n2) D", '<ol><li>A<ol type="a"><li>B</li><li>C</li></ol></li><li>D</li></ol>'),
+        ("I. A\nII. B", '<ol type="I"><li>A</li><li>B</li></ol>'),
+        ("h) A\ni) B", '<ol type="a" start="8"><li>A</li><li>B</li></ol>'),
+        ("4. A\n5. B", '<ol start="4"><li>A</li><li>B</li></ol>'),
+        ("1. A\n1. B", "<ol><li>A</li><li>B</li></ol>"),
+        ("1. A\n- B\n2. C", "<ol><li>A<ul><li>B</li></ul></li><li>C</li></ol>"),
+        ("1. A\n\nB\n\n2. C", '<ol><li>A</li></ol><p>B</p><ol start="2"><li>C</li></ol>'),
+        ("1. Eva\n2. Jan", "<ol><li>Eva</li><li>Jan</li></ol>"),
+        ("3. Oktober\n4. Oktober", "<p>3. Oktober<br>4. Oktober</p>"),
+        ("- A\n  - B\n\n  C\n- D", "<ul><li>A<ul><li>B</li></ul><p>C</p></li><li>D</li></ul>"),
+        ("•\tA\vB\n•\tC", "<ul><li>A<br>B</li><li>C</li></ul>"),
+        ("- A\nB\n\n    C", "<ul><li>A</li></ul><p>B</p><p>C</p>"),
+        ("A\n===\n## B ##\n# C#", "<h3>A</h3><h3>B</h3><h3>C#</h3>"),
+        ("A\n\n---\n* * *", "<p>A</p><hr><hr>"),
+        ("> A\n> - B", "<blockquote><p>A</p><ul><li>B</li></ul></blockquote>"),
+        ("```\n- <A>\n```\n`*b*`", "<pre><code>- &lt;A&gt;</code></pre><p><code>*b*</code></p>"),
+        (
+            "|A|B|\n|-|-:|\n|*c*|5|",
+            '<table><tr><th>A</th><th align="right">B</th></tr>'
+            '<tr><td><i>c</i></td><td align="right">5</td></tr></table>',
+        ),
+        ("**Alle Teilnehmer*innen** *Helfer*innen*", "<p><b>Alle Teilnehmer*innen</b> <i>Helfer*innen</i></p>"),
+        ("**Frauen* first**, **Price:**10", "<p><b>Frauen* first</b>, <b>Price:</b>10</p>"),
+        ("***a*** **b *c*** _d_ __e__ ~~f~~", "<p><i><b>a</b></i> <b>b <i>c</i></b> <i>d</i> <b>e</b> <s>f</s></p>"),
+        ("*reduced\n10 €*", "<p>*reduced<br>10 €*</p>"),
+        ("\\*a\\*\n1\\. b \uf0e0 c", "<p>*a*<br>1. b → c</p>"),
+        ('[A [1]](https://x.y/a_(b) "T")', '<p><a href="https://x.y/a_(b)">A [1]</a></p>'),
+        ("<https://x.y/_a_>", '<p><a href="https://x.y/_a_">https://x.y/_a_</a></p>'),
+        ("![Map](https://x.y/m.png)", '<p><a href="https://x.y/m.png">Map</a></p>'),
+        ("[A][1]\n\n[1]: https://x.y", '<p><a href="https://x.y">A</a></p>'),
+    ],
+)
+def test_text_comes_out_as_meant(text, html):
+    """Lists of word processors, and Markdown."""
+    assert compact(text) == html
+
+
+def test_plain_text_keeps_the_structure():
+    """Levels, numbers and addresses remain, and marks go."""
+    text = "3.\t**A**\na)\t<https://x.y>\n4.\t[B](mailto:b@x.y)\n\n> C\n\nD|E\n-|-\n1|2"
+    assert markdown_to_text(text) == "3. A\n   a) https://x.y\n4. B (b@x.y)\n\n> C\n\nD | E\n1 | 2"
+
+
+def test_any_text_becomes_well_formed_html_with_all_its_words():
+    """Only our tags and attributes appear, and links lead to websites and mailboxes."""
+    pieces = [*"*_`~[]()<>\\|#&\"! \t\n\n•", "**", "\n- ", "\n1. ", "\n  ", "\n> ", "\n-|-\n", "<img src=x>"]
+    pieces += ["](https://x.y) ", "](javascript:x)", " a@x.y ", "<https://x.y>", *[" word "] * 6]
+    tags = {"div", "p", "br", "b", "i", "s", "a", "code", "pre", "h3", "hr", "ul", "ol", "li", "blockquote"}
+    generator = random.Random(52)
+    for _ in range(1_500):
+        text = "".join(generator.choices(pieces, k=generator.randrange(25)))
+        html = re.sub("<([bh]r)>", r"<\1/>", markdown_to_html(text))
+        for element in ElementTree.fromstring(f"<div>{html}</div>").iter():
+            assert element.tag in tags | {"table", "tr", "th", "td"}, text
+            assert set(element.attrib) <= {"href", "target", "rel", "start", "type", "align"}, text
+            assert element.get("href", "https://").startswith(("https://", "mailto:")), text
+        assert html.count("word") == markdown_to_text(text).count("word") == text.count("word"), text

@@ -19,6 +19,7 @@ from veltrix.domain.languages import best_tag
 from veltrix.domain.notices import TEMPLATED, NoticeKind
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.formatting.formats import NO_BREAK
+from veltrix.formatting.markdown import markdown_to_html, markdown_to_text
 from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.notification.mail.built_in_texts import MailText
 from veltrix.notification.mail.custom_text_language import TemplateFault, Vocabulary, compiled, rendered
@@ -153,7 +154,9 @@ class CustomText:
             raise TemplateFault("subject", "subject_long", count=len(subject))
         blanks = {name: blank(name) for name in KNOWN.personal}
         text = sanitize_multiline(rendered("text", self._text, {**values, **blanks})).replace(NO_BREAK, " ")
-        if self._html is None:
+        if self.draft.kind == NoticeKind.MESSAGE and self._html is None:
+            text, html = _formatted(text, _brand(values))
+        elif self._html is None:
             html = _page(escape(text), _brand(values))
         else:
             marked = {name: Markup(each) for name, each in blanks.items()}  # noqa: S704 - a fixed text
@@ -298,6 +301,15 @@ _LINKS: Final = {
     blank(name): f'<a href="{blank(name)}" style="color:#3346b8;word-break:break-all">{blank(name)}</a>'
     for name in ("link", "unsubscribe")
 }
+_STYLES: Final = {
+    "<p>": '<p style="margin:0 0 14px">',
+    "<a ": '<a style="color:#3346b8;word-break:break-word" ',
+    "<blockquote>": '<blockquote style="margin:0 0 14px;padding-left:14px;border-left:3px solid #c5cad3">',
+    "<pre>": '<pre style="white-space:pre-wrap">',
+    "<table>": '<table cellpadding="6" style="border-collapse:collapse;margin:0 0 14px">',
+}
+_URL_BLANK: Final = re.compile("|".join(map(blank, ("link", "unsubscribe", "earlier"))))
+_SCHEME_OF_BLANK: Final = re.compile(f"https://(?={_URL_BLANK.pattern})")
 _PAGE: Final = (
     '<!DOCTYPE html>\n<html>\n<head><meta charset="utf-8">'
     '<meta name="viewport" content="width=device-width, initial-scale=1"></head>\n'
@@ -312,6 +324,17 @@ def _brand(values: Mapping[str, Any]) -> str:
         return _PARAGRAPH.format(f"<b>{escape(values['brand'])}</b>") if values.get("brand") else ""
     names = ("logo", "brand", "logo_width", "logo_height")
     return _LOGO.format(*(escape(str(values[name])) for name in names))
+
+
+def _formatted(source: str, brand: str) -> tuple[str, str]:
+    """A message as plain text and as HTML. It is formatted like a description."""
+    source = _URL_BLANK.sub(r"https://\g<0>", source)  # so that they are taken for the URLs that they will be
+    parts = [str(markdown_to_html(part)) for part in source.split(blank("seats"))]
+    html = _TABLE.format(blank("seats")).join(parts)
+    for tag, styled in _STYLES.items():
+        html = html.replace(tag, styled)
+    text = _SCHEME_OF_BLANK.sub("", markdown_to_text(source))
+    return text, _PAGE.format(brand + _SCHEME_OF_BLANK.sub("", html))
 
 
 def _page(text: str, brand: str) -> str:

@@ -1,0 +1,120 @@
+"""Recognizes the lines that are list items, as people type them and as word processors copy them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import cache
+from typing import Final
+
+from babel.dates import get_month_names
+
+BULLET: Final = "bullet"
+_SUB_BULLETS: Final = dict.fromkeys("o◦○\uf06f", "circle") | dict.fromkeys("§▪■\uf0a7\uf06e", "square")
+# Word's bullets are characters of the fonts Symbol and Wingdings: private-use ones, or letters like Ø.
+_ITEM: Final = re.compile(
+    r"""
+    (?: (?P<bullet>[•●◦○▪■‣⁃·∙\uf021-\uf0ff]|[-*–](?=\s))
+      | (?P<sign>[o§+Øüvq—➢➤►▶❖◆◇□✓✔→])(?=\s)
+      | (?P<bracket>\()?(?P<number>[0-9]{1,3}|[a-zA-Z]|[ivx]{2,5}|[IVX]{2,5})(?(bracket)\)|[.)])(?=\s)
+    ) (?P<gap>\s*+)(?P<text>.+)
+    """,
+    re.VERBOSE,
+)
+_ROMAN: Final = {
+    "x" * tens + ones: 10 * tens + value
+    for tens in range(3)
+    for value, ones in enumerate(("i", "ii", "iii", "iv", "v", "vi", "vii", "viii", "ix", "x"), 1)
+}
+_DATE_REST: Final = re.compile(r"(?:\S{1,3} ?\d\d?\. ?)?(?:(?P<month>[^\W\d]+)|\d\d?\.)")
+"""What follows the day in "3. Oktober", "3. 10." and "3. bis 5. Oktober"."""
+
+
+@dataclass(slots=True)
+class Marker:
+    """The start of a list item. `style` is a kind of bullet, or the first label of a numbering: 1, a, A, i, I.
+
+    `pasted` says that a word processor's tab follows, and `continued` that the list has a next number.
+    """
+
+    style: str
+    number: int | None
+    label: str
+    text: str
+    pasted: bool
+    certain: bool
+    continued: bool = False
+
+
+def indentation(line: str) -> int:
+    return len(line[: len(line) - len(line.lstrip())].expandtabs(4))
+
+
+def list_markers(lines: Sequence[str]) -> list[Marker | None]:
+    """The marker of each line that is an item. One that may be text, like "3." or "o", needs other items."""
+    markers: list[Marker | None] = []
+    latest: dict[str, dict[int, tuple[Marker, int]]] = {}  # by style and indentation, with its section
+    section, previous = 0, None
+    for line in lines:
+        marker, indent = _marker(line.strip(), latest), indentation(line)
+        markers.append(marker)
+        if marker is None:
+            if line.strip() and indent < 2:
+                section, previous = section + 1, None
+            continue
+        of_style = latest.setdefault(marker.style, {})
+        sibling, its_section = of_style.get(indent) or of_style.get(indent + 1) or (None, -1)
+        if marker.number is None and previous and not marker.certain:
+            if marker.label == previous.label == "+":
+                marker.certain = previous.certain = True
+            elif marker.label in "o§" or (marker.label == "+" and indent):
+                marker.certain = previous.certain and not marker.text[0].isdigit()
+        elif sibling and sibling.number is not None and marker.number == sibling.number + 1:
+            dates = _is_date(sibling) + _is_date(marker)
+            if (its_section == section and dates < 2) or (sibling.certain and not dates):
+                marker.certain = sibling.certain = True
+                sibling.continued = its_section == section
+        of_style[indent], previous = (marker, section), marker
+    return [marker if marker and marker.certain else None for marker in markers]
+
+
+def _marker(line: str, latest: dict[str, dict[int, tuple[Marker, int]]]) -> Marker | None:
+    item = _ITEM.fullmatch(line)
+    if item is None:
+        return None
+    label, text, number = line[: item.start("gap")], item["text"], item["number"]
+    pasted = "\t" in item["gap"] or len(item["gap"]) > 2
+    if number is None:
+        if text.startswith(label) and not item["gap"]:  # an ornament
+            return None
+        return Marker(_SUB_BULLETS.get(label, BULLET), None, label, text, pasted, pasted or not item["sign"])
+    if number.isdigit():
+        marker = Marker("1", int(number), f"{int(number)}.", text, pasted, "\t" in item["gap"])
+        marker.certain |= (marker.number == 1 or pasted) and not item["bracket"] and not _is_date(marker)
+        return marker
+    letters, roman = ("a", "i") if number.islower() else ("A", "I")
+    position = ord(number[0]) - ord(letters) + 1
+    is_letter = len(number) == 1 and (
+        number.lower() not in _ROMAN
+        or any(earlier.number == position - 1 for earlier, _ in latest.get(letters, {}).values())
+    )
+    if is_letter:
+        return Marker(letters, position, label, text, pasted, pasted)
+    value = _ROMAN.get(number.lower())
+    return None if value is None else Marker(roman, value, label, text, pasted, pasted)
+
+
+def _is_date(marker: Marker) -> bool:
+    rest = _DATE_REST.match(marker.text.lstrip("*_")) if marker.style == "1" else None
+    return rest is not None and (rest["month"] is None or rest["month"].lower() in _month_names())
+
+
+@cache
+def _month_names() -> frozenset[str]:
+    return frozenset(
+        name.lower().rstrip(".")
+        for locale in ("de", "de_AT", "en", "fr")
+        for width in ("wide", "abbreviated")
+        for name in get_month_names(width, locale=locale).values()
+    )
