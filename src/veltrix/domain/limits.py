@@ -352,6 +352,8 @@ IDEMPOTENCY_KEY_DAYS: Final = 30
 PUBLIC_IDEMPOTENCY_KEY_DAYS: Final = 1  # without an API key
 IDEMPOTENCY_WAIT_S: Final = 10.0  # for a concurrent request with the same key
 UPLOAD_TIMEOUT_S: Final = 600.0
+UPLOAD_DROPPED_MAX_BYTES: Final = 512 * 1024 * 1024  # a refused file up to this size is still received
+UPLOAD_FIELDS_MAX: Final = 1_000
 
 # -- the audit log -------------------------------------------------------------------------------
 AUDIT_LOG_DAYS: Final = 365
@@ -425,11 +427,12 @@ API_KEYS_PER_ORGANIZER_MAX: Final = 100
 BRANDING_FRESH_S: Final = 1.0  # what one process changed, others show after this time
 EVENT_LIST_FRESH_S: Final = 5.0
 BRANDINGS_CACHED: Final = 1_000
-IMAGE_MAX_BYTES: Final = 24 * 1024 * 1024
-IMAGE_MAX_PIXELS: Final = 25_000_000  # as decoded: a JPEG photo is decoded at a fraction of its size
-IMAGE_MEMORY_MAX_BYTES: Final = 768 * 1024 * 1024
-IMAGE_CPU_S: Final = 10
-IMAGE_TOTAL_S: Final = 30.0
+IMAGE_MAX_BYTES: Final = 64 * 1024 * 1024
+IMAGE_MAX_PIXELS: Final = 210_000_000
+IMAGE_COSTLY_MAX_PIXELS: Final = 65_000_000  # WebP and AVIF, whose decoders keep four copies
+IMAGE_MEMORY_MAX_BYTES: Final = 1_280 * 1024 * 1024
+IMAGE_CPU_S: Final = 30
+IMAGE_TOTAL_S: Final = 55.0  # proxies usually wait for a minute
 LOGO_MAX_WIDTH: Final = 640  # about twice what pages and mails show, for sharp screens
 LOGO_MAX_HEIGHT: Final = 200
 PICTURE_MAX_PIXELS: Final = 1_200  # each side: what messengers show, and the page on a sharp phone
@@ -611,7 +614,7 @@ def check_relations() -> None:
     assert SPREADSHEET_READ_FILE_MAX_BYTES < SPREADSHEET_MEMORY_MAX_BYTES, "what is read fits into memory"
     assert SPREADSHEET_READ_CPU_S < SPREADSHEET_READ_TOTAL_S, "a busy task is ended by its CPU time"
     assert SPREADSHEET_CELL_MAX_CHARS < BODY_MAX_BYTES, "a cell fits a request"
-    assert 16 * IMAGE_MAX_PIXELS < IMAGE_MEMORY_MAX_BYTES, "an image and its copies fit into memory"
+    assert max(5 * IMAGE_MAX_PIXELS, 16 * IMAGE_COSTLY_MAX_PIXELS) < IMAGE_MEMORY_MAX_BYTES, "an image fits"
     assert IMAGE_CPU_S < IMAGE_TOTAL_S, "likewise"
     assert SEND_TIMEOUT_S < NOTICE_LEASE_S, "a lease must outlive the attempt it covers"
     assert 2 * NOTICE_CLOCK_ANSWER_S < NOTICE_LEASE_S / 10, "an attempt ends before others see its lease end"

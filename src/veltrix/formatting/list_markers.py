@@ -33,7 +33,7 @@ _DATE_REST: Final = re.compile(r"(?:\S{1,3} ?\d\d?\. ?)?(?:(?P<month>[^\W\d]+)|\
 
 @dataclass(slots=True)
 class Marker:
-    """The start of a list item. `style` is a kind of bullet, or the first label of a numbering: 1, a, A, i, I.
+    """The start of a list item. `style` is a kind of bullet, or one of 1, a, A, i, I.
 
     `pasted` says that a word processor's tab follows, and `continued` that the list has a next number.
     """
@@ -72,7 +72,8 @@ def list_markers(lines: Sequence[str]) -> list[Marker | None]:
                 marker.certain = previous.certain and not marker.text[0].isdigit()
         elif sibling and sibling.number is not None and marker.number == sibling.number + 1:
             dates = _is_date(sibling) + _is_date(marker)
-            if (its_section == section and dates < 2) or (sibling.certain and not dates):
+            next_line = markers[-2] is sibling
+            if (dates == 1 and next_line) or (not dates and (its_section == section or sibling.certain)):
                 marker.certain = sibling.certain = True
                 sibling.continued = its_section == section
         of_style[indent], previous = (marker, section), marker

@@ -1,7 +1,7 @@
 """Splits formatted text into paragraphs, lists and other blocks.
 
-The syntax is Markdown's, but the rules are for people who do not know it: indentation never makes code, a line
-after a list is a paragraph, and lists may come from a word processor.
+The syntax is Markdown's, but the rules are for people who do not know it: indentation never makes code,
+a line after a list is a paragraph, and lists may come from a word processor.
 """
 
 from __future__ import annotations
@@ -157,7 +157,10 @@ class _Parser:
             fence = line[: len(line) - len(line.lstrip(line[0]))]
             if self._last_position.get(fence, 0) > start:
                 end, indent = self._stripped.index(fence, start + 1), indentation(self._lines[start])
-                code = [text[min(indent, len(text) - len(text.lstrip())) :] for text in self._lines[start + 1 : end]]
+                code = [
+                    text[min(indent, len(text) - len(text.lstrip())) :]
+                    for text in self._lines[start + 1 : end]
+                ]
                 return Text("pre", code), end + 1
         if _QUOTE.match(line) and line.strip("> ") and self._depth < limits.TEXT_NESTING_MAX:
             end = start

@@ -18,7 +18,7 @@ import msgspec
 from veltrix.domain import limits
 from veltrix.invoices.content import InvoiceBranding, Profile
 from veltrix.ports.isolation import Isolation, TaskFailed
-from veltrix.printing.typesetting import PDF_LIMITS
+from veltrix.printing.typesetting import PDF_LIMITS, without_emoji
 from veltrix.web.problems import Problem
 
 _UNDISPLAYED: Final = re.compile(r'the text `"(.+?)"` could not be displayed')
@@ -26,12 +26,6 @@ _ESCAPED: Final = re.compile(r"\\u\{([0-9a-f]+)\}")
 _TRIES: Final = 20
 _RARE: Final = re.compile("[\u0590-\u1dff\u2190-\U0010ffff]")
 """What the fonts that come with Typst may lack: all but European letters, punctuation and currencies."""
-_EMOJI: Final = re.compile(
-    '(?<=")[{0}]+ ?| ?[{0}]+'.format(
-        "\u2600-\u27bf\u200d\u20e3\ufe0f\U0001f000-\U0001faff\U000e0020-\U000e007f"
-    )
-)
-"""Emoji in JSON, with the space before them. An invoice has none, whatever fonts there are."""
 _WHEN_IDLE: Final = replace(PDF_LIMITS, total_s=limits.PDF_IDLE_S, background=True)
 _METADATA: Final = re.compile(
     rb"(\d+) 0 obj\s*<</Length \d+/Type/Metadata/Subtype/XML>>\s*stream\r?\n(.*?)\r?\nendstream", re.DOTALL
@@ -124,7 +118,7 @@ def draw_one(compiler: Any, source: bytes, shared: dict[str, Any], drawing: Invo
     it."""
     day = datetime.fromisoformat(drawing.date).replace(tzinfo=UTC)
     date = {"date": [day.year, day.month, day.day]}
-    own = _EMOJI.sub("", msgspec.json.encode(drawing.data | date).decode())
+    own = without_emoji(msgspec.json.encode(drawing.data | date).decode())
     data = f"{msgspec.json.encode(shared).decode()[:-1]},{own[1:]}"  # a logo is long
     embedding = _XRECHNUNG if drawing.profile is Profile.XRECHNUNG else _FACTUR_X
 

@@ -1,20 +1,26 @@
 """Re-encodes an uploaded image so that only its pixels remain. Uploads are untrusted, so `images` runs this
 in an isolated process.
 
-The output starts with one line: the format, width and height, followed by the image; or only an error code.
+The output starts with one line: the format, width and height, followed by the image; or only a fault's code,
+with the limit in megapixels if that was exceeded.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from io import BytesIO
 from typing import BinaryIO, Final
 
-from PIL import Image, ImageOps
+from PIL import Image
 
 from veltrix.domain import limits
+from veltrix.organizers.image_decoding import TooManyPixels, decode_image
 
-INPUT_FORMATS: Final = ("PNG", "JPEG", "WEBP")
+_DRAWING: Final = re.compile(
+    rb"%PDF|%!PS|\xc5\xd0\xd3\xc6|(?:\xef\xbb\xbf)?\s*<(?:.{0,2000}<)?svg", re.DOTALL
+)
+"""How PDF, Illustrator, EPS and SVG files begin."""
 _PNG_MAX_BYTES: Final = 100_000
 _QUALITY: Final = 88
 _PHOTO_QUALITY: Final = 80
@@ -32,33 +38,18 @@ def encode_picture(source: BinaryIO, output: BinaryIO, _folder: str) -> None:
 
 
 def _encode(source: BinaryIO, output: BinaryIO, max_size: tuple[int, int], encoder: _Encode) -> None:
+    upload = source.read()
     try:
-        with Image.open(BytesIO(source.read()), formats=INPUT_FORMATS) as image:
-            image.draft("RGB", (2 * max_size[0], 2 * max_size[1]))
-            if image.width * image.height > limits.IMAGE_MAX_PIXELS:
-                output.write(b"large_image\n")
-                return
-            scaled = _downscale(image, max_size)
-    except Image.DecompressionBombError:
-        output.write(b"large_image\n")
+        scaled = decode_image(upload, max_size)
+    except TooManyPixels as error:
+        output.write(b"large_image %d\n" % (error.max_pixels // 1_000_000))
     except MemoryError:
         raise
     except Exception:  # damaged files make the decoders raise errors of every kind
-        output.write(b"no_image\n")
+        output.write(b"vector_image\n" if _DRAWING.match(upload) else b"no_image\n")
     else:
         kind, content = encoder(scaled)
         output.write(f"{kind} {scaled.width} {scaled.height}\n".encode() + content)
-
-
-def _downscale(image: Image.Image, max_size: tuple[int, int]) -> Image.Image:
-    """An upright copy without metadata, scaled down to fit the size."""
-    upright = ImageOps.exif_transpose(image)
-    mode = "RGBA" if upright.has_transparency_data else "RGB"
-    pixels = upright.convert(mode)
-    pixels.thumbnail(max_size, Image.Resampling.LANCZOS)
-    clean = Image.new(mode, pixels.size)
-    clean.paste(pixels)
-    return clean
 
 
 def _logo_bytes(logo: Image.Image) -> tuple[str, bytes]:

@@ -3,6 +3,7 @@ and named after the hash of its content, so that browsers can cache it forever."
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
 import re
 from collections.abc import AsyncIterator
@@ -25,10 +26,14 @@ from veltrix.records.store import RecordStore
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import WEBSITE, BodySchema, Operation, QueryParam
 from veltrix.web.problems import FieldFault, Problem, invalid_body, invalid_query
-from veltrix.web.requests import HttpRequest, HttpResponse, json_response, require_media_type
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response, media_type, require_media_type
 
 _log = get_logger("registration")
-_TYPES: Final = ("image/png", "image/jpeg", "image/webp", "application/octet-stream")
+_TYPES: Final = (
+    *(f"image/{name}" for name in ("png", "jpeg", "webp", "heic", "heif", "avif", "tiff", "gif", "bmp")),
+    "application/octet-stream",
+)
+_DRAWING_TYPES: Final = ("image/svg+xml", "application/pdf", "application/postscript")
 _LIMITS: Final = Limits(
     limits.IMAGE_MEMORY_MAX_BYTES, limits.PICTURE_MAX_BYTES, limits.IMAGE_CPU_S, limits.IMAGE_TOTAL_S
 )
@@ -78,6 +83,7 @@ class ImageOperations:
         self._settings = settings
         self._brandings = brandings
         self._isolation = isolation
+        self._decoding = asyncio.Lock()  # two large images at once would not fit into a small server
         self._records = image_records(documents, signer, entropy)
         self._invoice_keys = invoice_key_records(documents, signer, entropy)
 
@@ -87,13 +93,14 @@ class ImageOperations:
         "uploadImage",
         "Upload a logo or a picture",
         WEBSITE,
-        "PNG, JPEG or WebP. Large images become smaller, and all lose their metadata.",
+        "JPEG, PNG, HEIC, AVIF, WebP, TIFF, GIF or BMP. It is scaled down, converted to sRGB and loses its "
+        "metadata.",
         scope=Scope.WRITE,
         upload_max_bytes=limits.IMAGE_MAX_BYTES,
         replay="upload",
         by_event=True,  # an event may have a logo of its own
         query=(_USE,),
-        body=tuple(BodySchema(None, media_type, "The image") for media_type in _TYPES),
+        body=tuple(BodySchema(None, image_type, "The image") for image_type in _TYPES),
         answers={201: BodySchema(ImageOut, meaning="The image")},
     )
     async def upload(self, request: HttpRequest) -> HttpResponse:
@@ -101,8 +108,12 @@ class ImageOperations:
         use = request.query("use").get("use", "logo")
         if use not in _ENCODERS:
             raise invalid_query("use", "wrong_value", expected=", ".join(_ENCODERS))
-        require_media_type(request.headers.get(b"content-type"), _TYPES)
-        raw = await request.body(limits.IMAGE_MAX_BYTES)
+        content_type = request.headers.get(b"content-type")
+        if media_type(content_type or b"") in _DRAWING_TYPES:
+            fault = FieldFault("", "vector_image", {"width": _WIDTHS[use]})
+            raise Problem("unsupported_media_type", errors=[fault], params={"types": ", ".join(_TYPES)})
+        require_media_type(content_type, _TYPES)
+        raw = await request.file(limits.IMAGE_MAX_BYTES)
         organizer = request.organizer_key.organizer
         kind, width, height, content = await self._encode(raw, use)
         name = f"{hashlib.sha256(content).hexdigest()[:24]}-{width}x{height}.{kind}"
@@ -152,15 +163,17 @@ class ImageOperations:
             yield raw
 
         try:
-            output = await self._isolation.run(_ENCODERS[use], content(), _LIMITS)
+            async with self._decoding:
+                output = await self._isolation.run(_ENCODERS[use], content(), _LIMITS)
         except TaskFailed as error:
             _log.warning("image_not_read", error=str(error), bytes=len(raw))
-            code = "no_image" if error.limit is Limit.CRASHED else "large_image"
+            code = "no_image" if error.limit is Limit.CRASHED else "costly_image"
             raise invalid_body(FieldFault("", code, {"width": _WIDTHS[use]})) from None
         with output:
             head = output.readline().decode("ascii").split()
-            if len(head) == 1:
-                raise invalid_body(FieldFault("", head[0], {"width": _WIDTHS[use]}))
+            if len(head) < 3:
+                params = {"width": _WIDTHS[use], "most": "".join(head[1:])}
+                raise invalid_body(FieldFault("", head[0], params))
             kind, width, height = head
             return kind, int(width), int(height), output.read()
 

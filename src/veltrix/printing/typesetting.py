@@ -5,6 +5,7 @@ Content is passed to a template as JSON data and is never part of its source, so
 
 from __future__ import annotations
 
+import re
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Mapping
 from importlib.resources import files
 from typing import Any, BinaryIO, Final
@@ -26,6 +27,15 @@ PDF: Final = "application/pdf"
 PDF_LIMITS: Final = Limits(
     limits.PDF_MEMORY_MAX_BYTES, limits.PDF_MAX_BYTES, limits.PDF_CPU_S, limits.PDF_TOTAL_S
 )
+_PICTOGRAPH: Final = (
+    "(?![★☆♩-♯✓✗])[\u231a\u231b\u2328\u23cf\u23e9-\u23fa\u24c2\u25fb-\u25fe\u2600-\u27bf\u2934\u2935"
+    "\u2b05-\u2b07\u2b1b\u2b1c\u2b50\u2b55\u3030\u303d\u3297\u3299\U0001f000-\U0001faff]"
+)
+"""Emoji, without the common signs among them that the fonts of Typst have."""
+_EMOJI: Final = re.compile(
+    f'(?P<before>[" ]?)(?:{_PICTOGRAPH}[\ufe0e\ufe0f\u200d\U000e0020-\U000e007f]*+ ?)++'
+)
+_EMOJI_STYLE: Final = re.compile("[\ufe0e\ufe0f\u20e3]")
 
 
 class RenderRequest(msgspec.Struct):
@@ -89,6 +99,18 @@ def pdf_disposition(name: str) -> tuple[bytes, bytes]:
     return b"content-disposition", f'inline; filename="{name}.pdf"'.encode()
 
 
+def without_emoji(data: str) -> str:
+    """JSON without emoji, which are boxes on most servers. One space stays between words."""
+
+    def gap(emoji: re.Match[str]) -> str:
+        if emoji["before"] == '"':
+            return '"'
+        following = data[emoji.end() : emoji.end() + 1]
+        return " " if following != '"' and (emoji[0].endswith(" ") or following.isalnum()) else ""
+
+    return _EMOJI_STYLE.sub("", _EMOJI.sub(gap, data))
+
+
 def write_pdf(source: BinaryIO, target: BinaryIO, _folder: str) -> None:
     """The entry point of the separate process: read a `RenderRequest`, and write its PDF or PNG."""
     import typst  # only this process needs its 60 MB
@@ -99,7 +121,7 @@ def write_pdf(source: BinaryIO, target: BinaryIO, _folder: str) -> None:
             person["code"] = qr_code(person["code"]).svg(border_modules=0)
     folder = files("veltrix.printing") / "templates"
     template = b"".join((folder / f"{name}.typ").read_bytes() for name in ("common", request.template))
-    data = msgspec.json.encode(request.data).decode()
+    data = without_emoji(msgspec.json.encode(request.data).decode())
     if request.dpi:
         pages: Any = typst.compile(template, format="png", ppi=request.dpi, sys_inputs={"data": data})
         target.write(pages if isinstance(pages, bytes) else pages[0])

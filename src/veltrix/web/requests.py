@@ -8,7 +8,7 @@ import codecs
 import hashlib
 import re
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final, Protocol, TypeVar
@@ -17,6 +17,7 @@ from urllib.parse import parse_qsl, unquote
 import msgspec
 from starlette.types import Message, Receive, Scope, Send
 
+from veltrix.domain import limits
 from veltrix.domain.event import EventSpec, OfSeries
 from veltrix.domain.money.refunds import Course
 from veltrix.formatting.sanitizing import has_encoding_error, sanitize_line, sanitize_multiline
@@ -251,6 +252,28 @@ class HttpRequest:
         """The whole body. Raises `Problem` if it is too large or comes too slowly."""
         body = self._received_body(max_bytes)
         return body if body is not None else await self._wait_for_body(max_bytes, timeout_s)
+
+    async def file(self, max_bytes: int) -> bytes:
+        """A body that is a file, or a form with one. Raises `Problem`.
+
+        A file that is somewhat too large is received and dropped: browsers show no earlier answer.
+        """
+        try:
+            return await self.body(max_bytes, limits.UPLOAD_TIMEOUT_S)
+        except Problem as problem:
+            if problem.code == "body_too_large":
+                problem.errors = [FieldFault("", "large_file", {"most": f"{max_bytes / 2**20:.4g}"})]
+                await self._drop_body()
+            raise
+
+    async def _drop_body(self) -> None:
+        length = self.headers.get(b"content-length", b"")
+        if not length.isdigit() or int(length) > limits.UPLOAD_DROPPED_MAX_BYTES or b"expect" in self.headers:
+            return
+        with suppress(TimeoutError):
+            async with asyncio.timeout(limits.UPLOAD_TIMEOUT_S):
+                while (await self.receive()).get("more_body", False):
+                    pass
 
     async def peek_body(self, max_bytes: int, timeout_s: float | None = None) -> bytes:
         """Like `body`, but it can be read once more."""

@@ -130,6 +130,7 @@ def test_pasted_bullets_make_one_list(bullet, gap, end):
         ("1. A\n1. B", "<ol><li>A</li><li>B</li></ol>"),
         ("1. A\n- B\n2. C", "<ol><li>A<ul><li>B</li></ul></li><li>C</li></ol>"),
         ("1. A\n\nB\n\n2. C", '<ol><li>A</li></ol><p>B</p><ol start="2"><li>C</li></ol>'),
+        ("1. A\n\n2. Mai: B", "<ol><li>A</li></ol><p>2. Mai: B</p>"),
         ("1. Eva\n2. Jan", "<ol><li>Eva</li><li>Jan</li></ol>"),
         ("3. Oktober\n4. Oktober", "<p>3. Oktober<br>4. Oktober</p>"),
         ("- A\n  - B\n\n  C\n- D", "<ul><li>A<ul><li>B</li></ul><p>C</p></li><li>D</li></ul>"),
@@ -144,9 +145,15 @@ def test_pasted_bullets_make_one_list(bullet, gap, end):
             '<table><tr><th>A</th><th align="right">B</th></tr>'
             '<tr><td><i>c</i></td><td align="right">5</td></tr></table>',
         ),
-        ("**Alle Teilnehmer*innen** *Helfer*innen*", "<p><b>Alle Teilnehmer*innen</b> <i>Helfer*innen</i></p>"),
+        (
+            "**Alle Teilnehmer*innen** *Helfer*innen*",
+            "<p><b>Alle Teilnehmer*innen</b> <i>Helfer*innen</i></p>",
+        ),
         ("**Frauen* first**, **Price:**10", "<p><b>Frauen* first</b>, <b>Price:</b>10</p>"),
-        ("***a*** **b *c*** _d_ __e__ ~~f~~", "<p><i><b>a</b></i> <b>b <i>c</i></b> <i>d</i> <b>e</b> <s>f</s></p>"),
+        (
+            "***a*** **b *c*** _d_ __e__ ~~f~~",
+            "<p><i><b>a</b></i> <b>b <i>c</i></b> <i>d</i> <b>e</b> <s>f</s></p>",
+        ),
         ("*reduced\n10 €*", "<p>*reduced<br>10 €*</p>"),
         ("\\*a\\*\n1\\. b \uf0e0 c", "<p>*a*<br>1. b → c</p>"),
         ('[A [1]](https://x.y/a_(b) "T")', '<p><a href="https://x.y/a_(b)">A [1]</a></p>'),
@@ -168,7 +175,7 @@ def test_plain_text_keeps_the_structure():
 
 def test_any_text_becomes_well_formed_html_with_all_its_words():
     """Only our tags and attributes appear, and links lead to websites and mailboxes."""
-    pieces = [*"*_`~[]()<>\\|#&\"! \t\n\n•", "**", "\n- ", "\n1. ", "\n  ", "\n> ", "\n-|-\n", "<img src=x>"]
+    pieces = [*'*_`~[]()<>\\|#&"! \t\n\n•', "**", "\n- ", "\n1. ", "\n  ", "\n> ", "\n-|-\n", "<img src=x>"]
     pieces += ["](https://x.y) ", "](javascript:x)", " a@x.y ", "<https://x.y>", *[" word "] * 6]
     tags = {"div", "p", "br", "b", "i", "s", "a", "code", "pre", "h3", "hr", "ul", "ol", "li", "blockquote"}
     generator = random.Random(52)

@@ -14,10 +14,14 @@ from veltrix.ports.notification.previews import Draft
 def test_both_parts_of_a_message_are_formatted():
     """Personal values work within the markup, and the footer keeps its link."""
     source = "**{{ name }}** <u>\r\n\uf0b7\tShoes\r\n\r\n\uf0b7\t[Tickets]({{ link }})\n\n{{ seats }}"
-    mail = message_text(Draft(NoticeKind.MESSAGE, "en", "Hi", source)).rendered(next(samples(NoticeKind.MESSAGE)))
+    mail = message_text(Draft(NoticeKind.MESSAGE, "en", "Hi", source)).rendered(
+        next(samples(NoticeKind.MESSAGE))
+    )
     values = {name: encoded(name.upper()) for name in ("name", "link", "seats", "unsubscribe")}
     text, html = (quopri.decodestring(part.fill(values).encode()).decode() for part in (mail.text, mail.html))
-    assert text.replace("\r", "").startswith("NAME <u>\n\n- Shoes\n- Tickets (LINK)\n\nSEATS\n\n--\nThe organizer")
+    assert text.replace("\r", "").startswith(
+        "NAME <u>\n\n- Shoes\n- Tickets (LINK)\n\nSEATS\n\n--\nThe organizer"
+    )
     for expected in ("<b>NAME</b> &lt;u&gt;", "<ul><li>Shoes</li><li><a ", 'href="LINK"', ">SEATS</table>"):
         assert expected in html
     assert 'href="UNSUBSCRIBE"' in html

@@ -7,6 +7,7 @@ import struct
 import zlib
 from io import BytesIO
 
+import pytest
 from PIL import Image
 
 from tests.support.house import a_house
@@ -55,8 +56,9 @@ async def test_what_is_no_image_or_too_large_is_refused():
     assert len(huge) < 250_000
     async with a_house(isolation=Processes(1)) as house:
         for content, fault in (
-            (huge, "is too large an image"),
-            (b"<svg xmlns='http://www.w3.org/2000/svg'/>", "is not an image that can be read"),
+            (huge, "has more than 210 megapixels"),
+            (b"<svg xmlns='http://www.w3.org/2000/svg'/>", "is a drawing or a document, such as SVG or PDF"),
+            (b"%PDF-1.7", "is a drawing or a document, such as SVG or PDF"),
             (image("PNG")[:200], "is not an image that can be read"),
         ):
             answer = await house.organizer.post(
@@ -67,7 +69,7 @@ async def test_what_is_no_image_or_too_large_is_refused():
 
 
 async def test_a_phones_photo_becomes_a_picture_and_the_advice_fits_the_use():
-    """50 megapixels in 15 MB are accepted; a PNG file of 36 is not."""
+    """50 megapixels in 15 MB are accepted; a PNG file of 225 is not."""
     photo = BytesIO()
     Image.new("L", (8160, 6144), 90).save(photo, "JPEG")
     async with a_house(isolation=Processes(1)) as house:
@@ -76,5 +78,27 @@ async def test_a_phones_photo_becomes_a_picture_and_the_advice_fits_the_use():
             path, content=photo.getvalue() + bytes(15_000_000), headers=headers
         )
         assert (taken.status_code, taken.json()["width"]) == (201, limits.PICTURE_MAX_PIXELS)
-        refused = await house.organizer.post(path, content=bomb(6_000), headers=headers)
+        refused = await house.organizer.post(path, content=bomb(15_000), headers=headers)
         assert re.search("1,?200 pixels are wide enough", refused.text)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("image_format", "size", "options"),
+    [
+        ("JPEG", (16_320, 12_240), {"progressive": True}),
+        ("PNG", (16_320, 12_240), {"compress_level": 1}),
+        ("WEBP", (9_248, 6_936), {"method": 0}),
+        ("AVIF", (9_248, 6_936), {"speed": 10}),
+    ],
+)
+async def test_the_largest_images_fit_into_the_limits(image_format, size, options):
+    """200 and 64 megapixels, in a process with limited memory and time."""
+    photo = BytesIO()
+    Image.new("RGB", size, "teal").save(photo, image_format, **options)
+    async with a_house(isolation=Processes(1)) as house:
+        headers = {"content-type": f"image/{image_format.lower()}"}
+        response = await house.organizer.post(
+            "/v1/images?use=picture", content=photo.getvalue(), headers=headers
+        )
+        assert response.status_code == 201, response.text

@@ -57,3 +57,16 @@ async def test_a_preview_shows_nobody_twice():
             assert (await house.register(event, person(name, seats=2))).status_code == 201
             shown = await house.organizer.post(f"/v1/events/{event}/print-preview", json=body)
             assert len(zxingcpp.read_barcodes(Image.open(io.BytesIO(shown.content)))) == badges
+
+
+async def test_badges_leave_out_emoji():
+    """Without a font they would be boxes. A name may consist of nothing else."""
+    async with a_house(isolation=Processes(1)) as house:
+        event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
+        for number, name in enumerate(("Ana 🌈Ruiz ⭐", "🚀")):
+            await house.register(
+                event, person() | {"contact": {"name": name, "email": f"{number}@example.org"}}
+            )
+        text = text_of(pages_of(await house.organizer.get(f"/v1/events/{event}/badges?labels=5395"))[0])
+        assert "Ana Ruiz" in " ".join(text.split())
+        assert not set(text) & set("🌈⭐🚀\0\ufffe")

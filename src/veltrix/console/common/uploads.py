@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from email.parser import BytesParser
+from collections.abc import Iterator
+from email.message import Message
+from email.parser import BytesHeaderParser
 from email.policy import HTTP
 from typing import Any, NamedTuple
 
@@ -22,19 +24,17 @@ class Upload(NamedTuple):
     content: bytes
 
 
-async def read_upload(visitor: Visitor) -> Upload:
-    """The fields and the file of a form (multipart/form-data). Raises `Problem`."""
+async def read_upload(visitor: Visitor, max_bytes: int = 0) -> Upload:
+    """The fields and the file of a form (multipart/form-data), by default as large as an import may be.
+    Raises `Problem`."""
     call = visitor.call
     kind = call.headers.get(b"content-type", b"")
     if media_type(kind) != "multipart/form-data":
         raise Problem("unsupported_media_type", params={"types": "multipart/form-data"})
-    body = await call.body(visitor.console.settings.current.import_max_bytes, limits.UPLOAD_TIMEOUT_S)
-    message = BytesParser(policy=HTTP).parsebytes(b"Content-Type: " + kind + b"\r\n\r\n" + body)
+    body = await call.file(max_bytes or visitor.console.settings.current.import_max_bytes)
     fields: dict[str, str] = {}
     name, content = "", b""
-    for part in message.iter_parts():
-        payload = part.get_payload(decode=True)
-        raw = payload if isinstance(payload, bytes) else b""
+    for part, raw in _parts(kind, body):
         if part.get_filename() is not None:
             name, content = part.get_filename() or "", raw
         else:
@@ -42,6 +42,15 @@ async def read_upload(visitor: Visitor) -> Upload:
     if not visitor.visit.sent_by_us(fields.get("csrf", "")):
         raise Problem("form_expired")
     return Upload(fields, name, content)
+
+
+def _parts(content_type: bytes, body: bytes) -> Iterator[tuple[Message, bytes]]:
+    """The headers and the content of each part. The mail parser would need seconds for a photo."""
+    parse = BytesHeaderParser(policy=HTTP).parsebytes
+    boundary = parse(b"Content-Type: " + content_type).get_boundary("").encode("ascii", "replace")
+    for part in (b"\r\n" + body).split(b"\r\n--" + boundary, limits.UPLOAD_FIELDS_MAX)[1:-1]:
+        headers, _, content = part.partition(b"\r\n\r\n")
+        yield parse(headers[: limits.BODY_MAX_BYTES].lstrip()), content
 
 
 async def post_file(visitor: Visitor, path: str, upload: Upload, query: dict[str, str] | None = None) -> Any:
@@ -58,8 +67,13 @@ async def upload_image(visitor: Visitor, content: bytes, use: str) -> str:
     try:
         answer = await visitor.api.send("POST", "/v1/images", content, query={"use": use}, headers=headers)
     except Problem as problem:
-        problem.errors = [each._replace(field=f"/{use}") for each in problem.errors]
-        raise
+        raise about_field(problem, use) from None
     assert isinstance(answer, HttpResponse), "this operation answers at once"
     location = dict(answer.headers)[b"location"].decode("ascii")
     return location.rpartition("/")[2]
+
+
+def about_field(problem: Problem, name: str) -> Problem:
+    """The problem of a file, to be shown at the form's field of this name."""
+    problem.errors = [fault._replace(field=f"/{name}") for fault in problem.errors]
+    return problem

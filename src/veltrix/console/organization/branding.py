@@ -7,7 +7,8 @@ from typing import Any, Final
 from veltrix.console.common.edit_conflicts import Contradiction, faults_in, together
 from veltrix.console.common.events import event_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.console.common.uploads import read_upload, upload_image
+from veltrix.console.common.uploads import about_field, read_upload, upload_image
+from veltrix.domain import limits
 from veltrix.domain.colours import is_colour
 from veltrix.ports.access import Scope
 from veltrix.web.form_merging import field_hashes
@@ -38,7 +39,13 @@ class BrandingPages:
     @signed_in
     async def save(self, visitor: Visitor) -> HttpResponse:
         """Save it, with a new logo if there is one."""
-        sent = await read_upload(visitor)
+        try:
+            sent = await read_upload(visitor, limits.IMAGE_MAX_BYTES)
+        except Problem as problem:
+            if not problem.errors:
+                raise
+            before = await visitor.api.get(_operation(visitor))
+            return await self._page(visitor, before, about_field(problem, "logo"))
         before = await visitor.api.get(_operation(visitor))
         inherited, body = await self._inherited_colour(visitor), dict[str, str]()
         try:

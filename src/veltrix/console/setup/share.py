@@ -6,7 +6,8 @@ from typing import Any, Final
 
 from veltrix.console.common.events import event_of
 from veltrix.console.common.pages import ANY_ROLE, ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.console.common.uploads import read_upload, upload_image
+from veltrix.console.common.uploads import about_field, read_upload, upload_image
+from veltrix.domain import limits
 from veltrix.ports.access import Scope
 from veltrix.site.common.cover_images import cover_svg
 from veltrix.web.problems import Problem
@@ -63,7 +64,13 @@ class SharePages:
     @signed_in
     async def change_picture(self, visitor: Visitor) -> HttpResponse:
         """Upload a picture, or go back to the one that is drawn."""
-        sent, event = await read_upload(visitor), await event_of(visitor)
+        event = await event_of(visitor)
+        try:
+            sent = await read_upload(visitor, limits.IMAGE_MAX_BYTES)
+        except Problem as problem:
+            if not problem.errors:
+                raise
+            return await self._page(visitor, event, problem=about_field(problem, "picture"))
         path = f"/v1/events/{event['id']}/branding"
         before = await visitor.api.get(path)
         look = {name: text for name, text in before.items() if not name.endswith("_url")}

@@ -6,6 +6,7 @@ import re
 
 from tests.support.console.browsing import a_console
 from tests.support.organizers.images import image
+from veltrix.domain import limits
 
 
 async def test_branding_is_saved_with_its_logo_and_an_event_can_differ():
@@ -136,3 +137,14 @@ async def test_a_new_event_is_continued_on_another_device():
         await desktop.send(typed | {"time_zone": "UTC", "seats": "9"}, "/console/events/new")
         assert "Summer party" in desktop.page.text
         assert (await house.organizer.get("/v1/drafts")).json() == {"items": [], "next_cursor": None}
+
+
+async def test_a_file_that_is_too_large_is_refused_at_its_field(monkeypatch):
+    """The page names the limit."""
+    monkeypatch.setattr(limits, "IMAGE_MAX_BYTES", 2**20)
+    async with a_console() as (house, _, browser):
+        event, ada = await house.open_event(), await browser()
+        for path in ("/console/branding", f"/console/events/{event}/picture"):
+            page = await ada.client.post(path, files={"file": ("photo.jpg", bytes(2**21))})
+            assert re.search(r'type="file"[^>]*aria-invalid="true"', page.text)
+            assert "larger than 1 MB" in page.text

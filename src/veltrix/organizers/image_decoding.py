@@ -1,0 +1,164 @@
+"""Decodes an uploaded image to small, upright sRGB pixels without metadata.
+
+Only the decoder holds the image in its full size. The rest works on strips, or on the small copy.
+"""
+
+from __future__ import annotations
+
+import re
+import struct
+from collections.abc import Callable
+from contextlib import suppress
+from io import BytesIO
+from typing import Any, Final, NamedTuple
+
+from PIL import ExifTags, Image, ImageCms, UnidentifiedImageError
+
+from veltrix.domain import limits
+
+_FORMATS: Final = ("PNG", "JPEG", "WEBP", "AVIF", "TIFF", "GIF", "BMP")
+_COSTLY_FORMATS: Final = ("WEBP", "AVIF")
+_HEIC_BRAND: Final = re.compile(rb"....ftyp(?:....){0,12}?he[iv][cxms]", re.DOTALL)
+_P3_TAG: Final = re.compile(rb"colrnclx\x00\x0c|\x00\x04cICP\x0c")
+"""How HEIC, AVIF and PNG name Display P3 without a profile."""
+_P3_PRIMARIES: Final = {
+    b"rXYZ": (0.5151, 0.2412, -0.0011),
+    b"gXYZ": (0.2920, 0.6922, 0.0419),
+    b"bXYZ": (0.1571, 0.0666, 0.7841),
+}
+_HEADER_BYTES: Final = 16_384
+_STRIP_PIXELS: Final = 2_000_000
+_TRANSPOSITIONS: Final = {
+    2: Image.Transpose.FLIP_LEFT_RIGHT,
+    3: Image.Transpose.ROTATE_180,
+    4: Image.Transpose.FLIP_TOP_BOTTOM,
+    5: Image.Transpose.TRANSPOSE,
+    6: Image.Transpose.ROTATE_270,
+    7: Image.Transpose.TRANSVERSE,
+    8: Image.Transpose.ROTATE_90,
+}
+
+
+class TooManyPixels(Exception):
+    def __init__(self, max_pixels: int) -> None:
+        super().__init__(max_pixels)
+        self.max_pixels = max_pixels
+
+
+class _Decoded(NamedTuple):
+    """`rows` returns the strip between two rows. `orientation` is that of Exif."""
+
+    size: tuple[int, int]
+    rows: Callable[[int, int], Image.Image]
+    profile: bytes | None
+    orientation: int
+
+
+def decode_image(content: bytes, max_size: tuple[int, int]) -> Image.Image:
+    """An RGB or RGBA image that fits the size. Raises `TooManyPixels`, or any error for a damaged file."""
+    decoded = _decode_heic(content) if _HEIC_BRAND.match(content) else _decode(content, 2 * max(max_size))
+    small = _downscale(decoded, max_size[::-1] if decoded.orientation > 4 else max_size)
+    if decoded.orientation in _TRANSPOSITIONS:
+        small = small.transpose(_TRANSPOSITIONS[decoded.orientation])
+    profile = decoded.profile or (_display_p3() if _P3_TAG.search(content, 0, _HEADER_BYTES) else None)
+    pixels = _to_srgb(small, profile)
+    pixels.info = {}
+    return pixels
+
+
+def _decode(content: bytes, draft_pixels: int) -> _Decoded:
+    Image.MAX_IMAGE_PIXELS = None  # Pillow's own limit is below the photos of phones
+    image = Image.open(BytesIO(content), formats=_FORMATS)
+    _check_size(image.size, costly=image.format in _COSTLY_FORMATS)
+    if image.format == "TIFF" and ExifTags.Base.DNGVersion in image.getexif():
+        raise UnidentifiedImageError("Pillow reads only the thumbnail of a raw photo")
+    image.draft("RGB", (draft_pixels, draft_pixels))
+    image.load()  # this turns a TIFF upright, and removes its orientation
+    orientation = 1
+    with suppress(SyntaxError, ValueError, TypeError, struct.error):  # editors leave damaged Exif data
+        orientation = int(image.getexif().get(ExifTags.Base.Orientation, 1))
+    return _Decoded(
+        image.size,
+        lambda top, bottom: image.crop((0, top, image.width, bottom)),
+        image.info.get("icc_profile"),
+        orientation if orientation in _TRANSPOSITIONS else 1,
+    )
+
+
+def _decode_heic(content: bytes) -> _Decoded:
+    """libheif turns the image upright. Its Pillow plugin would copy all pixels."""
+    import pi_heif  # only this process needs it
+
+    pi_heif.options.DECODE_THREADS = 1  # each one reserves memory
+    photo: Any = pi_heif.open_heif(content, remove_stride=False)
+    _check_size(photo.size, costly=False)
+    pixels = memoryview(photo.data)
+
+    def rows(top: int, bottom: int) -> Image.Image:
+        strip = bytes(pixels[top * photo.stride : bottom * photo.stride])
+        return Image.frombytes(
+            photo.mode, (photo.size[0], bottom - top), strip, "raw", photo.mode, photo.stride
+        )
+
+    return _Decoded(photo.size, rows, photo.info.get("icc_profile"), 1)
+
+
+def _check_size(size: tuple[int, int], *, costly: bool) -> None:
+    max_pixels = limits.IMAGE_COSTLY_MAX_PIXELS if costly else limits.IMAGE_MAX_PIXELS
+    if size[0] * size[1] > max_pixels:
+        raise TooManyPixels(max_pixels)
+
+
+def _downscale(decoded: _Decoded, max_size: tuple[int, ...]) -> Image.Image:
+    width, height = decoded.size
+    scale = max(1.0, width / max_size[0], height / max_size[1])
+    factor = max(1, int(scale / 2))
+    step = factor * max(1, _STRIP_PIXELS // (width * factor))
+    reduced = Image.new(_to_8_bits(decoded.rows(0, 1)).mode, (-(-width // factor), -(-height // factor)))
+    for top in range(0, height, step):
+        strip = _to_8_bits(decoded.rows(top, min(top + step, height)))
+        reduced.paste(strip.reduce(factor), (0, top // factor))
+    size = max(1, round(width / scale)), max(1, round(height / scale))
+    return reduced.resize(size, Image.Resampling.LANCZOS)
+
+
+def _to_8_bits(strip: Image.Image) -> Image.Image:
+    """The pixels in a mode that can be scaled, still in their own colour space."""
+    if strip.mode.startswith("I"):  # a plain conversion makes all but the darkest greys white
+        return strip.convert("I").point(lambda value: value / 257).convert("L")
+    if strip.mode == "F":
+        return strip.point(lambda value: value * 255).convert("L")
+    if strip.mode in ("CMYK", "LAB"):
+        return strip
+    colours = "L" if strip.mode in ("1", "L", "LA") else "RGB"
+    return strip.convert(f"{colours}A" if strip.has_transparency_data else colours)
+
+
+def _to_srgb(image: Image.Image, profile: bytes | None) -> Image.Image:
+    """Browsers ignore a profile that is damaged or for another colour space, and so does this."""
+    transparent = image.mode in ("LA", "RGBA")
+    colours = image.convert(image.mode[:-1]) if transparent else image
+    if profile:
+        with suppress(ImageCms.PyCMSError):
+            transform = ImageCms.buildTransform(
+                BytesIO(profile),
+                ImageCms.createProfile("sRGB"),
+                colours.mode,
+                "RGB",
+                ImageCms.Intent.RELATIVE_COLORIMETRIC,
+                ImageCms.Flags.BLACKPOINTCOMPENSATION,
+            )
+            colours = transform.apply(colours)
+    colours = colours.convert("RGB")
+    if transparent:
+        colours.putalpha(image.getchannel("A"))
+    return colours
+
+
+def _display_p3() -> bytes:
+    """Display P3 is sRGB with other primaries."""
+    profile = bytearray(ImageCms.ImageCmsProfile(ImageCms.createProfile("sRGB")).tobytes())
+    for tag, primary in _P3_PRIMARIES.items():
+        (offset,) = struct.unpack_from(">I", profile, profile.index(tag) + 4)
+        struct.pack_into(">3i", profile, offset + 8, *(round(value * 65_536) for value in primary))
+    return bytes(profile)

@@ -1,0 +1,119 @@
+"""Images of phones and design programs look as they did."""
+
+from __future__ import annotations
+
+import struct
+from io import BytesIO
+from pathlib import Path
+
+import pytest
+from PIL import Image, ImageCms, ImageOps
+
+from veltrix.organizers.image_encoding import encode_logo, encode_picture
+
+HEIC = Path(__file__).parents[2] / "support" / "organizers" / "photo.heic"
+"""64 by 32 pixels, red on the left and white on the right, in Display P3, to be turned clockwise."""
+P3_RED, SRGB_RED = (219, 54, 46), (239, 23, 30)
+
+
+def saved(image, image_format, **options):
+    file = BytesIO()
+    image.save(file, image_format, **options)
+    return file.getvalue()
+
+
+def served(content, encode=encode_picture):
+    output = BytesIO()
+    encode(BytesIO(content), output, "")
+    head, _, image = output.getvalue().partition(b"\n")
+    assert image, head
+    return Image.open(BytesIO(image))
+
+
+def display_p3():
+    profile = bytearray(ImageCms.ImageCmsProfile(ImageCms.createProfile("sRGB")).tobytes())
+    primaries = (0.5151, 0.2412, -0.0011), (0.2920, 0.6922, 0.0419), (0.1571, 0.0666, 0.7841)
+    for tag, primary in zip((b"rXYZ", b"gXYZ", b"bXYZ"), primaries, strict=True):
+        (offset,) = struct.unpack_from(">I", profile, profile.index(tag) + 4)
+        struct.pack_into(">3i", profile, offset + 8, *(round(value * 65_536) for value in primary))
+    return bytes(profile)
+
+
+def press_profile():
+    """A CMYK profile in which cyan only darkens: full cyan is the grey of lightness 50."""
+    grid = b"".join(bytes((128 if corner & 8 else 255, 128, 128)) for corner in range(16))
+    identity = struct.pack(">9i", *(65_536 * (cell % 4 == 0) for cell in range(9)))
+    curve = bytes(range(256))
+    table = b"mft1" + bytes(4) + bytes((4, 3, 2, 0)) + identity + curve * 4 + grid + curve * 3
+    header = struct.pack(">I4xI", 144 + len(table), 0x0210_0000) + b"prtrCMYKLab " + bytes(12) + b"acsp"
+    return header.ljust(128, b"\0") + struct.pack(">I4sII", 1, b"A2B0", 144, len(table)) + table
+
+
+@pytest.mark.parametrize("image_format", ["JPEG", "PNG", "WEBP", "AVIF", "TIFF"])
+def test_colours_are_converted_and_the_location_is_removed(image_format):
+    """A photo in Display P3 keeps its red."""
+    exif = Image.Exif()
+    exif[0x8825] = {1: "N", 2: (52.0, 31.0, 0.0)}
+    photo = Image.new("RGB", (64, 32), P3_RED)
+    picture = served(
+        saved(photo, image_format, icc_profile=display_p3(), exif=exif.tobytes(), quality=95)
+        if image_format != "TIFF"
+        else saved(photo, image_format, icc_profile=display_p3())
+    )
+    assert picture.getpixel((9, 9)) == pytest.approx(SRGB_RED, abs=6)
+    assert not {"exif", "icc_profile", "xmp"} & set(picture.info)
+
+
+def test_a_heic_photo_is_upright_and_keeps_its_colours():
+    """It names its colour space without a profile."""
+    picture = served(HEIC.read_bytes())
+    assert picture.size == (32, 64)
+    assert picture.getpixel((9, 9)) == pytest.approx(SRGB_RED, abs=8)
+    assert not picture.getexif()
+
+
+@pytest.mark.parametrize("image_format", ["JPEG", "TIFF"])
+def test_cmyk_is_converted_with_its_profile(image_format):
+    """Without the profile the colour would be cyan."""
+    flyer = saved(Image.new("CMYK", (32, 32), (255, 0, 0, 0)), image_format, icc_profile=press_profile())
+    colour = served(flyer).getpixel((9, 9))
+    assert max(colour) - min(colour) < 6
+
+
+@pytest.mark.parametrize("image_format", ["JPEG", "PNG", "WEBP", "AVIF", "TIFF"])
+@pytest.mark.parametrize("orientation", range(1, 9))
+def test_every_orientation_is_applied_once(image_format, orientation):
+    """The marked corner is where viewers show it."""
+    photo, exif = Image.new("L", (64, 32), 255), Image.Exif()
+    photo.paste(0, (0, 0, 16, 16))
+    exif[0x0112] = photo.getexif()[0x0112] = orientation
+    picture, expected = served(saved(photo, image_format, exif=exif)), ImageOps.exif_transpose(photo)
+    assert picture.size == expected.size
+    for corner in ((4, 4), (-4, 4), (4, -4), (-4, -4)):
+        assert picture.getpixel(corner)[0] == pytest.approx(expected.getpixel(corner), abs=20)
+
+
+@pytest.mark.parametrize(
+    ("mode", "colour", "image_format", "options", "expected"),
+    [
+        ("I;16", 128 * 257, "PNG", {}, (128, 128, 128, 255)),
+        ("I;16B", 128 * 257, "TIFF", {}, (128, 128, 128, 255)),
+        ("F", 0.5, "TIFF", {}, (128, 128, 128, 255)),
+        ("1", 1, "TIFF", {"compression": "group4"}, (255, 255, 255, 255)),
+        ("LA", (90, 128), "PNG", {}, (90, 90, 90, 128)),
+        ("P", 0, "PNG", {"transparency": 0}, (0, 0, 0, 0)),
+        ("P", 0, "GIF", {"transparency": 0}, (0, 0, 0, 0)),
+        ("CMYK", (0, 255, 255, 0), "TIFF", {"compression": "tiff_lzw"}, (255, 0, 0, 255)),
+        ("RGBA", (*P3_RED, 200), "PNG", {"icc_profile": display_p3()}, (*SRGB_RED, 200)),
+        ("RGB", P3_RED, "JPEG", {"icc_profile": b"damaged", "exif": b"Exif\0\0damaged"}, (*P3_RED, 255)),
+        ("L", 90, "PNG", {"icc_profile": display_p3()}, (90, 90, 90, 255)),
+        ("RGB", P3_RED, "MPO", {"save_all": True, "append_images": [Image.new("L", (8, 8))]}, (*P3_RED, 255)),
+    ],
+    ids=lambda value: value if isinstance(value, str) else "",
+)
+def test_every_kind_of_pixel_keeps_its_colour(mode, colour, image_format, options, expected):
+    """Also with a video after the image, as in a motion photo."""
+    content = saved(Image.new(mode, (2_601, 901), colour), image_format, **options) + b"\0\0\0\x18ftypmp42"
+    logo = served(content, encode_logo).convert("RGBA")
+    assert logo.size == (577, 200)
+    assert logo.getpixel((0, 0)) == logo.getpixel((576, 199)) == pytest.approx(expected, abs=4)
