@@ -1,4 +1,4 @@
-"""The two-letter country codes of ISO 3166-1, and which of them have postcodes."""
+"""The two-letter country codes of ISO 3166-1."""
 
 from __future__ import annotations
 
@@ -15,10 +15,3 @@ SH SI SJ SK SL SM SN SO SR SS ST SV SX SY SZ TC TD TF TG TH TJ TK TL TM TN TO TR
 UM US UY UZ VA VC VE VG VI VN VU WF WS YE YT ZA ZM ZW
 """
 COUNTRIES: Final = frozenset(_CODES.split())
-
-_WITHOUT_POSTCODES: Final = """
-AE AG AO AQ AW BF BI BJ BO BQ BS BV BW BZ CD CF CG CI CK CM CW DJ DM ER FJ GA GD GH GM GQ GY HK HM IE JM KI KM
-KN KP LC LY ML MO MR MS MW NR NU PA QA RW SB SC SL SO SR SS ST SX SY TD TF TG TK TL TO TT TV UG VU WS YE ZW
-"""
-WITHOUT_POSTCODES: Final = frozenset(_WITHOUT_POSTCODES.split())
-"""Countries that have none, or where addresses are usual without one."""

@@ -213,6 +213,10 @@ UNACCOUNTED_REFUND_FOLLOWED_DAYS: Final = 45
 COMPARED_DAYS: Final = 30
 COMPARED_LATER_MS: Final = 60_000  # the provider's list may not have the newest ones yet
 PAYOUT_PAGES_MAX: Final = 50  # that are added up for a page; files have all
+OWN_ACCOUNTS_FRESH_S: Final = 30
+"""How long a process caches the bank accounts of an organizer's events."""
+OWN_ACCOUNTS_CACHED_MAX: Final = 1_000
+"""For how many organizers."""
 REFUND_FILE_MAX_PEOPLE: Final = 2_000
 ENTERED_ACCOUNTS_KEPT: Final = 20  # for each order, as the history of its refund account
 PAYMENT_DAY_S: Final = 24 * 3600  # shorter in simulations

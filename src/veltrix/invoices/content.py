@@ -13,13 +13,13 @@ import msgspec
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.countries import WITHOUT_POSTCODES
 from veltrix.domain.event import EventSpec, instant_ms
 from veltrix.domain.money.invoicing import needs_address
 from veltrix.domain.money.payment_reference import payment_references
 from veltrix.domain.registration import EncryptedPayload, Invoice, InvoiceLine, PaymentMethod, Registration
 from veltrix.encoding.encryption import DecryptionError, decrypt_content
 from veltrix.formatting.formats import format_day
+from veltrix.formatting.postal_addresses import PostalAddress, needs_postcode
 from veltrix.observability.logging import get_logger
 from veltrix.ports.vault import Vault
 from veltrix.schemas.registration_requests import BUYER_FIELDS, Buyer
@@ -55,10 +55,15 @@ class InvoiceParty(msgspec.Struct, omit_defaults=True):
     contact: str = ""
     phone: str = ""
     late_penalty: str = ""
+    region: str = ""
+
+    @property
+    def address(self) -> PostalAddress:
+        return PostalAddress(self.street, self.postal_code, self.city, self.region, self.country)
 
     def missing(self) -> list[str]:
         """The fields that its address lacks."""
-        wanted = ("street", "city") if self.country in WITHOUT_POSTCODES else ADDRESS_FIELDS
+        wanted = ADDRESS_FIELDS if needs_postcode(self.country) else ("street", "city")
         return [name for name in wanted if not getattr(self, name).strip()]
 
 
@@ -78,6 +83,26 @@ class InvoiceBranding(msgspec.Struct, frozen=True, omit_defaults=True):
     logo: str = ""
 
 
+class NumberStyle(msgspec.Struct, frozen=True):
+    """The decimal sign of amounts, the sign between thousands, and where the currency stands."""
+
+    point: str
+    group: str
+    currency_first: bool
+
+
+class InvoiceConventions(msgspec.Struct, omit_defaults=True):
+    """What `invoices/conventions.py` chose for an invoice: the lines of both addresses without name and
+    country, and all in which it differs from the texts and formats of its language."""
+
+    seller_lines: list[str]
+    buyer_lines: list[str]
+    paper: str = "a4"
+    words: dict[str, str] = {}
+    numbers: NumberStyle | None = None
+    month_first: bool = False
+
+
 class InvoiceTexts(msgspec.Struct, omit_defaults=True):
     """What is sealed with an invoice.
 
@@ -86,7 +111,8 @@ class InvoiceTexts(msgspec.Struct, omit_defaults=True):
     `deductible`: a receipt says which part of the price is a gift. `at_door`: it is paid there,
     with `any_day` on no certain day, as a card with several visits is.
     `paid_on` is the day of the last payment for a receipt; with `WITH_IT`, that of the first document.
-    Documents of version 0.5 and before have no `look`, and keep the words of their time.
+    Documents of version 0.5 and before have no `look`, and keep the words of their time. Those up
+    to 0.7.0 have no `conventions`, and keep the German ones.
     `buyer_email` is stored only if the `profile` needs it. `about_date` is never stored: it is the date of
     the document that this one cancels or replaces.
     """
@@ -107,6 +133,7 @@ class InvoiceTexts(msgspec.Struct, omit_defaults=True):
     profile: Profile | None = None
     buyer_email: str = ""
     about_date: str = ""
+    conventions: InvoiceConventions | None = None
 
 
 _decoder = msgspec.json.Decoder(InvoiceTexts)
@@ -227,12 +254,20 @@ def kind_of(invoice: Invoice, said: InvoiceTexts, language: str) -> str:
     return str(texts_in(language, "invoices")[f"{name}_cancelled" if invoice.cancels else name])
 
 
-def title_of(line: InvoiceLine, language: str) -> str:
+def day_of(day: str, texts: InvoiceTexts, language: str) -> str:
+    """A day in ISO 8601 as the invoice writes it."""
+    parsed = date.fromisoformat(day[:10])
+    if texts.conventions is None or not texts.conventions.month_first:
+        return format_day(parsed, language)
+    return f"{texts_in(language, 'formats')['months'][parsed.month - 1]}\u00a0{parsed.day}, {parsed.year}"
+
+
+def title_of(line: InvoiceLine, texts: InvoiceTexts, language: str) -> str:
     """What a line is about, and whether it is only what is left of a cancelled ticket. On an invoice for
     several dates, it has its own."""
     title = line.title
     if line.day is not UNSET:
-        title = f"{title}, {format_day(date.fromisoformat(line.day), language)}"
+        title = f"{title}, {day_of(line.day, texts, language)}"
     if not line.kept:
         return title
     key = "downgrade" if line.downgrade else "undecided" if line.undecided else "kept"

@@ -108,7 +108,7 @@ def _lines(invoice: Invoice, texts: InvoiceTexts) -> list[str]:
         zip(invoice.lines, line_nets(invoice.lines), strict=True), start=1
     ):
         net, count = _amount(net_minor, invoice.currency), str(len(line.seats))
-        title = title_of(line, invoice.language)
+        title = title_of(line, texts, invoice.language)
         names = ", ".join(texts.names[seat] for seat in line.seats if seat in texts.names)
         made.append(
             _in(
@@ -182,6 +182,7 @@ def _party(name: str, party: InvoiceParty, siren: str, electronic_address: str, 
             _is("ram:LineOne", party.street),
             _is("ram:CityName", party.city),
             _is("ram:CountryID", party.country),
+            _is("ram:CountrySubDivisionName", party.region),
         ),
         _in("ram:URIUniversalCommunication", electronic_address),
         _in("ram:SpecifiedTaxRegistration", _identifier("ram:ID", tax_number, "FC")),

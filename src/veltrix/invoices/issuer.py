@@ -15,6 +15,7 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.outcomes import Refusal
+from veltrix.formatting.postal_addresses import PostalAddress, normalize_postcode
 from veltrix.invoices.content import InvoiceParty, Profile
 from veltrix.invoices.profiles import missing_for
 from veltrix.ports.access import Scope
@@ -48,6 +49,7 @@ class _ProfileDetails(msgspec.Struct):
     contact: str = ""
     phone: str = ""
     late_penalty: str = ""
+    region: str = ""
 
 
 class _BasicDetails(msgspec.Struct, forbid_unknown_fields=True):
@@ -81,6 +83,7 @@ class InvoiceDetails(_BasicDetails):
     contact: Line = ""
     phone: Line = ""
     late_penalty: Line = ""
+    region: Line = ""
 
     @property
     def buyer_form(self) -> BuyerForm:
@@ -93,7 +96,7 @@ class InvoiceDetails(_BasicDetails):
         return InvoiceParty(
             self.name,
             self.street,
-            self.postal_code,
+            normalize_postcode(self.postal_code, self.country),
             self.city,
             self.country,
             parse_vat_id(self.vat_id, self.country) or self.vat_id,  # earlier releases stored labels too
@@ -103,6 +106,7 @@ class InvoiceDetails(_BasicDetails):
             contact=self.contact,
             phone=self.phone,
             late_penalty=self.late_penalty,
+            region=self.region,
         )
 
 
@@ -142,6 +146,13 @@ class InvoiceDetailsOperations:
 
     async def exist(self, organizer: str) -> bool:
         return await self._records.get(organizer, _ID) is not None
+
+    async def postal_address(self, organizer: str) -> PostalAddress | None:
+        """None unless street, town and country are known."""
+        if not await self.exist(organizer):
+            return None
+        address = (await self.of(organizer)).seller.address
+        return address if address.street and address.city and address.country else None
 
     async def of(self, organizer: str) -> InvoiceDetails:
         """The organizer's details. Raises `Problem` no_invoice_details."""
@@ -192,7 +203,7 @@ class InvoiceDetailsOperations:
         basic = _BasicDetails(**{name: getattr(body, name) for name in _BasicDetails.__struct_fields__})
         await _replace(self._records, organizer, _ID, basic, now_ms)
         self._recent.invalidate(organizer, _ID)
-        profile = _ProfileDetails(body.contact, body.phone, body.late_penalty)
+        profile = _ProfileDetails(body.contact, body.phone, body.late_penalty, body.region)
         await _replace(self._profile_records, organizer, _PROFILE_ID, profile, now_ms)
         self._recent_profiles.invalidate(organizer, _PROFILE_ID)
         return json_response(body)

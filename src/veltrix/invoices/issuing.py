@@ -28,6 +28,7 @@ from veltrix.domain.statement import order_statement
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_content
 from veltrix.formatting.email_addresses import same_email
 from veltrix.formatting.formats import amount, language_of, local_day
+from veltrix.formatting.postal_addresses import normalize_postcode
 from veltrix.invoices import bills_legacy
 from veltrix.invoices.bills import Bill, orders_of
 from veltrix.invoices.branding import present_look
@@ -41,6 +42,7 @@ from veltrix.invoices.content import (
     read_texts,
     read_wish,
 )
+from veltrix.invoices.conventions import choose_conventions
 from veltrix.invoices.issuer import InvoiceDetails, InvoiceDetailsOperations
 from veltrix.invoices.number_prefixes import InvoicePrefixOperations
 from veltrix.invoices.profiles import choose_profile, siren_of
@@ -182,6 +184,7 @@ class InvoiceService:
         prefix = await self.series.for_new_invoice(event)
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         texts.look = await present_look(self._brandings, event)
+        texts.conventions = choose_conventions(texts.seller, texts.buyer, language_of(language))
         await self.keys.keep(event.organizer, registration, key_id, texts.look.logo)
         nonce, plain = self._submitter.random_bytes.token(NONCE_BYTES), msgspec.json.encode(texts)
         box = encrypt_content(plain, key, nonce, event.id, registration.id, key_id)
@@ -258,6 +261,7 @@ class InvoiceService:
         prefix = await self.series.for_new_invoice(event)
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         texts.look = await present_look(self._brandings, event)
+        texts.conventions = choose_conventions(texts.seller, texts.buyer, language_of(locale))
         await self.keys.keep_wish(event, command, key_id, texts.look.logo)
         nonce, plain = self._submitter.random_bytes.token(NONCE_BYTES), msgspec.json.encode(texts)
         box = encrypt_content(plain, key, nonce, event.id, command, key_id)
@@ -408,11 +412,12 @@ def _buyer_party(details: InvoiceDetails, buyer: Buyer, contact_name: str) -> In
     return InvoiceParty(
         buyer.name.strip() or contact_name,
         buyer.street,
-        buyer.postal_code,
+        normalize_postcode(buyer.postal_code, buyer.country or details.country),
         buyer.city,
         buyer.country or details.country,
         parse_vat_id(buyer.vat_id, buyer.country or details.country) or "",
         order=buyer.order,
+        region=buyer.region or "",
         leitweg_id=parse_leitweg_id(buyer.leitweg_id or "") or "",
     )
 

@@ -4,19 +4,22 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from datetime import date
+from decimal import Decimal
 from typing import Any
 
 import msgspec
 from msgspec import UNSET
 
+from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.money.invoicing import rate_sums
 from veltrix.domain.registration import Invoice, InvoiceLine
-from veltrix.formatting.formats import amount, format_day, format_percent
+from veltrix.formatting.formats import NO_BREAK, amount, format_percent
 from veltrix.invoices.content import (
+    InvoiceConventions,
     InvoiceParty,
     InvoiceTexts,
     Profile,
+    day_of,
     gift_minor,
     kind_of,
     owed_minor,
@@ -39,11 +42,18 @@ def electronic_of(invoice: Invoice, said: InvoiceTexts) -> bytes | None:
     return _Sheet(invoice, said).electronic()
 
 
+def _lines_until_0_7(party: InvoiceParty) -> list[str]:
+    return [party.street, f"{party.postal_code} {party.city}".strip()]
+
+
 class _Sheet:
     def __init__(self, invoice: Invoice, said: InvoiceTexts) -> None:
         self._invoice = invoice
         self._said = said
-        self._words: Mapping[str, Any] = texts(invoice.language, "invoices")
+        self._conventions = said.conventions or InvoiceConventions(
+            _lines_until_0_7(said.seller), _lines_until_0_7(said.buyer)
+        )
+        self._words: Mapping[str, Any] = {**texts(invoice.language, "invoices"), **self._conventions.words}
         self._taxed = any(line.tax_bp for line in invoice.lines)
 
     def electronic(self) -> bytes | None:
@@ -57,15 +67,19 @@ class _Sheet:
     def drawing(self) -> InvoiceRenderInput:
         invoice, said, words = self._invoice, self._said, self._words
         kind, abroad = kind_of(invoice, said, invoice.language), said.buyer.country != said.seller.country
-        seller = self._address(said.seller, with_country=abroad and said.look is not None)
+        seller = self._address(
+            said.seller, self._conventions.seller_lines, with_country=abroad and said.look is not None
+        )
+        buyer = self._address(said.buyer, self._conventions.buyer_lines, with_country=abroad)
         electronic = self.electronic()
         data: dict[str, Any] = {
             "title": f"{kind} {invoice.name}",
             "kind": f"{kind} {invoice.name}",
             "language": invoice.language,
+            "paper": self._conventions.paper,
             "organizer": said.seller.name,
             "seller": [said.seller.name, *seller, *self._numbers(said.seller), *self._contact()],
-            "buyer": [said.buyer.name, *self._address(said.buyer, with_country=abroad)],
+            "buyer": [said.buyer.name, *buyer],
             "facts": self._facts(),
             "heading": invoice.title,
             "about": self._about(),
@@ -88,16 +102,27 @@ class _Sheet:
         )
 
     def _amount(self, minor: int) -> str:
-        return amount(minor, self._invoice.currency, self._invoice.language)
+        currency, style = self._invoice.currency, self._conventions.numbers
+        if style is None:
+            return amount(minor, currency, self._invoice.language)
+        digits = MINOR_DIGITS.get(currency, 2)
+        number = f"{Decimal(minor).scaleb(-digits):,.{digits}f}"
+        parts = [
+            number.translate({ord("."): style.point, ord(","): style.group}),
+            "€" if currency == "EUR" else currency,
+        ]
+        return NO_BREAK.join(reversed(parts) if style.currency_first else parts)
+
+    def _percent(self, basis_points: int) -> str:
+        text, style = format_percent(basis_points, self._invoice.language), self._conventions.numbers
+        return text if style is None else re.sub("[.,]", style.point, text)
 
     def _day(self, day: str) -> str:
-        return format_day(date.fromisoformat(day[:10]), self._invoice.language)
+        return day_of(day, self._said, self._invoice.language)
 
-    def _address(self, party: InvoiceParty, *, with_country: bool) -> list[str]:
-        """The lines of an address."""
-        place = f"{party.postal_code} {party.city}".strip()
+    def _address(self, party: InvoiceParty, lines: list[str], *, with_country: bool) -> list[str]:
         country = frozen_country_name(party.country, self._invoice.language) if with_country else ""
-        return [each for each in (party.street, place, country) if each]
+        return [line for line in (*lines, country) if line]
 
     def _numbers(self, party: InvoiceParty) -> list[str]:
         given = {
@@ -154,22 +179,22 @@ class _Sheet:
         names = [self._said.names[seat] for seat in line.seats if seat in self._said.names]
         numbers = [str(len(line.seats)), self._amount(line.price_minor)]
         if self._taxed:
-            numbers.append(format_percent(line.tax_bp, self._invoice.language))
+            numbers.append(self._percent(line.tax_bp))
         numbers.append(self._amount(line.price_minor * len(line.seats)))
-        title = title_of(line, self._invoice.language)
+        title = title_of(line, self._said, self._invoice.language)
         return {"title": title, "names": ", ".join(dict.fromkeys(names)), "numbers": numbers}
 
     def _sums(self) -> list[list[str]]:
         """Net and tax for each rate, if there is any tax."""
         if not self._taxed:
             return []
-        sums, language = rate_sums(self._invoice.lines), self._invoice.language
+        sums = rate_sums(self._invoice.lines)
         rows = [[self._words["net"], self._amount(sum(each.net_minor for each in sums))]]
         for each in sums:
             if not each.gross_minor:  # free tickets
                 continue
             label = self._words["tax_on"].format(
-                rate=format_percent(each.tax_bp, language), net=self._amount(each.net_minor)
+                rate=self._percent(each.tax_bp), net=self._amount(each.net_minor)
             )
             rows.append([label, self._amount(each.tax_minor)])
         return rows

@@ -117,6 +117,7 @@ class Buyer(msgspec.Struct, forbid_unknown_fields=True):
     vat_id: Line = ""
     order: Annotated[Line, Meta(examples=["PO 7781"])] = ""
     leitweg_id: Line | UnsetType = UNSET  # without it, requests keep the fingerprint of earlier releases
+    region: Line | UnsetType = UNSET
 
 
 BUYER_FIELDS: Final = Buyer.__struct_fields__

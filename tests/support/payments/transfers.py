@@ -5,10 +5,11 @@ from veltrix.domain.account import MoneySource
 from veltrix.domain.commands import Actor, BeginRefund, Envelope
 from veltrix.domain.identifiers import command_id, partition_of
 
+OWN_IBAN = "DE44500105175407324931"
 TERMS = {
     "payment": {
         "at_door": True,
-        "transfer": {"account_holder": "Acme", "iban": "DE89 3704 0044 0532 0130 00", "days": 10},
+        "transfer": {"account_holder": "Acme", "iban": OWN_IBAN, "days": 10},
     }
 }
 

@@ -124,7 +124,8 @@ class BankRefundPages:
             event=event,
             owed=owed,
             ready=any(
-                refund["account"] and not refund["file"] and not refund["unconfirmed"] for refund in items
+                not refund["obstacle"] and not refund["file"] and not refund["unconfirmed"]
+                for refund in items
             ),
             unconfirmed=unconfirmed,
             since=since,
@@ -158,9 +159,8 @@ async def _chosen_transfer(visitor: Visitor, fields: Fields) -> dict[str, Any]:
 
 def _can_be_asked(refund: dict[str, Any]) -> bool:
     """A message goes to a registration's holder. Previous holders are asked in their refund mail."""
-    return bool(refund["name"]) and not (
-        refund["account"] or refund["previous_holder"] or refund["unconfirmed"]
-    )
+    lacks_account = refund["obstacle"] in ("no_account", "no_name", "own_account")
+    return bool(refund["name"]) and lacks_account and not (refund["previous_holder"] or refund["unconfirmed"])
 
 
 def _path(visitor: Visitor) -> str:

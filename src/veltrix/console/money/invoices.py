@@ -16,8 +16,8 @@ from veltrix.console.common.forms import new_key
 from veltrix.console.common.invoice_details import document_words
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.domain import limits
-from veltrix.domain.countries import WITHOUT_POSTCODES
 from veltrix.formatting.formats import format_day
+from veltrix.formatting.postal_addresses import needs_postcode
 from veltrix.invoices.content import Profile
 from veltrix.invoices.issuer import InvoiceDetails
 from veltrix.invoices.profiles import FRENCH_VAT_PERCENTS, missing_for
@@ -34,7 +34,7 @@ _DETAILS: Final = "/v1/invoice-details"
 _SWITCHES: Final = ("receipts", "deductible")
 _TEXTS: Final = (
     *("name", "street", "postal_code", "city", "country", "vat_id", "tax_number", "registration", "email"),
-    *("exempt", "note", "contact", "phone", "late_penalty"),
+    *("exempt", "note", "contact", "phone", "late_penalty", "region"),
 )
 _PROFILES: Final = {"DE": Profile.XRECHNUNG, "FR": Profile.FRANCE}
 """By the seller's country."""
@@ -251,9 +251,7 @@ async def _open_questions(visitor: Visitor, month: str) -> int:
 
 def _lacks_postcode(seller: Fields) -> bool:
     """Whether the address needs a postcode and has none. The API takes it so, as released versions did."""
-    return (
-        bool(seller["country"]) and seller["country"] not in WITHOUT_POSTCODES and not seller["postal_code"]
-    )
+    return bool(seller["country"]) and needs_postcode(seller["country"]) and not seller["postal_code"]
 
 
 async def _untaxed(visitor: Visitor) -> str:

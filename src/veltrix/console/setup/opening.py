@@ -19,6 +19,7 @@ from veltrix.console.setup.series_updates import change_dates
 from veltrix.events.copies import copy_request_body
 from veltrix.formatting.formats import format_percent
 from veltrix.formatting.number_parsing import parse_percent
+from veltrix.formatting.postal_addresses import PostalAddress, address_lines
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem, invalid_body
 from veltrix.web.public_path import PublicPath
@@ -158,8 +159,9 @@ def _lacks_reason(visitor: Visitor, details: dict[str, Any]) -> bool:
 
 def _invoice_seller(details: dict[str, Any]) -> dict[str, str]:
     """Name and address as the organizer's invoices have them, if they were entered there."""
-    town = " ".join(filter(None, (details.get("postal_code"), details.get("city"))))
-    address = ", ".join(filter(None, (details.get("street"), town)))
+    address = ", ".join(
+        address_lines(PostalAddress(*(details.get(name, "") for name in PostalAddress._fields)))
+    )
     return {"name": details.get("name", ""), "address": address}
 
 

@@ -9,7 +9,7 @@
 // Names and addresses. They are divided by syllables, so that they can be copied, unless a word fills a line.
 #let name(string) = text(hyphenate: true, divided(string, length: if string.contains("@") { 60 } else { 30 }))
 #set page(
-  paper: "a4", margin: (x: 20mm, top: 16mm, bottom: 24mm),
+  paper: data.paper, margin: (x: 20mm, top: 16mm, bottom: 24mm),
   footer: context {
     set text(size: 8pt, fill: grey)
     line(length: 100%, stroke: 0.5pt + luma(200))

@@ -4,12 +4,12 @@ The money of a payment is refunded to its payer: on the account that they entere
 came from, else on another one that they paid from. Rules 10 and earlier did not record who transferred a
 ticket. There the money goes to the account that paid; only if that is unknown, the present holder takes the
 payer's place. An account from which the bank has returned a refund counts as unknown until somebody enters it
-again.
+again. So does an account of the organizer, which earlier releases took for the payer's in some statements.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from msgspec import UNSET
@@ -20,6 +20,7 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.gateway import CommandGateway
 from veltrix.domain.account import MoneySource
 from veltrix.domain.currencies import SEPA_CURRENCY
+from veltrix.domain.event import Event
 from veltrix.domain.money.orders import buyer_orders, order_of
 from veltrix.domain.registration import Registration
 from veltrix.domain.rules.bridge.accounts import is_first_buyer
@@ -27,7 +28,9 @@ from veltrix.domain.statement import PaymentLine, statement_of
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.email_addresses import same_email
 from veltrix.formatting.name_matching import contains_name
+from veltrix.payments.bank.organizer_accounts import OrganizerAccounts, organizer_iban
 from veltrix.payments.bank.refund_file_records import PendingEntry, RefundFileEntry, RefundFileStore
+from veltrix.payments.bank.sepa import is_sepa_name
 from veltrix.payments.operations import is_imported_reference
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
@@ -35,7 +38,7 @@ from veltrix.ports.vault import Vault
 from veltrix.records.refund_accounts import BankAccount, EnteredAccount, ImportedTransfer, RefundAccountStore
 from veltrix.schemas.payment_methods import is_sepa
 from veltrix.schemas.personal_data import decrypt_payloads
-from veltrix.web.problems import Problem
+from veltrix.web.problems import FieldFault, Problem, invalid_body
 
 
 class Payer(NamedTuple):
@@ -131,6 +134,7 @@ class RefundAccounts:
         self._bookings = bookings
         self._accounts = accounts
         self._files = files
+        self.own = OrganizerAccounts(queries, clock)
 
     async def view(self, registration: Registration, order: str = "") -> RefundAccountView:
         """The account of the buyer of `order`, by default of the present holder. It covers the occurrences
@@ -149,7 +153,7 @@ class RefundAccounts:
         self, contact: BuyerContact, occurrences: Sequence[BookedOccurrence], routes: Sequence[RefundRoute]
     ) -> RefundAccountView:
         if not routes:
-            (payer,) = await self._payers(occurrences[0].event.organizer, [contact])
+            (payer,) = await self._payers(occurrences[0].event, [contact])
             return RefundAccountView(payer.account_for(payer.paid_from), [], False, False)
         refundable = [route for route in routes if route.line.refundable_minor]
         if not refundable:
@@ -206,12 +210,14 @@ class RefundAccounts:
         self, registration: Registration, account: BankAccount, order: str = "", *, by_organizer: bool = False
     ) -> None:
         """Store the account of the buyer of `order`, by default of the present holder. Raises `Problem`
-        not_found, person_erased or refund_in_file."""
+        not_found, person_erased, refund_in_file or invalid_body."""
         if (await self.view(registration, order)).is_fixed:
             raise Problem("refund_in_file")
         contact, now_ms = await self._buyer(registration, order), self._clock.now_ms()
         occurrences = await self._summed(registration, contact)
         organizer = occurrences[0].event.organizer
+        if any(account.iban == organizer_iban(occurrence.event) for occurrence in occurrences):
+            raise invalid_body(FieldFault("/iban", "organizers_iban"))
         (person,) = await decrypt_payloads(self._vault, contact.registration.event, [contact.box])
         if person is None:
             raise Problem("person_erased")
@@ -242,15 +248,15 @@ class RefundAccounts:
         if registration.account is UNSET or not registration.account.buyers:
             return None
         orders = buyer_orders(registration)
-        organizer = (await self._event_cache.find(registration.event)).event.organizer
+        event = (await self._event_cache.find(registration.event)).event
         payers = {payment.reference: payment.payer for payment in registration.account.payments}
-        paying = await self._accounts.paying(organizer, payers.keys() - {""})
+        paying = await self._paying(event, payers.keys() - {""})
         owners = {payers[reference] for reference, other in paying.items() if other.iban == account.iban}
         if not owners:
             contacts = [await find_buyer(self._queries, registration, order) for order in orders]
             owners = {
                 payer.contact.order
-                for payer in await self._payers(organizer, [contact for contact in contacts if contact])
+                for payer in await self._payers(event, [contact for contact in contacts if contact])
                 if payer.person is not None and contains_name(account.holder, payer.person.name)
             }
         return next((order for order in orders if order in owners), None)
@@ -280,9 +286,9 @@ class RefundAccounts:
         ]
         if not lines:
             return []
-        organizer = occurrences[0].event.organizer
-        payers = await self._payers(organizer, [contact for _, contact in lines])
-        paying = await self._accounts.paying(organizer, {line.payment.reference for line, _ in lines} - {""})
+        event = occurrences[0].event
+        payers = await self._payers(event, [contact for _, contact in lines])
+        paying = await self._paying(event, {line.payment.reference for line, _ in lines} - {""})
         of_order = {
             contact.order: paying[line.payment.reference]
             for line, contact in lines
@@ -293,20 +299,33 @@ class RefundAccounts:
             paid_from = paying.get(line.payment.reference)
             if contact.order == line.payment.payer:
                 paid_from = paid_from or payer.paid_from or of_order.get(contact.order)
+                if paid_from and payer.person and not is_sepa_name(paid_from.holder):
+                    paid_from = BankAccount(payer.person.name, paid_from.iban)
             elif paid_from is None:
-                paid_from = await self._first_buyers_account(organizer, contact.registration, line)
+                paid_from = await self._first_buyers_account(event, contact.registration, line)
             routes.append(RefundRoute(line, payer, None if payer.person is None else paid_from))
         return routes
 
+    async def _paying(self, event: Event, references: Collection[str]) -> dict[str, BankAccount]:
+        paying = await self._accounts.paying(event.organizer, references)
+        return {
+            reference: account
+            for reference, account in paying.items()
+            if await self._unless_own(event, account)
+        }
+
+    async def _unless_own(self, event: Event, paid_from: BankAccount | None) -> BankAccount | None:
+        return None if paid_from is None or paid_from.iban in await self.own.ibans(event) else paid_from
+
     async def _first_buyers_account(
-        self, organizer: str, registration: Registration, line: PaymentLine
+        self, event: Event, registration: Registration, line: PaymentLine
     ) -> BankAccount | None:
         """The account of a payment that a release up to 0.7.0 imported for the first holder."""
         payment = line.payment
         if not is_imported_reference(payment.reference) or not is_first_buyer(registration, payment.payer):
             return None
-        (stored,) = await self._accounts.of_registrations(organizer, [(registration, 1)])
-        return stored.paid_from
+        (stored,) = await self._accounts.of_registrations(event.organizer, [(registration, 1)])
+        return await self._unless_own(event, stored.paid_from)
 
     async def payer_of(self, registration: Registration, order: str) -> BuyerContact:
         """The buyer of an order; the present holder if they are not known."""
@@ -349,14 +368,16 @@ class RefundAccounts:
                 routes = await self.routes([*occurrences, *others])
         return [route for route in routes if route.payer.contact.order == orders.get(route.line.registration)]
 
-    async def _payers(self, organizer: str, contacts: Sequence[BuyerContact]) -> list[Payer]:
-        people = dict[str, Person | None]()
-        for event in dict.fromkeys(contact.registration.event for contact in contacts):
+    async def _payers(self, event: Event, contacts: Sequence[BuyerContact]) -> list[Payer]:
+        organizer, people = event.organizer, dict[str, Person | None]()
+        for event_id in dict.fromkeys(contact.registration.event for contact in contacts):
             boxes = {
-                contact.box.key_id: contact.box for contact in contacts if contact.registration.event == event
+                contact.box.key_id: contact.box
+                for contact in contacts
+                if contact.registration.event == event_id
             }
             people.update(
-                zip(boxes, await decrypt_payloads(self._vault, event, [*boxes.values()]), strict=True)
+                zip(boxes, await decrypt_payloads(self._vault, event_id, [*boxes.values()]), strict=True)
             )
         by_order = await self._accounts.entered(organizer, {contact.order for contact in contacts})
         holders = [(contact.registration, version_when_held(contact)) for contact in contacts]
@@ -365,16 +386,15 @@ class RefundAccounts:
             contacts, await self._accounts.of_registrations(organizer, holders), strict=True
         ):
             person, entered = people[contact.box.key_id], by_order.get(contact.order)
+            paid_from = await self._unless_own(event, stored.paid_from)
             if person is None:
                 payers.append(Payer(contact, None, None, None))
             elif entered is not None and not entered.in_registrations:
                 account = entered.account if same_email(entered.email, person.email) else None
-                payers.append(Payer(contact, person, account, stored.paid_from))
+                payers.append(Payer(contact, person, account, paid_from))
             else:
                 is_corrected = contact.holder != version_when_held(contact)
-                payers.append(
-                    Payer(contact, person, None if is_corrected else stored.entered, stored.paid_from)
-                )
+                payers.append(Payer(contact, person, None if is_corrected else stored.entered, paid_from))
         returned = await self._accounts.returned(organizer, {contact.order for contact in contacts})
         return [payer._replace(returned=returned.get(payer.contact.order, frozenset())) for payer in payers]
 

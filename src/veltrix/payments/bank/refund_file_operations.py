@@ -21,6 +21,7 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import Registration
 from veltrix.events.operations import load_own_event
 from veltrix.formatting.bank_accounts import parse_iban
+from veltrix.formatting.postal_addresses import PostalAddress
 from veltrix.payments.bank.refund_accounts import RefundAccounts, RefundDestination
 from veltrix.payments.bank.refund_file_records import (
     FileState,
@@ -30,8 +31,8 @@ from veltrix.payments.bank.refund_file_records import (
     RefundFileStore,
 )
 from veltrix.payments.bank.refund_files import RefundFiles
-from veltrix.payments.bank.refund_list import BankRefund, BankRefundList
-from veltrix.payments.bank.sepa import SepaCreditTransfer, SepaDebtorAccount, credit_transfers
+from veltrix.payments.bank.refund_list import BankRefund, BankRefundList, RefundObstacle, find_obstacle
+from veltrix.payments.bank.sepa import SepaCreditTransfer, SepaDebtorAccount, credit_transfers, is_sepa_name
 from veltrix.payments.bank.unconfirmed_refunds import UnconfirmedRefunds
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
@@ -112,6 +113,7 @@ class TransferRefund(msgspec.Struct):
     other_account: bool
     paid_from: list[BankAccountOut]
     unconfirmed: bool
+    obstacle: RefundObstacle | None
 
 
 class TransferRefundPage(msgspec.Struct):
@@ -291,7 +293,7 @@ class RefundFileOperations:
         "makeRefundFile",
         "Make a file for the bank with refunds",
         ORGANIZER,
-        "A SEPA credit transfer (pain.001.001.09) with the listed refunds whose account is known, and that"
+        "A SEPA credit transfer (pain.001.001.09) with the listed refunds that have no `obstacle` and"
         " are in no other file. Their money is set aside until the file is sent or discarded. The file is"
         " fixed: get it as often as you need it.",
         scope=Scope.WRITE,
@@ -403,10 +405,8 @@ class RefundFileOperations:
             raise Problem("refund_file_closed")
         if await self._unconfirmed.has_file(record):
             raise Problem("refunds_unconfirmed")
-        debtor, transfers = (
-            _debtor_account(event),
-            await self._sepa_transfers(record, event.spec.title.best("")),
-        )
+        debtor = _debtor_account(event, await self._refunds.addresses.postal_address(event.organizer))
+        transfers = await self._sepa_transfers(record, event.spec.title.best(""))
         now = datetime.fromtimestamp(self._clock.now_ms() / 1000, ZoneInfo(event.spec.time_zone))
         name = f'attachment; filename="{record.id}.xml"'
         headers = [(b"content-disposition", name.encode()), (b"cache-control", b"no-store")]
@@ -458,6 +458,8 @@ class RefundFileOperations:
         accounts = await self._accounts.accounts_in_files(
             [PendingEntry(record, group[0]) for group in groups]
         )
+        event = (await self._event_cache.find(record.document.event)).event
+        address = await self._refunds.addresses.postal_address(event.organizer)
         return [
             FileTransfer(
                 number,
@@ -465,19 +467,26 @@ class RefundFileOperations:
                 None if account is None else _account_out(account),
                 sum(entry.amount_minor for entry in entries),
                 SEPA_CURRENCY,
-                is_open and await self._is_outdated(record, entries, account),
+                is_open and await self._is_outdated(event, address, record, entries, account),
                 entries[0].returned,
             )
             for number, (entries, account) in enumerate(zip(groups, accounts, strict=True), 1)
         ]
 
     async def _is_outdated(
-        self, record: Record[RefundFile], entries: list[RefundFileEntry], account: BankAccount | None
+        self,
+        event: Event,
+        address: PostalAddress | None,
+        record: Record[RefundFile],
+        entries: list[RefundFileEntry],
+        account: BankAccount | None,
     ) -> bool:
         others = await self._accounts.accounts_in_files(
             [PendingEntry(record, entry) for entry in entries[1:]]
         )
-        if account is None or None in others:
+        if account is None or None in others or find_obstacle(event, account, address):
+            return True
+        if not entries[0].account.entered and account.iban in await self._accounts.own.ibans(event):
             return True
         for entry in entries:
             if not await self._files.is_still_owed(record.id, entry) or await self._accounts.has_ended(entry):
@@ -520,6 +529,8 @@ def account_of(holder: str, iban: str) -> BankAccount:
     """Validate an account as it was typed. Raises `Problem`."""
     plain = parse_iban(iban) or ""
     faults = list(check_line("/account_holder", holder))
+    if not faults and not is_sepa_name(holder):
+        faults.append(FieldFault("/account_holder", "no_account_holder"))
     if not plain:
         faults.append(FieldFault("/iban", "no_iban"))
     elif not is_sepa(plain):
@@ -529,12 +540,12 @@ def account_of(holder: str, iban: str) -> BankAccount:
     return BankAccount(holder.strip(), plain)
 
 
-def _debtor_account(event: Event) -> SepaDebtorAccount:
+def _debtor_account(event: Event, address: PostalAddress | None = None) -> SepaDebtorAccount:
     """The organizer's account, which refunds are sent from. Raises `Problem`."""
     terms = event.spec.payment
     if terms is None or terms.transfer is None:
         raise Problem("no_bank_account")
-    return SepaDebtorAccount(terms.transfer.account_holder, terms.transfer.iban, terms.transfer.bic)
+    return SepaDebtorAccount(terms.transfer.account_holder, terms.transfer.iban, terms.transfer.bic, address)
 
 
 def _account_out(account: BankAccount) -> BankAccountOut:
@@ -558,6 +569,7 @@ def _refund_out(refund: BankRefund) -> TransferRefund:
         refund.is_to_other_account,
         [_account_out(account) for account in refund.paid_from],
         refund.is_unconfirmed,
+        refund.obstacle,
     )
 
 

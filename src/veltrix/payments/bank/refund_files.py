@@ -80,7 +80,7 @@ class RefundFiles:
     async def make(
         self, event: Event, sees: Callable[[str], bool], random_id: bytes
     ) -> Record[RefundFile] | None:
-        """A file with all that is owed to known accounts; None if there is nothing. The same `random_id`
+        """A file with all that is owed and has no obstacle; None if there is nothing. The same `random_id`
         gives the same file. Raises `Problem`."""
         file_id = _PREFIX + random_id.hex()
         if (earlier := await self._store.records.get(event.organizer, file_id)) is not None:
@@ -90,7 +90,7 @@ class RefundFiles:
             refunds, has_unconfirmed = list[BankRefund](), False
             async for refund in self._refunds.outside_files(event, sees):
                 has_unconfirmed = has_unconfirmed or refund.is_unconfirmed
-                if refund.parts[0].account and not refund.is_unconfirmed:
+                if refund.obstacle is None and not refund.is_unconfirmed:
                     refunds.append(refund)
                 if len(refunds) == limits.REFUND_FILE_MAX_PEOPLE:
                     break

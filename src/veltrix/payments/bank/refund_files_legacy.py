@@ -18,7 +18,7 @@ def for_old_rules(refunds: Iterable[BankRefund]) -> Iterator[BankRefund]:
         registrations = {refund.registration.id, *(part.occurrence.registration.id for part in refund.parts)}
         if used.isdisjoint(registrations):
             used |= registrations
-            yield BankRefund(refund.registration, [_of_one_payment(part) for part in refund.parts])
+            yield refund._replace(parts=[_of_one_payment(part) for part in refund.parts])
 
 
 def reference_to_take_from(part: RefundPart) -> str:

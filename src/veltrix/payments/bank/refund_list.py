@@ -7,7 +7,8 @@ occurrences of a booking share one bank transfer, which is listed with each of t
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Container, Iterator, Mapping, Sequence
-from typing import NamedTuple
+from enum import StrEnum
+from typing import NamedTuple, Protocol
 
 from veltrix.commands.booked_occurrences import BookedOccurrence, BookingLookup
 from veltrix.commands.feature_interfaces import SeriesReader
@@ -15,6 +16,8 @@ from veltrix.domain import limits
 from veltrix.domain.event import Event
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.registration import PaymentState, Registration, RegistrationStatus
+from veltrix.formatting.postal_addresses import PostalAddress
+from veltrix.payments.bank.organizer_accounts import organizer_iban
 from veltrix.payments.bank.refund_accounts import (
     Payer,
     RefundAccounts,
@@ -24,9 +27,42 @@ from veltrix.payments.bank.refund_accounts import (
     other_accounts,
 )
 from veltrix.payments.bank.refund_file_records import PendingEntry, RefundFileStore
+from veltrix.payments.bank.sepa import is_sepa_name, needs_address
 from veltrix.payments.bank.unconfirmed_refunds import UnconfirmedRefunds
 from veltrix.ports.queries import Filter, Queries
 from veltrix.records.refund_accounts import BankAccount
+
+
+class OrganizerAddresses(Protocol):
+    async def postal_address(self, organizer: str) -> PostalAddress | None:
+        """None unless street, town and country are known."""
+        ...
+
+
+class RefundObstacle(StrEnum):
+    """Why a refund cannot go into a file. `no_account` or `no_name`: the payer's account or its holder must
+    be entered. `own_account`: it is the account that pays, so another one must be entered. `no_address`: a
+    bank is outside the EEA, and your invoice details lack your address."""
+
+    NO_ACCOUNT = "no_account"
+    NO_NAME = "no_name"
+    OWN_ACCOUNT = "own_account"
+    NO_ADDRESS = "no_address"
+
+
+def find_obstacle(
+    event: Event, account: BankAccount | None, address: PostalAddress | None
+) -> RefundObstacle | None:
+    """`address` is the organizer's."""
+    if account is None:
+        return RefundObstacle.NO_ACCOUNT
+    if account.iban == organizer_iban(event):
+        return RefundObstacle.OWN_ACCOUNT
+    if not is_sepa_name(account.holder):
+        return RefundObstacle.NO_NAME
+    if address is None and needs_address(organizer_iban(event), account.iban):
+        return RefundObstacle.NO_ADDRESS
+    return None
 
 
 class RefundPart(NamedTuple):
@@ -63,6 +99,7 @@ class BankRefund(NamedTuple):
 
     registration: Registration
     parts: list[RefundPart]
+    obstacle: RefundObstacle | None
 
     @property
     def amount_minor(self) -> int:
@@ -97,6 +134,7 @@ class BankRefundList:
         accounts: RefundAccounts,
         files: RefundFileStore,
         unconfirmed: UnconfirmedRefunds,
+        addresses: OrganizerAddresses,
     ) -> None:
         self._queries = queries
         self._series_reader = series_reader
@@ -104,9 +142,11 @@ class BankRefundList:
         self._accounts = accounts
         self._files = files
         self._unconfirmed = unconfirmed
+        self.addresses = addresses
 
     async def outside_files(self, event: Event, sees: Callable[[str], bool]) -> AsyncIterator[BankRefund]:
         """All refunds that are in no file."""
+        await self._accounts.own.refresh(event.organizer)
         after: int | None = -1
         while after is not None:
             page, after = await self.page(event, sees, after, limits.PAGE_MAX_ROWS)
@@ -145,7 +185,7 @@ class BankRefundList:
         parts = await self._parts(
             {item.registration.id: item for booking in bookings.values() for item in booking}
         )
-        refunds = []
+        refunds, address = [], await self.addresses.postal_address(event.organizer)
         for registration in page:
             listed = {
                 (part.occurrence.registration.id, part.transfer)
@@ -159,7 +199,10 @@ class BankRefundList:
                     for part in transfer
                     if (part.occurrence.registration.id, part.transfer) not in listed
                 ]
-                refunds += [BankRefund(registration, new)] if new else []
+                if new:
+                    refunds.append(
+                        BankRefund(registration, new, find_obstacle(event, new[0].account, address))
+                    )
         return refunds, page[-1].arrival if len(page) == limit else None
 
     async def _booking(
@@ -171,7 +214,7 @@ class BankRefundList:
             for other in await self._bookings.occurrences_of(registration)
             if other.registration.id != registration.id
             and sees(other.event.id)
-            and _organizer_iban(other.event) == _organizer_iban(event)
+            and organizer_iban(other.event) == organizer_iban(event)
         ]
         return [BookedOccurrence(registration, event), *others]
 
@@ -226,8 +269,3 @@ def _transfers(
             transfers.setdefault(part.transfer, []).append(part)
     own = {part.transfer for part in parts[booking[0].registration.id]}
     return [transfer for key, transfer in transfers.items() if key in own or not own]
-
-
-def _organizer_iban(event: Event) -> str:
-    terms = event.spec.payment
-    return "" if terms is None or terms.transfer is None else terms.transfer.iban

@@ -3,6 +3,9 @@
 Banks reject a whole file for one unsupported character, so texts are transliterated to the characters that
 all banks accept. Banks also compare each name with the account holder's (verification of payee), so no letter
 is dropped, and accents are removed as the EPC recommends.
+
+If either bank is outside the EEA, the EPC's rulebook demands the debtor's address; the creditor's is
+optional. Since November 2026 town and country must have elements of their own.
 """
 
 from __future__ import annotations
@@ -14,15 +17,18 @@ from datetime import datetime
 from typing import Final, NamedTuple
 from xml.etree import ElementTree
 
-from anyascii import anyascii
+from veltrix.formatting.postal_addresses import PostalAddress
+from veltrix.formatting.transliteration import transliterate
 
 _NAMESPACE: Final = "urn:iso:std:iso:20022:tech:xsd:pain.001.001.09"
 _NAME_CHARS: Final = 70
 _TEXT_CHARS: Final = 140
 _UNKNOWN: Final = "NOTPROVIDED"
 _SIGNS: Final = str.maketrans({"&": "+", "_": "-", "@": "(at)"})
-_BULGARIAN: Final = str.maketrans({"Х": "H", "х": "h", "Щ": "Sht", "щ": "sht", "Ъ": "A", "ъ": "a"})
-"""The euro area's Cyrillic names are Bulgarian, and anyascii spells these letters as in Russian."""
+_OUTSIDE_EEA: Final = frozenset({"AD", "AL", "CH", "GB", "GI", "MC", "MD", "ME", "MK", "RS", "SM", "VA"})
+"""SEPA countries, by the beginning of their IBANs. Those of the Crown Dependencies begin with GB."""
+_NUMBER_LAST: Final = re.compile(r"(?P<street>\D+?),? (?P<number>\d[\d/-]{0,9} ?[A-Za-z]?)")
+_NUMBER_FIRST: Final = re.compile(r"(?P<number>\d[\d/-]{0,9}[A-Za-z]?),? (?P<street>\D+)")
 _REFUSED: Final = re.compile(r"[^A-Za-z0-9/?:().,'+ -]+")
 _TWICE: Final = re.compile(r"([ /])\1+")
 
@@ -43,6 +49,17 @@ class SepaDebtorAccount(NamedTuple):
     name: str
     iban: str
     bic: str = ""
+    address: PostalAddress | None = None
+
+
+def needs_address(debtor_iban: str, creditor_iban: str) -> bool:
+    return not _OUTSIDE_EEA.isdisjoint((debtor_iban[:2], creditor_iban[:2]))
+
+
+def is_sepa_name(name: str) -> bool:
+    """Whether enough is left of a name in the characters that banks take."""
+    spelled = sepa_text(name, _NAME_CHARS)
+    return any(map(str.isalnum, spelled)) and spelled != _UNKNOWN
 
 
 def credit_transfers(
@@ -57,6 +74,9 @@ def credit_transfers(
     head = {"MsgId": identity, "CreDtTm": created.replace(tzinfo=None).isoformat(timespec="seconds")}
     _add(top, "GrpHdr", head | sums | {"InitgPty": name})
     agent = {"BICFI": sender.bic} if sender.bic else {"Othr": {"Id": _UNKNOWN}}
+    debtor: dict[str, object] = dict(name)
+    if sender.address and any(needs_address(sender.iban, transfer.iban) for transfer in transfers):
+        debtor["PstlAdr"] = _structured(sender.address)
     group = _add(
         top,
         "PmtInf",
@@ -65,7 +85,7 @@ def credit_transfers(
         | {
             "PmtTpInf": {"SvcLvl": {"Cd": "SEPA"}},
             "ReqdExctnDt": {"Dt": created.date().isoformat()},
-            "Dbtr": name,
+            "Dbtr": debtor,
             "DbtrAcct": {"Id": {"IBAN": sender.iban}},
             "DbtrAgt": {"FinInstnId": agent},
             "ChrgBr": "SLEV",
@@ -84,10 +104,24 @@ def credit_transfers(
 
 def sepa_text(text: str, most: int) -> str:
     """A text in the characters that all banks take, and not longer than this."""
-    composed = unicodedata.normalize("NFC", text)
-    without_emoji = "".join(" " if unicodedata.category(char) in ("So", "Sk") else char for char in composed)
-    plain = anyascii(without_emoji.translate(_BULGARIAN)).translate(_SIGNS)
+    without_emoji = "".join(" " if unicodedata.category(char) in ("So", "Sk") else char for char in text)
+    plain = transliterate(without_emoji).translate(_SIGNS)
     return _TWICE.sub(r"\1", _REFUSED.sub(" ", plain)).strip(" /")[:most].strip(" /")
+
+
+def _structured(address: PostalAddress) -> dict[str, str]:
+    """A building number that cannot be told from the street stays in its name."""
+    street = sepa_text(address.street, _NAME_CHARS)
+    parts = _NUMBER_LAST.fullmatch(street) or _NUMBER_FIRST.fullmatch(street)
+    elements = {
+        "StrtNm": parts["street"] if parts else street,
+        "BldgNb": parts["number"] if parts else "",
+        "PstCd": sepa_text(address.postal_code, 16),
+        "TwnNm": sepa_text(address.city, 35),
+        "CtrySubDvsn": sepa_text(address.region, 35),
+        "Ctry": address.country,
+    }
+    return {name: text for name, text in elements.items() if text}
 
 
 def _add(parent: ElementTree.Element, name: str, content: dict[str, object]) -> ElementTree.Element:

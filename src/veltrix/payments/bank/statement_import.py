@@ -15,6 +15,7 @@ from veltrix.domain import limits
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.statement import statement_of
 from veltrix.observability.logging import get_logger
+from veltrix.payments.bank.organizer_accounts import organizer_iban
 from veltrix.payments.bank.statement_history import SeenPaymentStore
 from veltrix.payments.bank.statement_matching import Balance
 from veltrix.payments.bank.statement_plan import Action, Plan, plans_to, run_concurrently
@@ -78,6 +79,7 @@ class StatementReader:
             currency=scope.currency,
             columns=columns or {},
             decimal=decimal,
+            own_ibans=frozenset(map(organizer_iban, scope.events.values())) - {""},
         )
         return await self._run(read_bank_file, raw, params, ParsedStatement)
 

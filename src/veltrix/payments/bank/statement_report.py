@@ -39,6 +39,7 @@ class BankPayment(msgspec.Struct, kw_only=True):
     question: str | UnsetType = UNSET
     suggestion: list[Part] | UnsetType = UNSET
     other_event: OtherEvent | UnsetType = UNSET
+    unreadable_day: str | UnsetType = UNSET
 
 
 class BankSummary(msgspec.Struct):
@@ -75,6 +76,7 @@ def report_payment(plan: Plan, scope: StatementScope, language: str, *, dry_run:
         amount_minor=payment.amount_minor,
         currency=payment.currency,
         text=payment.text,
+        unreadable_day=payment.unreadable_day or UNSET,
     )
     event = plan.home
     if len(targets) == 1:

@@ -189,7 +189,7 @@ class RegistrationParts:
 class BankRefundParts:
     """Refunds by bank transfer."""
 
-    def __init__(self, base: Foundation, mails: MailParts) -> None:
+    def __init__(self, base: Foundation, mails: MailParts, invoices: InvoiceService) -> None:
         stores = base.stores
         self.refunds = BankRefundList(
             base.ports.queries,
@@ -198,6 +198,7 @@ class BankRefundParts:
             base.refund_accounts,
             stores.refund_files,
             stores.unconfirmed_refunds,
+            invoices.details,
         )
         self.files = RefundFiles(
             base.ports,
@@ -459,7 +460,7 @@ class Features:
         )
         self.console = None if base.sign_ins is None else Console(base, base.sign_ins, self.door_access)
         alerts = None if self.console is None else self.console.low_booking_alerts
-        self.bank_refunds = BankRefundParts(base, self.mails)
+        self.bank_refunds = BankRefundParts(base, self.mails, self.invoices)
         self.series = SeriesParts(
             base, self.jobs, self.mails, self.registrations, self.invoices, self.bank_refunds.files, alerts
         )

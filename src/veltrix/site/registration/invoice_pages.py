@@ -122,7 +122,7 @@ class InvoicePart:
 
 
 def _text_fields(form: BuyerForm, known: InvoiceTexts | None) -> list[str]:
-    fields = ["name", *ADDRESS_FIELDS, *(() if form.receipts else ("vat_id", "order"))]
+    fields = ["name", *ADDRESS_FIELDS, "region", *(() if form.receipts else ("vat_id", "order"))]
     return [*fields, "leitweg_id"] if form.xrechnung or (known and known.buyer.leitweg_id) else fields
 
 

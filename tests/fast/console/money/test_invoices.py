@@ -167,8 +167,8 @@ async def test_a_treasurer_sees_where_money_goes_back():
         treasurer = await browser()
         here = f"/console/events/{event}/people/{made}"
         assert "not known; people enter it on their page" in await treasurer.open(here)
-        account = {"account_holder": "Ada Loewe", "iban": BANK["iban"]}
+        account = {"account_holder": "Ada Loewe", "iban": "DE89370400440532013000"}
         await house.organizer.put(f"/v1/registrations/{made}/refund-account", json=account)
         text = await treasurer.open(here)
-        assert BANK["iban"] in text
+        assert account["iban"] in text
         assert "Ada Loewe" in text

@@ -12,8 +12,9 @@ import sepaxml
 import xmlschema
 
 from tests.support.house import a_house
+from tests.support.invoices.business import SELLER
 from tests.support.payments.refund_files import IBAN, OTHER, Office
-from tests.support.payments.transfers import TERMS
+from tests.support.payments.transfers import TERMS, paid_by_transfer
 from veltrix.domain.money.orders import order_of
 from veltrix.payments.bank.sepa import SepaCreditTransfer, SepaDebtorAccount, credit_transfers, sepa_text
 from veltrix.records.refund_accounts import BankAccount, EnteredAccount
@@ -74,6 +75,12 @@ def test_texts_are_spelled_for_every_bank():
     [
         ("Βασίλης Μιχαήλ", "Vasilis Michail"),
         ("Христо Щерев Гълъбов", "Hristo Shterev Galabov"),
+        ("Ελένη Παππά", "Eleni Pappa"),
+        ("Ευάγγελος Ευθυμίου Παπαδόπουλος", "Evangelos Efthymiou Papadopoulos"),
+        ("ΘΕΟΔΩΡΟΥ ΜΠΑΜΠΗΣ", "THEODOROU BAMPIS"),
+        ("Σταύρος Ταΰγετος Ναυπλιώτης", "Stavros Taygetos Nafpliotis"),
+        ("Мария Йорданова", "Maria Yordanova"),
+        ("ЖИВКО ЦВЕТКОВ", "ZHIVKO TSVETKOV"),
         ("Aino Ma\u0308kinen", "Aino Makinen"),
         ("Ada 😀", "Ada"),
     ],
@@ -235,3 +242,37 @@ async def test_people_read_how_and_when_their_money_comes_back():
         text = await read(pages[0])
         assert "€25.00 was sent to your bank account on" in text
         assert "as soon as it was sent" not in text
+
+
+async def test_a_refund_outside_the_eea_needs_the_organizers_address(schema):
+    """It waits with a reason until the address is known. Then the file has it in structured form."""
+    async with a_house() as house:
+        office = Office(house, await house.open_event(**TERMS))
+        await office.refund(await office.paid("Ada", "CH9300762011623852957"), await office.paid("Bob", IBAN))
+        assert [refund["obstacle"] for refund in await office.refunds()] == ["no_address", None]
+        assert await office.transfers(await office.make()) == [(IBAN, "25.00")]
+        assert (await house.organizer.put("/v1/invoice-details", json=SELLER)).is_success
+        file = await office.make()
+        content = (await house.organizer.get(f"{office.path}/refund-files/{file['id']}")).text
+        schema.validate(content)
+        address = ElementTree.fromstring(content).find(".//Dbtr/PstlAdr", NAMES)
+        assert [(part.tag.partition("}")[2], part.text) for part in address] == [
+            ("StrtNm", "Quay Street"), ("BldgNb", "1"), ("PstCd", "20457"), ("TwnNm", "Hamburg"),
+            ("Ctry", "DE"),
+        ]  # fmt: skip
+
+
+async def test_every_refund_in_a_file_has_a_name():
+    """If the statement names nobody, it is the payer's. A name without letters cannot be entered."""
+    async with a_house() as house:
+        office = Office(house, await house.open_event(**TERMS))
+        ada = await paid_by_transfer(house, office.event, "Ada")
+        await office.import_transfer(ada, IBAN, 25, payer="")
+        await office.refund(ada)
+        path = f"/v1/registrations/{ada['id']}/refund-account"
+        response = await house.organizer.put(path, json={"account_holder": "😀", "iban": OTHER})
+        assert response.status_code == 422
+        content = (
+            await house.organizer.get(f"{office.path}/refund-files/{(await office.make())['id']}")
+        ).text
+        assert transfers_in(content)[0][:2] == ((await office.refunds())[0]["name"], IBAN)

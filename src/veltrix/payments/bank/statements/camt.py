@@ -15,6 +15,7 @@ from xml.etree.ElementTree import (
     XMLParser,
 )
 
+from veltrix.payments.bank.statements.own_accounts import compact, is_among
 from veltrix.payments.bank.statements.transactions import (
     BankTransaction,
     IgnoredRow,
@@ -38,6 +39,7 @@ class _Entries(TreeBuilder):
         self._rows_max = rows_max
         self.rows: list[StatementRow] = []
         self.is_camt = False
+        self._own_accounts: set[str] = set()
         self._entry = 0
         self._payments = 0
 
@@ -52,11 +54,16 @@ class _Entries(TreeBuilder):
 
     def end(self, tag: str) -> Element:
         element = super().end(tag.rpartition("}")[2])
-        if element.tag == "Ntry":
+        if element.tag == "Acct" and (account := _text(element, "Id/IBAN") or _text(element, "Id/Othr/Id")):
+            self._own_accounts.add(compact(account))
+        elif element.tag == "Ntry":
             self._entry += 1
             rows = list(_rows(element, self._entry))
             self.rows += rows
-            self._payments += sum(isinstance(row, BankTransaction) for row in rows)
+            for row in rows:
+                if isinstance(row, BankTransaction):
+                    self._payments += 1
+                    row.is_own_account = is_among(row.account, self._own_accounts)
             if self._payments > self._rows_max:
                 raise UnreadableFile(ReaderFault("", "too_many", {"most": self._rows_max}))
             element.clear()
@@ -99,10 +106,12 @@ def _row(entry: Element, part: Element, number: int) -> StatementRow:
         return IgnoredRow(number, IgnoreReason.REVERSAL, text)
     if direction != "CRDT" or amount is None:
         return IgnoredRow(number, IgnoreReason.UNREADABLE, text)
+    day = _day(entry, "BookgDt") or _day(entry, "ValDt")
     return BankTransaction(
         number,
         *amount,
-        day=_day(entry, "BookgDt") or _day(entry, "ValDt"),
+        day=day,
+        unreadable_day="" if day else _text(entry, "BookgDt/*") or _text(entry, "ValDt/*"),
         text=text,
         payer=next((name for role in _PAYERS if (name := _name(part, role))), ""),
         account=_text(part, ".//DbtrAcct/Id/IBAN") or _text(part, ".//DbtrAcct/Id/Othr/Id"),

@@ -47,6 +47,7 @@ _ANYBODY: Final = frozenset({"name", "naam", "payee"})
 """Headings of the payer, unless another column is surely about the payer."""
 _IBAN: Final = "iban"
 """Heading of the payer's account, unless another column is surely that."""
+_OWN_ACCOUNT: Final = frozenset(_WORDS_IN["own_account"].split())
 _OTHER_MONEY: Final = re.compile(
     "fee|gebuhr|entgelt|tax|steuer|ust|vat|original|ursprung|ausland|fremd|foreign|local|exchange|limit|cashback"
 )
@@ -107,6 +108,15 @@ def _currency(word: str, usual: str) -> str:
 
 def _name(text: str) -> str:
     return "".join(_WORDS.findall(fold_name(text)))
+
+
+def is_own_account_heading(text: str) -> bool:
+    return _name(text) in _OWN_ACCOUNT
+
+
+def names_counterparty(heading: str) -> bool:
+    """Whether the heading of a column of accounts says whose they are."""
+    return _name(_BRACKETS.sub("", heading)) not in ("", _IBAN)
 
 
 def score(row: Sequence[str]) -> int:

@@ -9,6 +9,7 @@ from datetime import date
 from decimal import Decimal
 from typing import Final
 
+from veltrix.payments.bank.statements.own_accounts import accounts_named, is_among
 from veltrix.payments.bank.statements.transactions import (
     BankTransaction,
     IgnoredRow,
@@ -50,8 +51,11 @@ def read_mt940(text: str) -> list[StatementRow]:
     text = text.replace("\r\n", "\n").replace("\r", "\n")
     currency, transactions = "", list[tuple[BankTransaction, IgnoreReason | None]]()
     undescribed: BankTransaction | None = None
+    own_accounts = set[str]()
     for line, tag, value in _tags(text):
-        if tag.startswith("60") or tag == "34F":
+        if tag == "25":
+            own_accounts |= accounts_named(value)
+        elif tag.startswith("60") or tag == "34F":
             match = _BALANCE.match(value) or re.match("()([A-Z]{3})", value)
             currency = match[match.lastindex or 1] if match else currency
         elif tag == "61":
@@ -59,6 +63,7 @@ def read_mt940(text: str) -> list[StatementRow]:
             undescribed = transactions[-1][0]
         elif tag == "86" and undescribed is not None and not undescribed.other:
             _describe(undescribed, value)
+            undescribed.is_own_account = is_among(undescribed.account, own_accounts)
         elif tag.startswith("62"):
             undescribed = None  # what follows is about the whole statement
     return [
@@ -85,9 +90,10 @@ def _transaction(line: int, value: str, currency: str) -> tuple[BankTransaction,
     amount = Decimal(match[5].replace(".", "").replace(",", ".").rstrip("."))
     reference, _, bank_id = (part.strip().replace("NONREF", "") for part in match[7].partition("//"))
     day = _day(match[1], match[2])
-    return BankTransaction(line, amount, currency, day, reference, bank_id=bank_id), _IGNORED_MARKS.get(
-        match[3]
+    transaction = BankTransaction(
+        line, amount, currency, day, reference, bank_id=bank_id, unreadable_day="" if day else match[1]
     )
+    return transaction, _IGNORED_MARKS.get(match[3])
 
 
 def _day(value_day: str, entry_day: str | None) -> str:

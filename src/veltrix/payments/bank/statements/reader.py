@@ -25,6 +25,7 @@ from veltrix.formatting.name_matching import fold_name, fold_with_umlauts, name_
 from veltrix.payments.bank.statements import columns as bank_columns
 from veltrix.payments.bank.statements.camt import read_camt
 from veltrix.payments.bank.statements.mt940 import is_mt940, read_mt940
+from veltrix.payments.bank.statements.own_accounts import is_among
 from veltrix.payments.bank.statements.table import StatementTable, read_table, table_of
 from veltrix.payments.bank.statements.transactions import (
     BankTransaction,
@@ -57,7 +58,7 @@ class StatementParseParams(msgspec.Struct):
 
     `events` has the currency of each of the organizer's events. A payment in a file without currencies has
     that of the event that it refers to, or else `currency`. `columns` has the fields of columns by letter,
-    and `decimal` the decimal sign, if the organizer chose them.
+    and `decimal` the decimal sign, if the organizer chose them. `own_ibans` are the accounts of the events.
     """
 
     rows_max: int
@@ -66,6 +67,7 @@ class StatementParseParams(msgspec.Struct):
     currency: str = "EUR"
     columns: dict[str, str] = {}
     decimal: str = ""
+    own_ibans: frozenset[str] = frozenset()
 
 
 class StatementPayment(msgspec.Struct, kw_only=True):
@@ -75,6 +77,7 @@ class StatementPayment(msgspec.Struct, kw_only=True):
     0.2. `day` is ISO 8601 or empty, and `text` what the payer wrote. `references` has the ticket numbers in
     its payment references, by event. `sender` is the payer's name, or else the text, in a form that hardly
     depends on the format. `files` are the numbers of the files of an archive that have this payment.
+    `account` is never the organizer's own. `unreadable_day` is what the row has instead of a day.
     """
 
     row: int
@@ -89,6 +92,7 @@ class StatementPayment(msgspec.Struct, kw_only=True):
     references: dict[str, list[int]]
     sender: str
     files: list[int]
+    unreadable_day: str = ""
 
 
 class ParsedStatement(msgspec.Struct):
@@ -247,6 +251,7 @@ def _payment(
     plain_texts = [_alphanumeric(fold_with_umlauts(text)) for text in texts]
     content = repr((transaction.day, amount_minor, currency, plain_texts, tickets))
     equal_rows[content] += 1
+    is_own_account = transaction.is_own_account or is_among(transaction.account, params.own_ibans)
     return StatementPayment(
         row=transaction.row,
         amount_minor=amount_minor,
@@ -256,10 +261,11 @@ def _payment(
         day=transaction.day,
         text=(transaction.text or transaction.other)[:_SHOWN_CHARS],
         payer=transaction.payer[:_SHOWN_CHARS],
-        account=transaction.account[:_SHOWN_CHARS],
+        account="" if is_own_account else transaction.account[:_SHOWN_CHARS],
         references=references,
         sender=sender_of(transaction.payer, transaction.text),
         files=[],
+        unreadable_day=transaction.unreadable_day[:_SAMPLE_CHARS],
     )
 
 

@@ -15,6 +15,7 @@ from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.formatting.number_parsing import detect_decimal_separator, parse_number
 from veltrix.payments.bank.statements import columns as bank_columns
 from veltrix.payments.bank.statements.columns import StatementColumn, StatementField
+from veltrix.payments.bank.statements.own_accounts import is_among, own_accounts
 from veltrix.payments.bank.statements.transactions import (
     BankTransaction,
     IgnoredRow,
@@ -72,9 +73,21 @@ def read_table(table: StatementTable, currency: str, decimal: str) -> Iterator[S
     if not any(table.rows):
         raise UnreadableFile(ReaderFault("", "no_bank_file"))
     parser = _RowParser(table, currency, decimal)
+    yield from _earlier_tables(table)
     for number, row in enumerate(table.rows[table.start :], start=table.start + 1):
         if _joined(row, range(len(row))):
             yield parser.parse(number, row)
+
+
+def _earlier_tables(table: StatementTable) -> Iterator[IgnoredRow]:
+    """The rows below another heading further up. They have other columns, so they are not read."""
+    is_in_table = False
+    for number, row in enumerate(table.rows[: max(table.start - 1, 0)], start=1):
+        text = _joined(row, range(len(row)))
+        if not text or bank_columns.score(row):
+            is_in_table = bool(text) and not any(map(str.isdigit, text))
+        elif is_in_table:
+            yield IgnoredRow(number, IgnoreReason.UNREADABLE, text)
 
 
 class _RowParser:
@@ -96,6 +109,7 @@ class _RowParser:
         usual = written.pop() if len(written) == 1 else self._heading_currency or currency
         self._decimal = decimal or _point(rows, [index for field in _MONEY for index in at[field]], usual)
         self._days = _Days(rows, at[StatementField.DAY])
+        self._own_accounts = own_accounts(table.rows, table.start, table.columns)
         self._signed = any((amount := self._amount(row)) and amount[0] < 0 for row in rows)
         self._recognized = {index for columns in at.values() for index in columns}
         self._not_other = {*at[StatementField.TEXT], *at[StatementField.BALANCE]}
@@ -117,16 +131,21 @@ class _RowParser:
         elif at[StatementField.TEXT] and not text and not payer:  # a balance without a label
             reason = IgnoreReason.NO_PAYMENT
         else:
+            accounts = [cell for index in at[StatementField.ACCOUNT] if (cell := _cell(row, index))]
+            foreign = [account for account in accounts if not is_among(account, self._own_accounts)]
+            day = self._days.read(row)
             return BankTransaction(
                 row=number,
                 amount=amount[0],
                 currency=_first(row, at[StatementField.CURRENCY]).upper()
                 or amount[1]
                 or self._heading_currency,
-                day=self._days.read(row),
+                day=day,
+                unreadable_day="" if day else _first(row, at[StatementField.DAY][:1]),
                 text=text,
                 payer=payer,
-                account=_first(row, at[StatementField.ACCOUNT]),
+                account=next(iter(foreign or accounts), ""),
+                is_own_account=not foreign and bool(accounts),
                 bank_id=_first(row, at[StatementField.BANK_ID]),
                 other=_joined(row, (index for index in columns if index not in self._not_other)),
                 unrecognized=_joined(row, (index for index in columns if index not in self._recognized)),

@@ -16,7 +16,8 @@ class BankTransaction:
     `currency` is empty if the file names none. `day` is the booking day in ISO 8601, or empty. `text` is what
     the payer wrote, `other` all else that the row says, and `unrecognized` the part of that in columns of
     unknown meaning. `bank_id` is the bank's own id of the booking. `old_keys`: the identities that releases
-    before 0.2 gave this row.
+    before 0.2 gave this row. `is_own_account`: `account` is the one that the statement is about.
+    `unreadable_day` is what the row has instead of a day.
     """
 
     row: int
@@ -30,6 +31,8 @@ class BankTransaction:
     other: str = ""
     unrecognized: str = ""
     old_keys: tuple[str, ...] = ()
+    is_own_account: bool = False
+    unreadable_day: str = ""
 
 
 class IgnoreReason(StrEnum):

@@ -1,0 +1,124 @@
+"""Writes postal addresses as their country does, with the data of google-i18n-address.
+
+Nothing is refused: the data is not always right, so what does not fit it stays as it was typed.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from functools import cache
+from typing import Final, NamedTuple
+
+from i18naddress import load_validation_data
+
+from veltrix.domain.countries import COUNTRIES
+from veltrix.formatting.name_matching import fold_name
+
+_DEFAULT_LAYOUT: Final = "%A%n%Z %C"
+_FIELD: Final = re.compile("([^%]*)%([ACSZ])")
+_UNUSED: Final = re.compile("%[NODX]|(?<!%)[A-ZÅ]{4,}")
+"""Names, districts, sorting codes, and the names of small countries."""
+_KEEPS_PREFIX: Final = frozenset({"AZ", "LT", "LU", "MD", "PR"})
+"""Elsewhere a prefix such as `CH-` is only for mail from abroad, or outdated."""
+_TYPED_PREFIX: Final = re.compile(r"[A-Z]{1,3}(?=\d)")
+_REGION_BY_POSTCODE: Final = frozenset({"AU", "BR", "CA", "IT", "US"})
+"""Their addresses need the abbreviation of a state or province, and the postcode tells it."""
+_EAST_ASIAN: Final = re.compile("[\u3040-\u9fff\uac00-\ud7af]")
+
+
+class PostalAddress(NamedTuple):
+    """`region` is a state, province or county, and `country` a code of ISO 3166 or empty."""
+
+    street: str
+    postal_code: str
+    city: str
+    region: str
+    country: str
+
+
+def needs_postcode(country: str) -> bool:
+    return not country or "Z" in _rules(country).get("require", "")
+
+
+def normalize_postcode(typed: str, country: str) -> str:
+    """`N1 1AA` for `n11aa`, `00-950` for `00950`, `20457` for `D-20457`."""
+    rules, plain = _rules(country), " ".join(typed.split())
+    pattern, compact = rules.get("zip"), "".join(filter(str.isalnum, plain)).upper()
+    if not pattern:
+        return plain
+    if plain.upper() != compact and re.fullmatch(pattern, plain.upper()):
+        return plain.upper()
+    prefix = _TYPED_PREFIX.match(compact)
+    for code in (compact, compact[prefix.end() :] if prefix else f"{country}{compact}"):
+        for example in rules.get("zipex", "").split(","):
+            candidate = _spaced_like(code, example)
+            if re.fullmatch(pattern, candidate):
+                return candidate
+    return plain
+
+
+def address_lines(address: PostalAddress) -> list[str]:
+    """The lines between the name and the country."""
+    code = normalize_postcode(address.postal_code, address.country)
+    rules, city = _rules(address.country), address.city.strip()
+    values = {"A": address.street.strip(), "C": city, "S": _region(address, code), "Z": code}
+    is_local = _EAST_ASIAN.search(address.street + city) is not None
+    layout = (None if is_local else rules.get("lfmt")) or rules.get("fmt", _DEFAULT_LAYOUT)
+    prefix = rules.get("postprefix", "")
+    if address.country not in _KEEPS_PREFIX or not code[:1].isdigit():
+        layout = layout.replace(f"{prefix}%Z", "%Z")
+    elif prefix:
+        layout, values["Z"] = layout.replace(f"{prefix}%Z", "%Z"), prefix + code
+    lines = (_fill(line, values) for line in _completed(layout, is_local=is_local).split("%n"))
+    return [line for line in lines if line]
+
+
+@cache
+def _rules(country: str) -> Mapping[str, str]:
+    return dict(load_validation_data(country)[country]) if country in COUNTRIES else {}
+
+
+def _spaced_like(code: str, example: str) -> str:
+    """With the example's space or hyphen, as far from the end."""
+    separator = re.search("[ -]", example)
+    if separator is None:
+        return code
+    tail = len(example) - separator.end()
+    return f"{code[:-tail]}{separator[0]}{code[-tail:]}"
+
+
+def _completed(layout: str, *, is_local: bool) -> str:
+    """A layout with only our fields, and with a place for the town and the postcode."""
+    layout = _UNUSED.sub("", layout)
+    if "%C" not in layout:
+        if "%S" in layout:
+            layout = layout.replace("%S", "%S %C" if is_local else "%C%n%S")
+        else:
+            layout = layout.replace("%Z", "%C %Z") if "%Z" in layout else f"{layout}%n%C"
+    return layout if "%Z" in layout else layout.replace("%C", "%C %Z")
+
+
+def _fill(line: str, values: Mapping[str, str]) -> str:
+    """Punctuation stands only between two values."""
+    text = ""
+    for before, field in _FIELD.findall(line):
+        if values[field]:
+            text += ((before or " ") if text else before.strip(" ,-/")) + values[field]
+    return " ".join(text.split())
+
+
+def _region(address: PostalAddress, code: str) -> str:
+    """Empty if it was typed after the town, as in `San Francisco, CA`."""
+    rules, region = _rules(address.country), address.region.strip()
+    if address.country not in _REGION_BY_POSTCODE:
+        return "" if fold_name(region) == fold_name(address.city) else region
+    keys, names, patterns = (rules.get(f"sub_{name}", "").split("~") for name in ("keys", "names", "zips"))
+    by_name = {fold_name(name): key for key, name in zip(keys * 2, keys + names, strict=False)}
+    by_code = [
+        key for key, pattern in zip(keys, patterns, strict=False) if pattern and re.match(pattern, code)
+    ]
+    region = by_name.get(fold_name(region), region) or (by_code[0] if len(by_code) == 1 else "")
+    town = " ".join(re.findall(r"\w+", fold_name(address.city)))
+    spellings = {fold_name(region), *(name for name, key in by_name.items() if key == region)}
+    return "" if not town or any(town.endswith(f" {name}") for name in spellings) else region

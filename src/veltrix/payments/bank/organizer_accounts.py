@@ -1,0 +1,43 @@
+"""The organizer's own bank accounts: those of all their events."""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+
+from veltrix.domain import limits
+from veltrix.domain.event import Event
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock
+
+
+def organizer_iban(event: Event) -> str:
+    """The account that receives the event's bank transfers and pays its refunds; empty if there is none."""
+    terms = event.spec.payment
+    return "" if terms is None or terms.transfer is None else terms.transfer.iban
+
+
+class OrganizerAccounts:
+    """Cached, because it reads all events, and attendees' pages need it."""
+
+    def __init__(self, queries: Queries, clock: Clock) -> None:
+        self._queries = queries
+        self._clock = clock
+        self._cache = OrderedDict[str, tuple[float, frozenset[str]]]()
+
+    async def ibans(self, event: Event) -> frozenset[str]:
+        """Those of other events are at most `limits.OWN_ACCOUNTS_FRESH_S` old."""
+        until_s, ibans = self._cache.get(event.organizer, (0.0, frozenset[str]()))
+        if not ibans or until_s <= self._clock.monotonic_s():
+            ibans = await self.refresh(event.organizer)
+        return ibans | {organizer_iban(event)}
+
+    async def refresh(self, organizer: str) -> frozenset[str]:
+        ibans, after = frozenset[str](), ""
+        while page := await self._queries.events(organizer, after, limits.PAGE_MAX_ROWS):
+            ibans |= {organizer_iban(view.event) for view in page}
+            after = page[-1].event.id
+        self._cache[organizer] = self._clock.monotonic_s() + limits.OWN_ACCOUNTS_FRESH_S, ibans
+        self._cache.move_to_end(organizer)
+        if len(self._cache) > limits.OWN_ACCOUNTS_CACHED_MAX:
+            self._cache.popitem(last=False)
+        return ibans

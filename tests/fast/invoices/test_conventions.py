@@ -1,0 +1,124 @@
+"""Addresses and invoices follow the conventions of their country, and issued ones stay as they were."""
+
+import msgspec
+import pypdfium2
+import pytest
+
+from tests.support.invoices.business import SELLER, a_business, invoiced, registered, words
+from veltrix.domain.countries import COUNTRIES
+from veltrix.formatting.postal_addresses import (
+    PostalAddress,
+    address_lines,
+    needs_postcode,
+    normalize_postcode,
+)
+from veltrix.invoices.content import read_texts
+from veltrix.invoices.layout import sheet_of
+
+
+@pytest.mark.parametrize(
+    ("country", "code", "city", "region", "lines"),
+    [
+        ("DE", "D-20457", "Hamburg", "Hamburg", "20457 Hamburg"),
+        ("CH", "CH-8001", "Zürich", "", "8001 Zürich"),
+        ("LU", "4750", "Pétange", "", "L-4750 Pétange"),
+        ("LU", "L-4750", "Pétange", "", "L-4750 Pétange"),
+        ("NL", "1012ab", "Amsterdam", "", "1012 AB Amsterdam"),
+        ("PL", "00950", "Warszawa", "", "00-950 Warszawa"),
+        ("LV", "1050", "Rīga", "", "Rīga, LV-1050"),
+        ("GB", "n11aa", "London", "", "London|N1 1AA"),
+        ("IE", "", "Ennis", "Co. Clare", "Ennis|Co. Clare"),
+        ("US", "94107", "San Francisco, CA", "", "San Francisco, CA 94107"),
+        ("US", "941071234", "San Francisco", "california", "San Francisco, CA 94107-1234"),
+        ("US", "10001", "New York", "", "New York, NY 10001"),
+        ("CA", "m5v2t6", "Toronto", "", "Toronto ON M5V 2T6"),
+        ("AU", "2000", "Sydney", "NSW", "Sydney NSW 2000"),
+        ("IT", "00144", "Roma", "", "00144 Roma RM"),
+        ("ES", "28039", "Madrid", "Madrid", "28039 Madrid"),
+        ("SG", "546080", "Singapore", "", "Singapore 546080"),
+        ("AE", "", "Dubai", "", "Dubai"),
+        ("FR", "no idea", "Paris", "", "no idea Paris"),
+        ("", "1", "Town", "", "1 Town"),
+    ],
+)
+def test_an_address_is_written_as_in_its_country(country, code, city, region, lines):
+    """However its postcode was typed."""
+    assert address_lines(PostalAddress("Street 1", code, city, region, country)) == [
+        "Street 1",
+        *lines.split("|"),
+    ]
+
+
+@pytest.mark.parametrize("street", ["Quay 7", "港区7"])
+def test_no_country_loses_a_part_of_an_address(street):
+    """Nor does an empty address leave punctuation, or a postcode change a second time."""
+    for country in COUNTRIES:
+        text = "\n".join(address_lines(PostalAddress(street, "?9", "Town", "", country)))
+        assert [text.count(part) for part in (street, "?9", "Town", "%")] == [1, 1, 1, 0], country
+        assert address_lines(PostalAddress("", "", "", "", country)) == [], country
+        for typed in ("1234", "12345", "ab1 2cd", "123456"):
+            code = normalize_postcode(typed, country)
+            assert normalize_postcode(code, country) == code, country
+
+
+def test_a_postcode_is_needed_only_where_the_post_needs_it():
+    """Many countries have none, or do without."""
+    assert [needs_postcode(country) for country in ("DE", "US", "IE", "HK", "AE")] == [True] * 2 + [False] * 3
+
+
+async def issued(house, event, buyer, language="en"):
+    """The PDF and the XML of a new invoice."""
+    _, link = await registered(house, event)
+    house.public.headers["accept-language"] = language
+    await invoiced(house, link, buyer)
+    path = f"/v1/registrations/{link}/invoices"
+    path += "/" + str((await house.public.get(path)).json()["items"][-1]["id"])
+    return (await house.public.get(f"{path}/pdf")).content, (await house.public.get(f"{path}/xml")).text
+
+
+async def test_an_invoice_from_canada_follows_its_conventions():
+    """Paper, dates and the tax are the seller's, and each address is that of its own country."""
+    address = {"country": "CA", "postal_code": "k1a0b1", "city": "Ottawa", "region": "Ontario"}
+    async with a_business(SELLER | address | {"vat_id": "", "tax_number": "123"}) as (house, event):
+        buyer = {
+            "name": "Works",
+            "street": "1 Road",
+            "postal_code": "n11aa",
+            "city": "London",
+            "country": "GB",
+        }
+        pdf, xml = await issued(house, event, buyer)
+        text = " ".join(words(pdf).split())
+        assert "Ottawa ON K1A 0B1 Canada" in text
+        assert "1 Road London N1 1AA United Kingdom" in text
+        assert "19% GST/HST on" in text
+        assert "VAT" not in text
+        assert not text.partition(" Date ")[2][0].isdigit()
+        assert pypdfium2.PdfDocument(pdf)[0].get_size() == (612, 792)
+        assert "<ram:PostcodeCode>N1 1AA<" in xml
+        assert "</ram:CountryID><ram:CountrySubDivisionName>Ontario<" in xml
+
+
+async def test_a_swiss_invoice_has_swiss_words_and_numbers():
+    """And no country for a buyer at home."""
+    address = {"country": "CH", "postal_code": "8001", "city": "Zürich", "vat_id": "CHE-100.155.212 MWST"}
+    async with a_business(SELLER | address) as (house, event):
+        text = words((await issued(house, event, {"name": "Werk", "city": "Bern"}, "de"))[0])
+        assert "MWST auf € 100.00" in text
+        assert "USt" not in text
+        assert "Schweiz" not in text
+
+
+async def test_an_issued_invoice_keeps_its_layout(monkeypatch):
+    """That of its day, whatever the library says later; one of release 0.7.0 keeps the German layout."""
+    async with a_business() as (house, event):
+        registration_id, link = await registered(house, event)
+        await invoiced(
+            house, link, {"name": "Works", "postal_code": "N1 1AA", "city": "London", "country": "GB"}
+        )
+        registration = await house.ledger.registration(registration_id)
+        ((texts,),) = await read_texts(house.service.base.ports.vault, [registration])
+    monkeypatch.setattr("veltrix.formatting.postal_addresses._rules", lambda _: {})
+    (invoice,), released = registration.invoices, msgspec.structs.replace(texts, conventions=None)
+    assert sheet_of(invoice, texts).data["buyer"][1:3] == ["London", "N1 1AA"]
+    assert sheet_of(invoice, released).data["buyer"][1] == "N1 1AA London"

@@ -1,0 +1,177 @@
+"""The organizer's own account is never taken for the payer's, and no row of a bank statement vanishes."""
+
+import io
+import random
+
+import msgspec
+import pytest
+
+from tests.support.house import a_house
+from tests.support.payments.refund_files import IBAN, Office
+from tests.support.payments.transfers import OWN_IBAN, TERMS
+from veltrix.payments.bank.statements.reader import ParsedStatement, StatementParseParams, read_bank_file
+from veltrix.records.refund_accounts import BankAccount
+
+OWN, SECOND = "AT611904300234573201", "NL91ABNA0417164300"
+CAMT = """<Document><BkToCstmrStmt><Stmt><Acct><Id><IBAN>{own}</IBAN></Id></Acct>
+<Ntry><Amt Ccy="EUR">25.00</Amt><CdtDbtInd>CRDT</CdtDbtInd><BookgDt><Dt>{day}</Dt></BookgDt><NtryDtls><TxDtls>
+<RltdPties><Dbtr><Nm>Ina</Nm></Dbtr><DbtrAcct><Id><IBAN>{payer}</IBAN></Id></DbtrAcct></RltdPties>
+</TxDtls></NtryDtls></Ntry></Stmt></BkToCstmrStmt></Document>"""
+MT940 = ":20:X\n:25:{own}\n:60F:C260503EUR1,00\n:61:{day}C25,NTRFNONREF\n:86:166?20Ticket?31{payer}?32Ina\n"
+
+
+def parse(file):
+    output = io.BytesIO()
+    params = msgspec.json.encode(StatementParseParams(1_000))
+    read_bank_file(io.BytesIO(params + b"\n" + file.encode()), output, "")
+    statement = msgspec.json.decode(output.getvalue(), type=ParsedStatement)
+    assert statement.faults == []
+    return statement
+
+
+@pytest.mark.parametrize(
+    "file",
+    [
+        f"IBAN;Auszugsnummer;Buchungsdatum;Betrag;Umsatztext\n{OWN};12;2026-12-04;25,00;Ina",
+        f"IBAN;Booked At;Text;Credit/Debit Amount;Balance\n{OWN};2026-12-04;Ina;25.00;99.00",
+        f"Datum;IBAN;Betrag;Buchungstext\n04.12.2026;{OWN};25,00;Ina",
+        f"IBAN;Datum;Auftraggeber;Betrag\n{OWN};04.12.2026;Ina;25,00",
+        f"Datum;Name;IBAN;Betrag\n04.12.2026;Ina;{OWN};25,00\n04.12.2026;Tom;{OWN};-9,00",
+        f"{OWN};Gutschrift Ina;04.12.2026;04.12.2026;+25,00;EUR",
+        f"04.12.2026;{OWN};Gutschrift Ina;+25,00",
+        f"Konto:;Verein AT61 1904 3002 3457 3201 EUR\n\nDatum;Name;IBAN;Betrag\n04.12.2026;Ina;{OWN};25,00",
+        f"Eigene IBAN;Buchungsdatum;Partnername;Partner IBAN;Betrag\n{OWN};04.12.2026;Kasse;{OWN};25,00",
+        f"IBAN/BBAN,Datum,Bedrag,Tegenrekening IBAN/BBAN,Naam\n{SECOND},2026-12-04,25.00,{SECOND},Kas",
+        CAMT.format(own=OWN, payer=OWN, day="2026-12-04"),
+        MT940.format(own=f"{OWN}EUR", payer=OWN, day="261204"),
+        MT940.format(own=f"BKAUATWW/{OWN}", payer=OWN, day="261204"),
+        MT940.format(own="37040044/532013000", payer=IBAN, day="261204"),
+    ],
+)
+def test_the_account_of_a_statement_is_not_the_payers(file):
+    """The statement alone shows it, also if no event has this account."""
+    assert [payment.account for payment in parse(file).payments] == [""]
+
+
+@pytest.mark.parametrize(
+    "file",
+    [
+        f"Konto;{OWN}\n\nDatum;Name;IBAN;Betrag\n04.12.2026;Ina;{IBAN};25,00",
+        f"IBAN;Datum;Name;Gegenkonto;Betrag\n{OWN};04.12.2026;Ina;{IBAN};25,00",
+        f"IBAN;Name;Datum;Betrag\n{IBAN};Ina;04.12.2026;25,00\n{SECOND};Tom;04.12.2026;9,00",
+        f"{OWN};04.12.2026;+25,00;{IBAN};Ina\n{OWN};04.12.2026;-9,00;{SECOND};Tom",
+        CAMT.format(own=OWN, payer=IBAN, day="2026-12-04"),
+        MT940.format(own=OWN, payer=IBAN, day="261204"),
+    ],
+)
+def test_the_payers_account_is_kept(file):
+    """Also beside the statement's own."""
+    assert parse(file).payments[0].account == IBAN
+
+
+@pytest.mark.parametrize("own", [OWN_IBAN, SECOND])
+@pytest.mark.parametrize("is_stored", [False, True])
+async def test_no_refund_goes_to_an_account_of_the_organizer(own, is_stored):
+    """Of any event, and also if an earlier release has stored it: the payer is asked."""
+    async with a_house() as house:
+        transfer = TERMS["payment"]["transfer"] | {"iban": SECOND}
+        await house.open_event(slug="second", payment={"transfer": transfer})
+        office = Office(house, await house.open_event(**TERMS))
+        ada = await office.paid("Ada", "" if is_stored else own)
+        if is_stored:
+            await store(house, ada, BankAccount("Ada", own), entered=False)
+        await office.refund(ada)
+        (refund,) = await office.refunds()
+        assert (refund["account"], refund["obstacle"]) == (None, "no_account")
+        assert (await office.make())["type"].endswith("no_refund_by_file")
+
+
+async def store(house, made, account, *, entered):
+    """Store an account as release 0.7.0 did."""
+    registration = await house.ledger.registration(made["id"])
+    accounts = house.service.base.stores.refund_accounts
+    await accounts.save_for_registration("acme", registration, account, house.clock.now_ms(), entered=entered)
+
+
+async def test_the_account_that_pays_a_refund_cannot_receive_it():
+    """People copy it from the instructions for paying. If it was stored earlier, it gets into no file."""
+    async with a_house() as house:
+        office = Office(house, await house.open_event(**TERMS))
+        ada = await office.paid("Ada")
+        await office.refund(ada)
+        response = await house.organizer.put(
+            f"/v1/registrations/{ada['id']}/refund-account", json={"account_holder": "Ada", "iban": OWN_IBAN}
+        )
+        assert response.status_code == 422
+        assert "organizer" in response.text
+        await store(house, ada, BankAccount("Ada", OWN_IBAN), entered=True)
+        assert [refund["obstacle"] for refund in await office.refunds()] == ["own_account"]
+        assert (await office.make())["type"].endswith("no_refund_by_file")
+
+
+async def test_a_file_is_outdated_once_it_would_pay_an_account_from_itself():
+    """The event's account can change while a file is open."""
+    async with a_house() as house:
+        office = Office(house, await house.open_event(**TERMS))
+        await office.refund(await office.paid("Ada", IBAN))
+        file = await office.make()
+        patch = {"payment": {"transfer": TERMS["payment"]["transfer"] | {"iban": IBAN}}}
+        assert (await house.organizer.patch(office.path, json=patch)).is_success
+        response = await house.organizer.get(f"{office.path}/refund-files/{file['id']}")
+        assert response.json()["type"].endswith("refund_file_outdated")
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_every_row_is_a_payment_or_has_a_reason(seed):
+    """Whatever a spreadsheet has done to amounts and dates; those that are unreadable are named."""
+    choose = random.Random(seed).choice
+    bad_amounts, bad_days = ["about 25.00", "#VALUE!", "", "25.00?", "n/a"], ["2026-13-45", "####", "soon"]
+    rows = [("2026-12-04", f"{number}.50") for number in range(1, 21)]
+    rows += [(choose(["2026-12-04", *bad_days]), choose(["7.00", "-7.00", *bad_amounts])) for _ in range(9)]
+    random.Random(seed).shuffle(rows)
+    lines = [f"{day},Payer {number},Ticket,{amount}" for number, (day, amount) in enumerate(rows)]
+    statement = parse("\n".join(["Date,Name,Reference,Amount", *lines]))
+    numbered = dict(enumerate(rows, 2))
+    assert sorted(row.row for row in [*statement.payments, *statement.ignored]) == list(numbered)
+    assert {row.row for row in statement.ignored if row.reason == "unreadable"} == {
+        number for number, (_, amount) in numbered.items() if amount in bad_amounts
+    }
+    assert {payment.row: payment.unreadable_day for payment in statement.payments} == {
+        number: day if day in bad_days else ""
+        for number, (day, amount) in numbered.items()
+        if amount not in [*bad_amounts, "-7.00"]
+    }
+
+
+def test_rows_of_a_table_above_the_one_that_is_read_are_named():
+    """Some banks put the tables of several accounts into one file."""
+    statement = parse(
+        "Datum;Text;Betrag\n03.12.2026;Ina;25,00\n\nDatum;Name;Text;Betrag\n04.12.2026;Tom;Ticket;9,00\n"
+    )
+    assert [payment.row for payment in statement.payments] == [5]
+    assert [(row.row, row.reason) for row in statement.ignored] == [(2, "unreadable")]
+
+
+def test_an_unreadable_date_is_named_in_every_format():
+    """The payment counts all the same."""
+    for file in (CAMT, MT940):
+        (payment,) = parse(file.format(own=OWN, payer=IBAN, day="261345")).payments
+        assert (payment.day, payment.unreadable_day) == ("", "261345")
+
+
+async def test_the_report_names_unreadable_amounts_and_dates():
+    """With their rows."""
+    async with a_house() as house:
+        event = await house.open_event(**TERMS)
+        rows = ["2026-12-04,Ina,about 25.00", "2026-12-04,Tom,9.00", "####,Eva,8.00"]
+        response = await house.organizer.post(
+            f"/v1/events/{event}/payments?dry_run=true",
+            content="\n".join(["Date,Name,Amount", *rows]).encode(),
+            headers={"content-type": "text/csv"},
+        )
+        report = response.json()
+        assert [(row["row"], row["reason"]) for row in report["ignored"]] == [(2, "unreadable")]
+        assert [(row["row"], row.get("unreadable_day")) for row in report["payments"]] == [
+            (3, None),
+            (4, "####"),
+        ]
