@@ -19,6 +19,7 @@ from veltrix.domain.credentials import read_short_event, short_event
 from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.event import EventStatus
 from veltrix.domain.identifiers import REGISTRATION, is_id
+from veltrix.domain.money.pricing import is_past_step
 from veltrix.formatting.formats import format_time_span, language_of
 from veltrix.formatting.qr_codes import qr_code
 from veltrix.ports.queries import Queries
@@ -276,7 +277,7 @@ class HelperPages:
     async def _settings(self, helper: Helper, request: HttpRequest) -> dict[str, Any]:
         """What the page needs to know about the event and its device."""
         event, device, language = helper.entry.event, helper.device, self.console.language(request)
-        spec = event.spec
+        spec, now_ms = event.spec, self.console.clock.now_ms()
         view = await self._queries.event(event.id)
         free = {} if view is None else {pool.key: pool.free for pool in view.pools}
         lists = [
@@ -299,7 +300,7 @@ class HelperPages:
                 "free": min(free.get(pool, 0) for pool in each.pools),
             }
             for each in spec.categories
-            if each.addon_to is None and not each.hidden
+            if each.addon_to is None and not each.hidden and not is_past_step(spec, each, now_ms, free)
         ]
         return {
             "event": event.id,

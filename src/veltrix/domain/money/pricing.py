@@ -171,6 +171,16 @@ def seats_across_steps(
     return seats
 
 
+def is_past_step(spec: EventSpec, category: Category, now_ms: int, free: Mapping[str, int]) -> bool:
+    """Whether a later price has replaced this one, even if public sale has ended for both."""
+    steps = price_steps(spec, category.key)
+    if len(steps) == 1:
+        return False
+    closes_ms = None if category.window is None else category.window.closes_ms
+    is_sold_out = any(free.get(pool, 0) <= 0 for pool in category.pools if pool not in steps[1].pools)
+    return is_sold_out or (closes_ms is not None and closes_ms <= now_ms)
+
+
 def steps_on_sale(
     spec: EventSpec, key: str, now_ms: int, code: AccessCode | None = None
 ) -> list[tuple[Category, list[str]]]:

@@ -162,3 +162,21 @@ def _read(svg):
             x, y = (x, y) if command == "m" else (0.0, 0.0)
             x, y = x + float(first), y + float(second)
     return zxingcpp.read_barcodes(picture.resize((side * 8, side * 8), Image.Resampling.NEAREST))[0].text
+
+
+async def test_the_door_does_not_offer_an_early_price_that_is_over():
+    """The last price stays, although its public sale has ended too."""
+    steps = [
+        {"key": "early", "price": {"amount_minor": 1500}, "closes_at": "2020-01-01T00:00:00Z"},
+        {
+            "key": "std",
+            "price": {"amount_minor": 2000},
+            "closes_at": "2020-02-01T00:00:00Z",
+            "after": "early",
+        },
+    ]
+    async with a_console() as (house, _, browser_):
+        event = await house.open_event(categories=steps, payment={"at_door": True})
+        phone, _ = await a_phone(house, browser_, event)
+        settings = (await phone.get(f"/door/{event}/settings")).json()
+        assert [ticket["key"] for ticket in settings["sale"]] == ["std"]
