@@ -14,6 +14,8 @@ from msgspec import UNSET, UnsetType
 from veltrix.domain.account import Handover, RefundStatus
 from veltrix.domain.event import EventSpec
 from veltrix.domain.registration import (
+    Arranged,
+    Arrangement,
     CardVisit,
     EncryptedPayload,
     InvoiceLine,
@@ -125,6 +127,8 @@ class Register:
     """The order that it continues, if it replaces a registration for another occurrence."""
     max_total_minor: int | UnsetType = UNSET
     """The total that the buyer was shown. It is refused if it costs more; since rules version 11."""
+    arrangement: Arrangement | UnsetType = UNSET
+    """For all its seats. Only organizers make one; since rules 11."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -408,7 +412,8 @@ class LeaveOccurrence:
 class JoinOccurrence:
     """Take over what `LeaveOccurrence` handed over. `seats` correspond to that command's, one by one.
 
-    `confirm`: the hold is confirmed even if it is not paid, as the old registration was.
+    `confirm`: the hold is confirmed even if it is not paid, as the old registration was. `arranged` has the
+    arrangements of the old seats, if any had one.
     """
 
     registration: str
@@ -416,6 +421,7 @@ class JoinOccurrence:
     seats: tuple[int, ...]
     handover: Handover
     confirm: bool
+    arranged: tuple[Arranged | None, ...] | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)

@@ -90,6 +90,26 @@ class PaymentMethod(StrEnum):
     ONLINE = "online"
 
 
+class Arrangement(StrEnum):
+    """What the organizer arranged for seats, in place of the event's payment terms. They are never held.
+
+    Free ones and those that were paid elsewhere cost nothing here, so no charge, invoice or refund has them.
+    """
+
+    FREE = "free"
+    PAID_ELSEWHERE = "paid_elsewhere"
+    PAY_LATER = "pay_later"
+
+
+@dataclass(frozen=True, slots=True)
+class Arranged:
+    """A seat's arrangement. `covered_minor` is the price that it replaced, which counts when the seat changes
+    its category."""
+
+    kind: Arrangement
+    covered_minor: int = 0
+
+
 class PaymentState(StrEnum):
     """Whether a registration is paid: money is due, all is paid, or a refund is owed."""
 
@@ -223,6 +243,11 @@ class Seat:
     ended_before_transfer: bool | UnsetType = UNSET
     """It was not active when its registration was transferred as a whole."""
     holder_skips: HolderSkips = UNSET
+    arranged: Arranged | UnsetType = UNSET
+
+    @property
+    def covered_minor(self) -> int:
+        return 0 if self.arranged is UNSET else self.arranged.covered_minor
 
     @property
     def is_of_former_holder(self) -> bool:

@@ -13,6 +13,7 @@ from veltrix.domain.facts import Fact, FactKind, Skipped
 from veltrix.domain.registration import (
     AddOn,
     AddOnStatus,
+    Arrangement,
     PaymentMethod,
     Registration,
     RegistrationStatus,
@@ -97,6 +98,8 @@ def hold_s(
     `promoted` from the waitlist get more time to pay online, because they are not at the checkout.
     """
     spec = event.event.spec
+    if not extra_minor and _is_arranged(registration):
+        return None
     if spec.payment is None:
         return None if spec.holds is None else spec.holds.ttl_s
     payment, terms = registration.payment, spec.payment
@@ -113,6 +116,11 @@ def hold_s(
     return None if is_paid else ttl_s
 
 
+def _is_arranged(registration: Registration) -> bool:
+    """Whether it was made with an arrangement. What is added to it later cannot make it expire."""
+    return bool(registration.seats) and registration.seats[0].arranged is not UNSET
+
+
 def seated_addon(
     event: EventState,
     registration: Registration,
@@ -125,12 +133,16 @@ def seated_addon(
     """An add-on that gets its seat and costs `extra_minor` more. The payment terms may hold it until paid."""
     assert seat.addon is not UNSET, "tickets get their seats together"
     addon = AddOn(seat.addon.ticket, seat.addon.arrival, AddOnStatus.GIVEN)
-    if event.event.spec.payment is not None and extra_minor > 0:
+    if event.event.spec.payment is not None and extra_minor > 0 and not _is_paid_later(seat):
         ttl_s = hold_s(event, registration, extra_minor, promoted=promoted)
         if ttl_s is not None:
             until_ms = hold_end_ms(event, now_ms + ttl_s * 1000)
             addon = replace(addon, status=AddOnStatus.HELD, until_ms=until_ms)
     return replace(seat, addon=addon)
+
+
+def _is_paid_later(seat: Seat) -> bool:
+    return seat.arranged is not UNSET and seat.arranged.kind is Arrangement.PAY_LATER
 
 
 def promotions(event: EventState, now_ms: int, most: int, *, offering: bool) -> list[Fact]:

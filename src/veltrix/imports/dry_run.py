@@ -5,12 +5,21 @@ from __future__ import annotations
 
 from typing import Final
 
+from msgspec import UnsetType
+
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Envelope, Register
 from veltrix.domain.decider import NEWEST_RULES, judge
 from veltrix.domain.outcomes import Decision
-from veltrix.domain.registration import ACTIVE, EncryptedPayload, Registration, RegistrationStatus, Source
+from veltrix.domain.registration import (
+    ACTIVE,
+    Arrangement,
+    EncryptedPayload,
+    Registration,
+    RegistrationStatus,
+    Source,
+)
 from veltrix.domain.state import EventState, PartitionState, Person, Pool
 from veltrix.imports.duplicates import RowIdentity
 from veltrix.ports.queries import Filter, Queries
@@ -63,12 +72,15 @@ class DryRun:
         )
         return DryRun(queries, clock, cached_event, state, event)
 
-    async def decide(self, row: RowIdentity, form_version: int) -> tuple[Decision, Registration | None]:
+    async def decide(
+        self, row: RowIdentity, form_version: int, arrangement: Arrangement | UnsetType
+    ) -> tuple[Decision, Registration | None]:
         """The decision about a row, and its registration if accepted."""
         if row.person not in self._event.people:
             self._event.people[row.person] = await self._load_person(row.person)
         event, now_ms = self._entry.event, self._clock.now_ms()
         body = Register(row.person, _EMPTY_PAYLOAD, row.categories, form_version, None, Source.IMPORT)
+        body.arrangement = arrangement
         envelope = Envelope(
             row.command, event.organizer, event.id, body, Actor.ORGANIZER, now_ms, row.command
         )

@@ -21,6 +21,7 @@ from veltrix.formatting.name_matching import name_key
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
 from veltrix.schemas.personal_data import decrypt_payloads
+from veltrix.spreadsheets.reader_protocol import ORDER_KEY
 from veltrix.web.problems import Problem
 
 _POLL_S: Final = 0.05
@@ -30,12 +31,13 @@ _REGISTER: Final = "register"
 @dataclass(frozen=True, slots=True)
 class RowIdentity:
     """What identifies a row. `person`: the keyed hash of the e-mail address. `name` is normalized and
-    `categories` are sorted. `command`: the id of the row's command."""
+    `categories` are sorted. `command`: the id of the row's command. `order`: its number elsewhere."""
 
     person: str
     name: str
     categories: tuple[str, ...]
     command: str
+    order: str = ""
 
 
 @dataclass(slots=True)
@@ -45,13 +47,23 @@ class _ExistingRegistration:
     """None if it was erased."""
     categories: tuple[str, ...]
     registration: Registration
+    order: str
+
+
+def _has_same_tickets(row: RowIdentity, existing: _ExistingRegistration) -> bool:
+    return existing.categories == row.categories and existing.name in (row.name, None)
+
+
+def _is_same_order(row: RowIdentity, existing: _ExistingRegistration) -> bool:
+    return bool(row.order) and row.order == existing.order
 
 
 class DuplicateFinder:
     """Compares rows with the event's registrations as they were when created.
 
     A row matches a registration with the same address, name and tickets. So two people may share an address,
-    a person may get another ticket later, and two equal rows are two registrations.
+    a person may get another ticket later, and two equal rows are two registrations. Failing that, a row
+    matches the same order of another product, whose tickets may have changed between two exports.
     """
 
     def __init__(
@@ -115,17 +127,14 @@ class DuplicateFinder:
             if existing.command not in {row.command for row in self._rows_by_person[person]}
         ]
         matches: dict[str, Registration] = {}
-        for row in self._rows_by_person[person]:
-            if row.command in existing_commands:
-                continue
-            candidates = [
-                existing
-                for existing in unmatched
-                if existing.categories == row.categories and existing.name in (row.name, None)
-            ]
-            if candidates:
-                unmatched.remove(candidates[0])
-                matches[row.command] = candidates[0].registration
+        for is_match in (_has_same_tickets, _is_same_order):
+            for row in self._rows_by_person[person]:
+                if row.command in existing_commands or row.command in matches:
+                    continue
+                match = next((existing for existing in unmatched if is_match(row, existing)), None)
+                if match is not None:
+                    unmatched.remove(match)
+                    matches[row.command] = match.registration
         return matches
 
     async def _load_existing(self, person: str) -> list[_ExistingRegistration]:
@@ -157,6 +166,7 @@ class DuplicateFinder:
                 None if contact is None else name_key(contact.name),
                 tuple(sorted(seat.category for seat in original.seats if seat.addon is UNSET)),
                 current_by_id.get(original.id) or await queries.registration(original.id) or original,
+                "" if contact is None else str(contact.metadata.get(ORDER_KEY, "")),
             )
             for (command, original), contact in zip(facts, people, strict=True)
         ]

@@ -12,6 +12,7 @@ import msgspec
 from veltrix.domain import limits
 from veltrix.domain.event import EventSpec, QuestionKind, QuestionScope
 from veltrix.domain.event import Question as AskedQuestion
+from veltrix.domain.registration import Arrangement
 from veltrix.observability.logging import get_logger
 from veltrix.ports.isolation import Isolation, Limit, Limits, Task, TaskFailed
 from veltrix.schemas.countries import country_names, frozen_country_name
@@ -22,6 +23,7 @@ from veltrix.spreadsheets.reader_protocol import (
     FileReport,
     ImportQuestion,
     ParsedRow,
+    ReaderFault,
     ReadOptions,
     ResultHeader,
 )
@@ -53,7 +55,8 @@ _row_decoder = msgspec.json.Decoder(ParsedRow)
 @dataclass(slots=True)
 class ImportRow:
     """One row, not decoded yet. `sheet_row` is 0 for NDJSON. In a re-imported export, `registration` is the
-    row's registration id, and `ended` whether it was cancelled, expired or refused."""
+    row's registration id, and `ended` whether it was cancelled, expired or refused. `left_out`: why the
+    list does not mean it to be registered."""
 
     number: int
     raw: bytes
@@ -62,6 +65,9 @@ class ImportRow:
     problem: Problem | None = None
     registration: str = ""
     ended: bool = False
+    left_out: FieldFault | None = None
+    warnings: list[FieldFault] = field(default_factory=list)
+    arrangement: Arrangement | None = None
 
     def body(self) -> RegisterBody:
         """The row as a registration request. Raises `Problem`."""
@@ -134,6 +140,7 @@ def build_read_options(
         },
         starts=spec.starts_local[:10],
         dates=dates,
+        seats_max=spec.seats_per_registration,
     )
 
 
@@ -153,7 +160,7 @@ async def inspect_spreadsheet(isolation: Isolation, raw: bytes, options: ReadOpt
     with await _run_isolated(isolation, inspect_import_file, raw, options) as output:
         overview = msgspec.json.decode(output.read(), type=FileOverview)
     if overview.faults:
-        raise invalid_body(*(FieldFault(fault.field, fault.code, fault.params) for fault in overview.faults))
+        raise invalid_body(*map(_field_fault, overview.faults))
     return overview
 
 
@@ -162,7 +169,7 @@ async def read_spreadsheet(isolation: Isolation, raw: bytes, options: ReadOption
     with await _run_isolated(isolation, read_import_file, raw, options) as output:
         head = msgspec.json.decode(output.readline(), type=ResultHeader)
         if head.faults:
-            raise invalid_body(*(FieldFault(fault.field, fault.code, fault.params) for fault in head.faults))
+            raise invalid_body(*map(_field_fault, head.faults))
         return ImportList([_import_row(line) for line in output], head.file)
 
 
@@ -183,8 +190,13 @@ def _import_row(line: bytes) -> ImportRow:
     parsed = _row_decoder.decode(line)
     row = ImportRow(parsed.row, bytes(parsed.body), parsed.sheet_row, parsed.unknown_categories)
     row.registration, row.ended = parsed.registration, parsed.ended
+    row.arrangement, row.warnings = parsed.arrangement, list(map(_field_fault, parsed.warnings))
+    if parsed.left_out is not None:
+        row.left_out = _field_fault(parsed.left_out)
     if parsed.faults:
-        row.problem = invalid_body(
-            *(FieldFault(fault.field, fault.code, fault.params) for fault in parsed.faults)
-        )
+        row.problem = invalid_body(*map(_field_fault, parsed.faults))
     return row
+
+
+def _field_fault(fault: ReaderFault) -> FieldFault:
+    return FieldFault(fault.field, fault.code, fault.params)

@@ -21,7 +21,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, QuestionKind
-from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.registration import Arrangement, RegistrationStatus
 from veltrix.events.operations import load_own_event
 from veltrix.imports.file_reader import ImportList, build_read_options, inspect_spreadsheet, read_spreadsheet
 from veltrix.imports.operations import IMPORT_MEDIA_TYPES, IMPORT_ROUTE, NDJSON
@@ -32,11 +32,12 @@ from veltrix.jobs.due_work import INTERNAL
 from veltrix.jobs.files import StoredFile, TemporaryFiles, event_files_subject
 from veltrix.jobs.runner import PREVIEWED, JobContext, JobKind, JobRunner
 from veltrix.organizers.bulk.job_operations import JobOut, job_out
-from veltrix.organizers.bulk.job_reports import ItemResult, JobReports, ReportProgress
+from veltrix.organizers.bulk.job_reports import ItemResult, JobReports, ListedPerson, ReportProgress
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
 from veltrix.ports.registration import Ports
 from veltrix.records.store import RecordStore
+from veltrix.spreadsheets.column_mapping import present_fields
 from veltrix.spreadsheets.date_parsing import DayMonth
 from veltrix.spreadsheets.reader_protocol import FileOverview, SeenColumn
 from veltrix.web.disconnects import cancel_on_disconnect
@@ -46,7 +47,22 @@ from veltrix.web.requests import HttpRequest, HttpResponse, json_response, requi
 
 UPLOAD_PREFIX: Final = "upl_"
 _TYPES: Final = tuple(media_type for media_type in IMPORT_MEDIA_TYPES if media_type != NDJSON)
-_FIELDS: Final = ("name", "first", "last", "email", "categories", "locale", "form_version")
+_FIELDS: Final = (
+    *(
+        "name",
+        "first",
+        "last",
+        "email",
+        "categories",
+        "variation",
+        "quantity",
+        "guests",
+        "status",
+        "cancelled",
+    ),
+    *("paid", "price", "order", "buyer_name", "buyer_first", "buyer_last", "buyer_email"),
+    *("locale", "form_version"),
+)
 _METADATA_PREFIX: Final = "metadata."
 _SUMMARY_PREFIX: Final = b'{"summary":'
 
@@ -54,7 +70,8 @@ _SUMMARY_PREFIX: Final = b'{"summary":'
 class UploadOut(msgspec.Struct):
     """An uploaded list. Each column has some of its cells, and the `field` that it probably is.
 
-    `fields` are all that a column can be; with `metadata.` and a name, it is kept as metadata.
+    `fields` are all that a column can be; with `metadata.` and a name, it is kept as metadata. `product` is
+    the one whose export it is, if known. `arrangements` are those that would make a difference.
     """
 
     id: str
@@ -63,6 +80,8 @@ class UploadOut(msgspec.Struct):
     other_sheets: list[str]
     columns: list[SeenColumn]
     fields: list[str]
+    product: str
+    arrangements: list[Arrangement]
 
 
 class ImportBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -70,7 +89,9 @@ class ImportBody(msgspec.Struct, forbid_unknown_fields=True):
 
     `category` is the ticket of rows that name none. `again`: also register people whose registration was
     cancelled. `dates`: whether day or month comes first in dates such as 3/10/2031, if the file does not show
-    it. `incomplete`: also register people who lack answers to required questions.
+    it. `incomplete`: also register people who lack answers to required questions. `tickets`: the category of
+    each ticket name; empty to leave its rows out. `arrangement`: for rows that do not say whether they are
+    paid.
     """
 
     columns: Annotated[
@@ -81,6 +102,14 @@ class ImportBody(msgspec.Struct, forbid_unknown_fields=True):
     again: bool = False
     dates: DayMonth | UnsetType = UNSET
     incomplete: bool | UnsetType = UNSET
+    tickets: (
+        Annotated[
+            dict[Annotated[str, Meta(max_length=limits.IMPORT_TICKET_NAME_MAX_CHARS)], str],
+            Meta(max_length=limits.IMPORT_TICKET_NAMES_MAX),
+        ]
+        | UnsetType
+    ) = UNSET
+    arrangement: Arrangement | UnsetType = UNSET
 
 
 class ImportParams(ImportBody, kw_only=True):
@@ -171,7 +200,9 @@ class ImportJobs:
         )  # fmt: skip
         await self._uploads.add(record)
         path = f"/v1/events/{event.id}/uploads/{upload_id}"
-        return json_response(_upload_out(upload_id, overview, event), 201, [(b"location", path.encode())])
+        return json_response(
+            await self._upload_out(upload_id, overview, event), 201, [(b"location", path.encode())]
+        )
 
     @Operation(
         "GET",
@@ -186,7 +217,7 @@ class ImportJobs:
     async def read(self, request: HttpRequest) -> HttpResponse:
         event = (await load_own_event(self._event_cache, request)).event
         upload = await self._load_upload(event.organizer, event.id, request.params["upload"])
-        return json_response(_upload_out(request.params["upload"], upload.seen, event))
+        return json_response(await self._upload_out(request.params["upload"], upload.seen, event))
 
     @Operation(
         "POST",
@@ -211,6 +242,10 @@ class ImportJobs:
         upload = await self._load_upload(event.organizer, event.id, upload_id)
         if faults := list(_mapping_faults(body, event, upload.seen)):
             raise invalid_body(*faults)
+        # Release 0.7.0 could not read a job with these params.
+        newer = [name for name in ("tickets", "arrangement") if getattr(body, name) is not UNSET]
+        if newer and not await self._is_upgraded(event):
+            raise invalid_body(*(FieldFault(f"/{name}", "needs_upgrade") for name in newer))
         params = ImportParams(**msgspec.structs.asdict(body), upload=upload_id)
         started = await self._jobs.start(
             request.organizer_key, self.job_kind, params, event=event.id, total=upload.seen.rows,
@@ -264,26 +299,38 @@ class ImportJobs:
         )
         import_run = self._importer.prepare(ImportSpec(call, cached_event, request, import_list, options))
         self._jobs.open_requests += self._settings.current.import_in_flight
-        results, is_interrupted = list[ItemResult](), False
+        results, is_interrupted = list[RowReport](), False
         try:
             async with aclosing(import_run.report()) as lines:
                 async for line in lines:
                     if context.stopping:
                         return
                     if len(results) == limits.JOB_CHUNK:
-                        await reports.add(context, results)
+                        chunk, results = results, []
+                        await self._add_results(context, chunk)
                         await context.give_way()
-                        results = []
                     if not line.startswith(_SUMMARY_PREFIX):
                         row = _row_decoder.decode(line)
                         is_interrupted = is_interrupted or _is_interrupted(row)
-                        results.append(_job_result(row))
+                        results.append(row)
         finally:
             self._jobs.open_requests -= self._settings.current.import_in_flight
-            await reports.add(context, results)
+            await self._add_results(context, results)
         context.progress.mails = import_run.mail_count
         if is_interrupted:
             raise Problem("overloaded")
+
+    async def _add_results(self, context: _Context, rows: list[RowReport]) -> None:
+        """Add rows to the job's report; their names only while no erasure has deleted the list."""
+        results = [_job_result(row) for row in rows]
+        people: dict[int, ListedPerson] = {
+            row.sheet_row or row.row: row.person for row in rows if row.person is not UNSET
+        }
+        if people and await self._uploads.get(context.organizer, context.params.upload) is not None:
+            people_file = await self._reports.store_people(context, people)
+            for result in results:
+                result.people_file = people_file
+        await self._reports.add(context, results)
 
     async def _read_rows(self, context: _Context) -> ImportList:
         """Parse the uploaded file with the job's column mapping. Raises `Problem`."""
@@ -297,6 +344,8 @@ class ImportJobs:
             params.category,
             params.dates or "",
         )
+        read_options.tickets, read_options.again = params.tickets or {}, params.again
+        read_options.arrangement = params.arrangement or None
         return await read_spreadsheet(self._isolation, raw, read_options)
 
     async def _load_upload(self, organizer: str, event: str, upload_id: str) -> _StoredUpload:
@@ -306,16 +355,22 @@ class ImportJobs:
             raise Problem("unknown_file")
         return record.value
 
+    async def _is_upgraded(self, event: Event) -> bool:
+        return await self._importer.may_arrange(await self._event_cache.find(event.id))
 
-def _upload_out(upload_id: str, overview: FileOverview, event: Event) -> UploadOut:
-    return UploadOut(
-        upload_id,
-        overview.rows,
-        overview.file.sheet,
-        overview.file.other_sheets,
-        overview.columns,
-        _mappable_fields(event),
-    )
+    async def _upload_out(self, upload_id: str, overview: FileOverview, event: Event) -> UploadOut:
+        has_prices = any(category.price_minor for category in event.spec.categories)
+        may_arrange = (has_prices or event.spec.holds is not None) and await self._is_upgraded(event)
+        return UploadOut(
+            upload_id,
+            overview.rows,
+            overview.file.sheet,
+            overview.file.other_sheets,
+            overview.columns,
+            _mappable_fields(event),
+            overview.file.product,
+            list(Arrangement) if may_arrange else [],
+        )
 
 
 def _mappable_fields(event: Event) -> list[str]:
@@ -333,10 +388,12 @@ def _mapping_faults(body: ImportBody, event: Event, overview: FileOverview) -> I
     categories = [category.key for category in event.spec.categories if category.addon_to is None]
     if body.category and body.category not in categories:
         yield FieldFault("/category", "wrong_value", {"expected": ", ".join(categories)})
-    if not {"name", "first", "last"} & set(mapped):
-        yield FieldFault("/name", "not_chosen")
-    if "email" not in mapped:
-        yield FieldFault("/email", "not_chosen")
+    keys = [category.key for category in event.spec.categories]
+    if not set((body.tickets or {}).values()) <= {"", *keys}:
+        yield FieldFault("/tickets", "wrong_value", {"expected": ", ".join(keys)})
+    for name in ("name", "email"):
+        if name not in present_fields(mapped):
+            yield FieldFault(f"/{name}", "not_chosen")
     if "categories" not in mapped and not body.category and len(categories) > 1:
         yield FieldFault("/category", "not_chosen")
     date_fields = {

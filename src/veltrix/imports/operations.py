@@ -14,6 +14,7 @@ from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
+from veltrix.domain.registration import Arrangement
 from veltrix.events.operations import load_own_event
 from veltrix.imports.file_reader import (
     ImportList,
@@ -57,6 +58,7 @@ _QUERY_VALUES: Final = {
     "dates": tuple(DayMonth),
     "unanswered": ("accept",),
     "mail": ("true", "false"),
+    "arrangement": tuple(Arrangement),
 }
 
 
@@ -122,6 +124,11 @@ class ImportOperations:
                 "`false`: register people without a mail about it.",
                 {"type": "string", "enum": ["true", "false"], "default": "true"},
             ),
+            QueryParam(
+                "arrangement",
+                "For rows that do not say whether they are paid. By default, the payment terms apply.",
+                {"type": "string", "enum": list(Arrangement)},
+            ),
         ),
         body=tuple(
             BodySchema(None, media_type, "The rows", example=_EXAMPLES.get(media_type))
@@ -168,10 +175,14 @@ class ImportOperations:
     ) -> ImportList:
         rows_max = self._settings.current.import_max_rows
         if is_ndjson(raw, labelled=media_type in (NDJSON, _NDJSON_ALIAS)):
-            return read_ndjson(raw, rows_max)
+            import_list = read_ndjson(raw, rows_max)
+            for row in import_list.rows:
+                row.arrangement = options.arrangement
+            return import_list
         read_options = build_read_options(
             cached_event.event.spec, rows_max, _charset(request), options.unknown_columns, options.dates
         )
+        read_options.again, read_options.arrangement = options.again, options.arrangement
         return await cancel_on_disconnect(request, read_spreadsheet(self._isolation, raw, read_options))
 
 
@@ -187,6 +198,7 @@ def _parse_options(request: HttpRequest) -> ImportOptions:
         query.get("dates", ""),
         incomplete="unanswered" in query,
         quiet=query.get("mail") == "false",
+        arrangement=Arrangement(query["arrangement"]) if "arrangement" in query else None,
     )
 
 

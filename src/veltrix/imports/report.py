@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from veltrix.organizers.bulk.job_reports import ListedPerson
 from veltrix.spreadsheets.reader_protocol import FileReport
 from veltrix.web.problems import DecisionRef, Explained, FieldFault, Problem, translate_faults
 
@@ -22,7 +23,8 @@ class RowReport(msgspec.Struct, kw_only=True):
 
     `row` counts from 1 and includes empty rows; `sheet_row` counts from the top of the sheet. In a dry run,
     accepted and refused say what would happen. `warnings` are possible mistakes that do not prevent a
-    registration: missing answers, and people who are listed twice.
+    registration: missing answers, and people who are listed twice, have not paid or have an unknown status.
+    A dry run has the `person` as they would be registered. The rows of one order are reported as the first.
     """
 
     row: int
@@ -39,6 +41,7 @@ class RowReport(msgspec.Struct, kw_only=True):
     decision: DecisionRef | UnsetType = UNSET
     location: str | UnsetType = UNSET
     warnings: list[CellFault] | UnsetType = UNSET
+    person: ListedPerson | UnsetType = UNSET
 
 
 class Summary(msgspec.Struct):
@@ -99,10 +102,12 @@ def _heading_for_pointer(pointer: str, headings: Mapping[str, str]) -> str | Non
     if first == "seats":
         _, _, rest = rest.partition("/")
         first, _, rest = rest.partition("/")
+        if first == "attendee":
+            return headings.get(rest)
         if first != "answers":
             return headings.get("categories")
     if first == "contact":
-        return headings.get(rest) or (
-            headings.get("first") or headings.get("last") if rest == "name" else None
-        )
+        fields = (rest, "first", "last") if rest == "name" else (rest,)
+        names = (prefix + field for prefix in ("buyer_", "") for field in fields)
+        return next(filter(None, map(headings.get, names)), None)
     return headings.get(f"{first}.{rest}" if rest else first)

@@ -13,16 +13,17 @@ from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
 import msgspec
-from msgspec import UNSET
+from msgspec import UNSET, UnsetType
 
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.gateway import DecidedCommand, QueuedCommand
 from veltrix.commands.service_state import ServiceState
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
-from veltrix.domain.commands import Envelope
+from veltrix.domain import limits
+from veltrix.domain.commands import Envelope, Register
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import Registration, RegistrationStatus, Source
+from veltrix.domain.registration import Arrangement, Registration, RegistrationStatus, Source
 from veltrix.formatting.name_matching import name_key
 from veltrix.imports.dry_run import DryRun
 from veltrix.imports.duplicates import DuplicateFinder, RowIdentity
@@ -35,12 +36,14 @@ from veltrix.imports.report import (
     problem_report,
 )
 from veltrix.observability.logging import get_logger
+from veltrix.organizers.bulk.job_reports import ListedPerson, ListedTicket
 from veltrix.ports.errors import PortError
 from veltrix.ports.registration import Ports
 from veltrix.records.locks import HeldLock, Locks
 from veltrix.registrations.register import RegisterHandler, validate_registration
 from veltrix.schemas.registration_requests import UNANSWERED, RegisterBody, check_answers
 from veltrix.schemas.registration_responses import arrival_text, decision_ref
+from veltrix.spreadsheets.reader_protocol import AMOUNT_KEY, ORDER_KEY
 from veltrix.web.links import Links
 from veltrix.web.problem_codes import problem_text
 from veltrix.web.problems import FieldFault, Problem
@@ -54,6 +57,7 @@ _RETRY_S: Final = 0.5
 _BATCH_SIZE: Final = 100
 """Rows that are validated without a pause for other requests."""
 _PREFETCH_ROWS: Final = 32
+_SHOWN_CHARS: Final = 254
 _encoder = msgspec.json.Encoder()
 
 
@@ -71,6 +75,7 @@ class ImportOptions:
     dates: str = ""
     incomplete: bool = False
     quiet: bool = False
+    arrangement: Arrangement | None = None
 
 
 @dataclass(slots=True)
@@ -84,6 +89,39 @@ class _ValidatedRow:
     wanted: RowIdentity | None = None
     version: int = 0
     warnings: list[FieldFault] = field(default_factory=list)
+    arrangement: Arrangement | UnsetType = UNSET
+
+
+class _LooseSeat(msgspec.Struct):
+    category: str
+    addons: list[str] = []
+    attendee: dict[str, str | None] | None = None
+
+
+class _LooseBody(msgspec.Struct):
+    """What a preview shows of a row, which may be invalid."""
+
+    contact: dict[str, str | None]
+    seats: list[_LooseSeat] = []
+    metadata: dict[str, object] = {}
+
+
+def _listed_person(row: _ValidatedRow) -> ListedPerson | UnsetType:
+    try:
+        body = msgspec.json.decode(row.row.raw, type=_LooseBody)
+    except (msgspec.DecodeError, RecursionError):
+        return UNSET
+
+    def name_and_email(person: dict[str, str | None] | None) -> tuple[str, str]:
+        name, email = ((person or {}).get(key) or "" for key in ("name", "email"))
+        return name[:_SHOWN_CHARS], email[:_SHOWN_CHARS]
+
+    tickets = [
+        ListedTicket(seat.category[:_SHOWN_CHARS], seat.addons, *name_and_email(seat.attendee))
+        for seat in body.seats[: limits.SEATS_PER_REGISTRATION_MAX]
+    ]
+    amount = str(body.metadata.get(AMOUNT_KEY, ""))
+    return ListedPerson(*name_and_email(body.contact), tickets, row.arrangement or None, amount)
 
 
 class ImportSpec(NamedTuple):
@@ -116,6 +154,10 @@ class Importer:
         self._locks = locks
         self._state = state
         self._intake = intake
+
+    async def may_arrange(self, cached_event: CachedEvent) -> bool:
+        """Whether the event's rules know arrangements."""
+        return await self._submitter.gateway.has_journal(cached_event.partition)
 
     def prepare(self, import_spec: ImportSpec) -> ImportRun:
         """Nothing is imported until the run's report is read."""
@@ -167,6 +209,7 @@ class ImportRun:
         self.mail_count = 0
         """The number of recipients of the accepted rows."""
         self._dry_run: DryRun | None = None
+        self._may_arrange = False
         self._public_path = PublicPath(settings.current.base_url).path
 
     async def report(self) -> AsyncGenerator[bytes, None]:
@@ -204,6 +247,9 @@ class ImportRun:
             if index % _BATCH_SIZE == 0:
                 await asyncio.sleep(0)
             checked = _ValidatedRow(row)
+            rows.append(checked)
+            if row.left_out is not None:
+                continue
             try:
                 checked.body = row.body()
                 body = sanitize_body(row.body())  # a copy, because the fingerprint is made of the original
@@ -216,8 +262,10 @@ class ImportRun:
                     name_key(body.contact.name),
                     tuple(sorted(categories)),
                     self._submitter.command_id(self._request_of(row), self._entry),
+                    str(body.metadata.get(ORDER_KEY, "")),
                 )
-                checked.warnings = self._missing_answers(body, checked.version)
+                checked.warnings = row.warnings + self._missing_answers(body, checked.version)
+                checked.arrangement = self._arrangement(row, body)
                 person_key, row_number = (
                     (checked.wanted.person, checked.wanted.name),
                     row.sheet_row or row.number,
@@ -228,8 +276,16 @@ class ImportRun:
                     )
             except Problem as problem:
                 checked.problem = problem
-            rows.append(checked)
         return rows
+
+    def _arrangement(self, row: ImportRow, body: RegisterBody) -> Arrangement | UnsetType:
+        """The row's arrangement, unless its seats are free and confirmed anyway."""
+        spec = self._entry.event.spec
+        categories = (
+            spec.category(key) for seat in body.seats for key in (seat.category, *(seat.addons or ()))
+        )
+        matters = spec.holds is not None or any(category and category.price_minor for category in categories)
+        return row.arrangement if row.arrangement is not None and matters else UNSET
 
     def _missing_answers(self, body: RegisterBody, version: int) -> list[FieldFault]:
         """The required questions that a row does not answer."""
@@ -286,6 +342,7 @@ class ImportRun:
         """Wait until earlier registrations are visible. Returns a problem if that fails."""
         try:
             await duplicates.wait_until_decided()
+            self._may_arrange = await self._submitter.gateway.has_journal(self._entry.partition)
             if self._options.dry_run:
                 self._dry_run = await DryRun.load(self._ports.queries, self._ports.clock, self._entry)
         except PortError as error:
@@ -312,7 +369,9 @@ class ImportRun:
     async def _process_row(self, checked_row: _ValidatedRow, existing: Registration | None) -> RowReport:
         row, call = checked_row.row, self._call
         try:
-            if row.unknown_categories:
+            if row.left_out is not None:
+                report = self._refusal_report(row, None, [row.left_out])
+            elif row.unknown_categories:
                 report = self._unknown_category_report(row)
             elif row.ended and existing is None and not self._options.again:
                 report = self._refusal_report(row, None, [FieldFault("/status", "had_ended")])
@@ -320,6 +379,8 @@ class ImportRun:
                 raise checked_row.problem
             elif existing is not None:
                 report = self._duplicate_report(row, existing)
+            elif checked_row.arrangement is not UNSET and not self._may_arrange:
+                report = self._refusal_report(row, None, [FieldFault("/paid", "needs_upgrade")])
             elif self._dry_run is not None:
                 report = await self._simulate_row(self._dry_run, checked_row)
             else:
@@ -331,6 +392,8 @@ class ImportRun:
             report = problem_report(row.number, Problem("internal"), call.language, {})
         if row.sheet_row:
             report.sheet_row = row.sheet_row
+        if self._options.dry_run:
+            report.person = _listed_person(checked_row)
         if report.result == "accepted" and checked_row.body is not None:
             seats = checked_row.body.seats
             attendee_emails = {
@@ -351,6 +414,8 @@ class ImportRun:
             self._request_of(row.row), cached_event, row.body, Source.IMPORT, locale,
             incomplete=self._options.incomplete, quiet=self._options.quiet,
         )  # fmt: skip
+        assert isinstance(envelope.body, Register)
+        envelope.body.arrangement = row.arrangement
         outcome = await self._submit(envelope)
         if isinstance(outcome, QueuedCommand):
             path = self._links.decision_path(
@@ -397,7 +462,7 @@ class ImportRun:
 
     async def _simulate_row(self, dry_run: DryRun, row: _ValidatedRow) -> RowReport:
         assert row.wanted is not None, "a row without a problem is complete"
-        decision, registration = await dry_run.decide(row.wanted, row.version)
+        decision, registration = await dry_run.decide(row.wanted, row.version, row.arrangement)
         if decision.refusal is not None or registration is None:
             refusal = decision.refusal or Refusal.QUARANTINED
             return RowReport(

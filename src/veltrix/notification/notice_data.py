@@ -47,6 +47,7 @@ PRESENT: Final = (
 
 _ADDRESS_CHANGED: Final = "their address has changed since"
 _WITHOUT_FACT = frozenset({NoticeKind.TICKETS, NoticeKind.MESSAGE})
+_ONLY_HELD_BEFORE = 2  # the version of a registration whose first change is its expiry
 _OF_BOOKING = frozenset({NoticeKind.CONFIRMED, NoticeKind.EXPIRED, NoticeKind.PAYMENT_RECORDED})
 
 
@@ -497,10 +498,12 @@ def _is_new_link(kind: str, fact: Fact) -> bool:
 
 
 def _is_quiet(kind: str, first: Registration) -> bool:
-    """Whether this notice is about being registered. Dates that were booked together are confirmed later, and
-    only the first one tells."""
+    """Whether this notice is about being registered, or ends a hold that nobody was told of. Dates that were
+    booked together are confirmed later, and only the first one tells."""
     if first.booking is not UNSET:
         return kind in _OF_BOOKING
+    if kind == NoticeKind.EXPIRED:
+        return first.version == _ONLY_HELD_BEFORE
     return first.version == 1 and kind not in _WITHOUT_FACT
 
 

@@ -21,7 +21,7 @@ from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.passes import cards_of, valid_until_ms, visits_left, visits_of
-from veltrix.domain.registration import AddOnStatus, Registration, RegistrationStatus, Seat
+from veltrix.domain.registration import AddOnStatus, Arrangement, Registration, RegistrationStatus, Seat
 from veltrix.domain.statement import PaymentLine, Statement, holder_statement, recorded_amounts, statement_of
 from veltrix.encoding.encryption import Answer, Person
 from veltrix.encoding.wire import rfc3339
@@ -78,6 +78,7 @@ class SeatOut(msgspec.Struct):
     attendee: AttendeeOut | UnsetType | None = UNSET
     answers: dict[str, Answer] | UnsetType = UNSET
     claim_link: str | UnsetType = UNSET
+    arrangement: Arrangement | UnsetType = UNSET
 
 
 class ContactOut(msgspec.Struct):
@@ -352,6 +353,8 @@ def _seat_out(event: str, seat: Seat, signer: Signer | None) -> SeatOut:
         Price(seat.price_minor, seat.currency),
         _ACTIVE if seat.active else _CANCELLED,
     )
+    if seat.arranged is not UNSET:
+        body.arrangement = seat.arranged.kind
     if seat.passed_on is not UNSET:
         body.passed_on = True
     if seat.addon is not UNSET:

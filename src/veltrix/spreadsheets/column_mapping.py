@@ -4,17 +4,20 @@ languages, by the labels of form questions, by the organizer's choice, or by gue
 from __future__ import annotations
 
 import unicodedata
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
 from veltrix.domain import limits
 from veltrix.spreadsheets import exported_columns
-from veltrix.spreadsheets.reader_protocol import ImportQuestion, ReaderFault, UnreadableFile
+from veltrix.spreadsheets.layouts import layout_key, ordinary_layout, recognize_layout
+from veltrix.spreadsheets.reader_protocol import ReaderFault, ReadOptions, UnreadableFile
 
 REQUIRED_COLUMNS: Final = ("name", "email", "categories")
 API_COLUMNS: Final = (*REQUIRED_COLUMNS, "locale", "form_version")
 """The column names of the API's own CSV format."""
+NAME_FIELDS: Final = frozenset({"name", "first", "last", "buyer_name", "buyer_first", "buyer_last"})
+EMAIL_FIELDS: Final = frozenset({"email", "buyer_email"})
 _FIELD_PREFIXES: Final = ("answers.", "metadata.")
 
 # Headings in lower case, without spaces and punctuation, as used by Excel, Outlook, Google Forms and
@@ -88,7 +91,7 @@ _HEADINGS_BY_FIELD: Final[dict[str, tuple[str, ...]]] = {
     "form_version": ("formversion",),
 }
 _FIELD_BY_HEADING: Final = {
-    heading: target for target, headings in _HEADINGS_BY_FIELD.items() for heading in headings
+    layout_key(heading): target for target, headings in _HEADINGS_BY_FIELD.items() for heading in headings
 }
 
 
@@ -129,9 +132,12 @@ class ColumnMapping:
 class HeadingMatcher:
     """Recognizes the headings of lists for one event, with the questions of its form."""
 
-    def __init__(self, questions: Iterable[ImportQuestion]) -> None:
+    def __init__(self, options: ReadOptions) -> None:
+        self._tickets = {
+            normalize_heading(text) for key, texts in options.categories.items() for text in (key, *texts)
+        }
         self._questions: dict[str, str | None] = {}
-        questions = list(questions)
+        questions = options.questions
         for question in questions:
             for name in {normalize_heading(label) for label in question.labels} - {""}:
                 # If two questions have the same label, it names neither.
@@ -148,18 +154,53 @@ class HeadingMatcher:
                 key = heading[len(prefix) :]
                 return prefix + (self._keys.get(key.casefold(), key) if prefix == "answers." else key)
         name = normalize_heading(heading)
-        standard_field = _FIELD_BY_HEADING.get(name)
+        standard_field = _FIELD_BY_HEADING.get(layout_key(heading))
         if standard_field is None and (question := self._questions.get(name)) is not None:
             return f"answers.{question}"
         return standard_field
 
+    def is_ticket(self, cell: str) -> bool:
+        return normalize_heading(cell) in self._tickets
+
+    def fields(self, heading: list[str], samples: Sequence[list[str]] = ()) -> list[str | None]:
+        """The field of each column. A product's layout comes first, then `field`, then the ordinary layout.
+
+        In `samples` of the rows, a column "Tickets" may turn out to count them.
+        """
+        heading = heading[: limits.SPREADSHEET_COLUMNS_MAX]
+        fields = [self.field(text) for text in heading]
+        if exported_columns.is_export(heading):
+            return fields
+        keys, layout = [layout_key(text) for text in heading], recognize_layout(heading)
+        for index, name in enumerate(fields):
+            cells = filled_cells(samples, index) if name == "categories" else ()
+            if cells and all(cell.isdigit() and not self.is_ticket(cell) for cell in cells):
+                fields[index] = None
+        if layout.name:
+            for name, candidates in layout.columns.items():
+                if key := next((key for key in candidates if key in keys), None):
+                    fields = [None if other == name else other for other in fields]
+                    fields[keys.index(key)] = name
+            fields = [None if name in fields[:index] else name for index, name in enumerate(fields)]
+        for name, candidates in ordinary_layout().columns.items():
+            unused = {key: index for index, key in reversed(list(enumerate(keys))) if fields[index] is None}
+            if name not in fields and (key := next((key for key in candidates if key in unused), None)):
+                fields[unused[key]] = name
+        return fields
+
     def score(self, row: list[str]) -> int:
         """How well a row fits as the heading: its number of known columns, 0 without an e-mail column."""
-        fields = {self.field(cell) for cell in row[: limits.SPREADSHEET_COLUMNS_MAX]} - {None}
-        return len(fields) if "email" in fields else 0
+        fields = set(self.fields(row)) - {None}
+        return len(fields) if fields & EMAIL_FIELDS else 0
 
     def map_columns(
-        self, row: list[str], unnamed: list[str], *, optional: set[str], strict: bool
+        self,
+        row: list[str],
+        samples: list[list[str]],
+        unnamed: list[str],
+        *,
+        optional: set[str],
+        strict: bool,
     ) -> ColumnMapping:
         """Map a header row. Raises `UnreadableFile` if columns are missing, repeated, or (if `strict`)
         unknown.
@@ -172,11 +213,10 @@ class HeadingMatcher:
         exported = exported_columns.EXPORT_ONLY_COLUMNS if exported_columns.is_export(row) else frozenset()
         unknown, repeated = [], []
         api_columns = {cell.strip() for cell in row} & set(API_COLUMNS)
-        for index, cell in enumerate(row):
+        for index, (cell, name) in enumerate(zip(row, self.fields(row, samples), strict=True)):
             heading = cell.strip()
             if heading in exported:
                 continue
-            name = self.field(heading)
             # With both `email` and `E-Mail`, only `email` counts.
             if name is None or (name in api_columns and heading != name):
                 unknown.append(heading)
@@ -184,9 +224,7 @@ class HeadingMatcher:
                 repeated.append(heading)
             else:
                 mapping.fields[name], mapping.headings[name] = index, heading
-        present = (
-            optional | set(mapping.fields) | ({"name"} if {"first", "last"} & set(mapping.fields) else set())
-        )
+        present = optional | present_fields(mapping.fields)
         faults = [ReaderFault(f"/{name}", "no_column") for name in REQUIRED_COLUMNS if name not in present]
         if strict:
             faults += [ReaderFault(f"/{heading}", "unknown_column") for heading in unknown]
@@ -195,6 +233,15 @@ class HeadingMatcher:
             raise UnreadableFile(*faults)
         mapping.ignored = [heading for heading in unknown if heading] + mapping.ignored
         return mapping
+
+
+def present_fields(fields: Iterable[str | None]) -> set[str | None]:
+    """The fields, with `name` and `email` if others stand in for them."""
+    return {"name" if name in NAME_FIELDS else "email" if name in EMAIL_FIELDS else name for name in fields}
+
+
+def filled_cells(rows: Iterable[list[str]], index: int) -> list[str]:
+    return [row[index].strip() for row in rows if index < len(row) and row[index].strip()]
 
 
 def add_export_columns(columns: ColumnMapping, heading: list[str]) -> None:
@@ -219,29 +266,22 @@ def explicit_mapping(heading: list[str], fields: Mapping[str, str]) -> ColumnMap
     return mapping
 
 
-def guess_fields(
-    headings: HeadingMatcher,
-    heading: list[str],
-    rows: list[list[str]],
-    categories: Mapping[str, Iterable[str]],
-) -> list[str | None]:
+def guess_fields(headings: HeadingMatcher, heading: list[str], rows: list[list[str]]) -> list[str | None]:
     """Guess the field of each column by its heading or, for e-mail address, ticket and name, by the majority
     of its cells."""
     fields: list[str | None] = []
-    for text in heading:
-        name = headings.field(text)
+    for name in headings.fields(heading, rows):
         fields.append(None if name in fields else name)
-    tickets = {normalize_heading(text) for key, texts in categories.items() for text in (key, *texts)}
     tests: tuple[tuple[str, Callable[[str], bool]], ...] = (
         ("email", lambda cell: "@" in cell),
-        ("categories", lambda cell: normalize_heading(cell) in tickets),
+        ("categories", headings.is_ticket),
         ("name", lambda cell: all(char.isalpha() or char in " .'’-" for char in cell)),
     )
     for name, fits in tests:
-        if name in fields or (name == "name" and {"first", "last"} & set(fields)):
+        if name in present_fields(fields):
             continue
         for index, assigned in enumerate(fields):
-            cells = [row[index].strip() for row in rows if index < len(row) and row[index].strip()]
+            cells = filled_cells(rows, index)
             is_varied = name != "name" or len(set(cells)) > len(cells) * _MAJORITY_SHARE
             if assigned is None and is_varied and sum(map(fits, cells)) > len(cells) * _MAJORITY_SHARE:
                 fields[index] = name

@@ -7,7 +7,8 @@ output are the messages of `reader_protocol.py`.
 
 from __future__ import annotations
 
-from itertools import chain, groupby
+from collections.abc import Iterator
+from itertools import groupby
 from typing import BinaryIO, Final
 
 import msgspec
@@ -25,6 +26,7 @@ from veltrix.spreadsheets.column_mapping import (
 )
 from veltrix.spreadsheets.csv_reader import decode, read_delimited
 from veltrix.spreadsheets.date_parsing import DayMonth, is_ambiguous
+from veltrix.spreadsheets.layouts import recognize_layout
 from veltrix.spreadsheets.reader_protocol import (
     FileOverview,
     FileReport,
@@ -36,6 +38,7 @@ from veltrix.spreadsheets.reader_protocol import (
     UnreadableFile,
 )
 from veltrix.spreadsheets.registration_rows import ENDED_STATUSES, RowConverter
+from veltrix.spreadsheets.ticket_names import TicketNames, ticket_name
 from veltrix.spreadsheets.workbook_reader import is_workbook, read_workbook
 
 _encoder = msgspec.json.Encoder()
@@ -61,7 +64,7 @@ def inspect_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None
     options = msgspec.json.decode(source.readline(), type=ReadOptions)
     overview = FileOverview(FileReport())
     try:
-        headings = HeadingMatcher(options.questions)
+        headings = HeadingMatcher(options)
         rows, skipped_lines = _read_rows(source.read(), options, headings, overview.file)
         header_index = _find_header_row(rows, headings)
         overview.file.header_row = skipped_lines + header_index + 1
@@ -71,7 +74,9 @@ def inspect_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None
             raise UnreadableFile(ReaderFault("", "too_many", {"most": options.rows_max}))
         width = min(max(map(len, [rows[header_index], *filled])), limits.SPREADSHEET_COLUMNS_MAX)
         heading = [*rows[header_index], *[""] * width][:width]
-        fields = guess_fields(headings, heading, filled[:_SAMPLE_ROWS], options.categories)
+        fields = guess_fields(headings, heading, filled[:_SAMPLE_ROWS])
+        overview.file.product = recognize_layout(heading).name
+        tickets = TicketNames(options, one_per_cell=bool(overview.file.product))
         for index, (text, field) in enumerate(zip(heading, fields, strict=True)):
             cells = [row[index].strip() for row in filled[:_SAMPLE_ROWS] if index < len(row)]
             samples = [cell[:_SAMPLE_CHARS] for cell in cells if cell][:_SAMPLES]
@@ -79,16 +84,34 @@ def inspect_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None
                 ambiguous_dates = is_ambiguous(
                     (row[index] for row in filled if index < len(row)), _default_date_order(overview.file)
                 )
-                overview.columns.append(
-                    SeenColumn(column_letters(index), text.strip(), samples, field, ambiguous_dates)
-                )
+                column = SeenColumn(column_letters(index), text.strip(), samples, field, ambiguous_dates)
+                if field in (None, "categories"):
+                    column.unknown_tickets = _unknown_tickets(tickets, filled, fields, index)
+                overview.columns.append(column)
     except UnreadableFile as error:
         overview.faults = error.faults
     output.write(_encoder.encode(overview))
 
 
+def _unknown_tickets(
+    tickets: TicketNames, rows: list[list[str]], fields: list[str | None], index: int
+) -> list[str]:
+    """The names in a column that are no category. None of them if it has too many to be about tickets."""
+    columns = {"categories": index} | (
+        {"variation": fields.index("variation")} if "variation" in fields else {}
+    )
+    by_name: dict[str, dict[str, str]] = {}
+    for row in rows:
+        cells = {name: row[column].strip() for name, column in columns.items() if column < len(row)}
+        name = ticket_name(cells)
+        by_name[name] = cells
+        if len(by_name) > limits.IMPORT_TICKET_NAMES_MAX or len(name) > limits.IMPORT_TICKET_NAME_MAX_CHARS:
+            return []
+    return [name for name, cells in by_name.items() if tickets.parse(cells)[1]]
+
+
 def _convert_file(raw: bytes, options: ReadOptions, file: FileReport, output: BinaryIO) -> None:
-    headings = HeadingMatcher(options.questions)
+    headings = HeadingMatcher(options)
     rows, skipped_lines = _read_rows(raw, options, headings, file)
     header_index = _find_header_row(rows, headings)
     heading = _trimmed(rows[header_index])
@@ -97,13 +120,14 @@ def _convert_file(raw: bytes, options: ReadOptions, file: FileReport, output: Bi
     strict = options.unknown_columns == "refuse" or (is_api_format and options.unknown_columns != "ignore")
     optional = {"categories"} if len(options.categories) == 1 else set()
     unnamed = [] if file.format == "csv" else _unnamed_columns(rows[header_index + 1 :], heading)
+    samples, layout = rows[header_index + 1 :][:_SAMPLE_ROWS], recognize_layout(heading)
     if options.columns:
         columns = explicit_mapping(heading, options.columns)
     else:
-        columns = headings.map_columns(heading, unnamed, optional=optional, strict=strict)
+        columns = headings.map_columns(heading, samples, unnamed, optional=optional, strict=strict)
     file.header_row = skipped_lines + header_index + 1
     file.columns = {heading: name for name, heading in columns.headings.items()}
-    file.ignored_columns = columns.ignored
+    file.ignored_columns, file.product = columns.ignored, layout.name
     add_export_columns(columns, heading)
     output.write(_encoder.encode(ResultHeader(file)) + b"\n")
     filled = [
@@ -112,21 +136,10 @@ def _convert_file(raw: bytes, options: ReadOptions, file: FileReport, output: Bi
     if len(filled) > options.rows_max:
         raise UnreadableFile(ReaderFault("", "too_many", {"most": options.rows_max}))
     converter = RowConverter(
-        columns, options, [row for _, row in filled], _default_date_order(file), own=is_api_format
+        columns, options, [row for _, row in filled], _default_date_order(file), layout, own=is_api_format
     )
-    registration_column = columns.fields.get("registration")
-
-    def group_key(numbered: tuple[int, list[str]]) -> object:
-        return (
-            numbered[0]
-            if registration_column is None
-            else numbered[1][registration_column : registration_column + 1]
-        )
-
-    for _, group in groupby(filled, group_key):
-        result = _convert_registration(list(group), file, columns, converter)
-        if result is not None:
-            output.write(_encoder.encode(result) + b"\n")
+    results = sorted(_convert_rows(filled, file, columns, converter), key=lambda result: result.row)
+    output.writelines(_encoder.encode(result) + b"\n" for result in results)
 
 
 def _default_date_order(file: FileReport) -> DayMonth | None:
@@ -178,29 +191,41 @@ def _unnamed_columns(rows: list[list[str]], heading: list[str]) -> list[str]:
     return [column_letters(index) for index in sorted(used)][: limits.SPREADSHEET_COLUMNS_MAX]
 
 
-def _convert_registration(
+def _convert_rows(
     rows: list[tuple[int, list[str]]], file: FileReport, columns: ColumnMapping, converter: RowConverter
-) -> ParsedRow | None:
-    """Convert one row, or the seat rows of one registration. None for an erased person."""
-    number, row = rows[0]
-    result = ParsedRow(number, file.header_row + number)
-    if file.format == "csv" and any(map(str.strip, chain(row[columns.width :]))):
-        result.faults = [ReaderFault("", "long_row")]
-        return result
+) -> Iterator[ParsedRow]:
+    """One result for each registration, and for each row that is too long. Erased people have none."""
 
-    def cell(name: str) -> str:
+    def cell(row: list[str], name: str) -> str:
         index = columns.fields.get(name, len(row))
         return row[index].strip() if index < len(row) else ""
 
-    by_seat = "registration" in columns.fields
-    result.registration = cell("registration" if by_seat else "id")
-    result.ended = cell("registration_status" if by_seat else "status") in ENDED_STATUSES
-    if result.registration and cell("erased").casefold() == "true":
-        return None
-    body = (
-        converter.convert_seat_rows([row for _, row in rows], result)
-        if by_seat
-        else converter.convert_row(row, result)
-    )
-    result.body = msgspec.Raw(_encoder.encode(body))
-    return result
+    by_seat, usable = "registration" in columns.fields, dict[int, list[str]]()
+    id_field, status_field = ("registration", "registration_status") if by_seat else ("id", "status")
+
+    def new_result(number: int) -> ParsedRow:
+        result = ParsedRow(number, file.header_row + number, registration=cell(usable[number], id_field))
+        result.ended = id_field in columns.fields and cell(usable[number], status_field) in ENDED_STATUSES
+        return result
+
+    for number, row in rows:
+        if file.format == "csv" and any(map(str.strip, row[columns.width :])):
+            yield ParsedRow(number, file.header_row + number, faults=[ReaderFault("", "long_row")])
+        else:
+            usable[number] = row
+
+    def is_erased(result: ParsedRow) -> bool:
+        return bool(result.registration) and cell(usable[result.row], "erased").casefold() == "true"
+
+    if by_seat:
+        for _, group in groupby(usable, lambda number: cell(usable[number], id_field)):
+            numbers = list(group)
+            if not is_erased(result := new_result(numbers[0])):
+                body = converter.convert_seat_rows([usable[number] for number in numbers], result)
+                result.body, result.arrangement = msgspec.Raw(_encoder.encode(body)), converter.arrangement
+                yield result
+        return
+    for order in converter.group_orders(usable.items()):
+        if not is_erased(result := new_result(order[0].number)):
+            result.body = msgspec.Raw(_encoder.encode(converter.convert_order(order, result)))
+            yield result

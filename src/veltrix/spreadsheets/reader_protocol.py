@@ -3,9 +3,16 @@ value per line."""
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, Final
 
 import msgspec
+
+from veltrix.domain.registration import Arrangement
+
+ORDER_KEY: Final = "order_elsewhere"
+AMOUNT_KEY: Final = "paid_elsewhere"
+"""The keys in a registration's metadata for the number of its order in another product, and what was paid
+there."""
 
 
 class ReaderFault(msgspec.Struct, array_like=True):
@@ -36,6 +43,10 @@ class ReadOptions(msgspec.Struct):
 
     `addons` has the tickets that each add-on is available for; an empty list means all. `starts` is the day
     of the event. `dates` is `day_first` or `month_first`, if the organizer specified it.
+
+    `tickets` has the category that the organizer chose for a ticket name; empty to leave its rows out.
+    `arrangement` is for rows that say nothing about payment. `again`: people who cancelled are not left out.
+    `seats_max`: an order with more tickets becomes several registrations.
     """
 
     categories: dict[str, list[str]]
@@ -48,10 +59,14 @@ class ReadOptions(msgspec.Struct):
     addons: dict[str, list[str]] = {}
     starts: str = ""
     dates: str = ""
+    tickets: dict[str, str] = {}
+    arrangement: Arrangement | None = None
+    again: bool = False
+    seats_max: int = 1
 
 
 class FileReport(msgspec.Struct, omit_defaults=True):
-    """How a file was interpreted; `columns` has the field of each heading."""
+    """How a file was interpreted; `columns` has the field of each heading. `product` wrote it."""
 
     format: str = ""
     charset: str = ""
@@ -61,6 +76,7 @@ class FileReport(msgspec.Struct, omit_defaults=True):
     header_row: int = 1
     columns: dict[str, str] = {}
     ignored_columns: list[str] = []
+    product: str = ""
 
 
 class ResultHeader(msgspec.Struct):
@@ -73,7 +89,8 @@ class ResultHeader(msgspec.Struct):
 class SeenColumn(msgspec.Struct):
     """A column of a file: its letter, its heading, some of its cells, and the field that it probably is.
 
-    `ambiguous_dates`: it has dates such as 3/10/2031, and nothing says what comes first.
+    `ambiguous_dates`: it has dates such as 3/10/2031, and nothing says what comes first. `unknown_tickets`:
+    the names to map, if it is the column of tickets.
     """
 
     column: str
@@ -81,6 +98,7 @@ class SeenColumn(msgspec.Struct):
     samples: list[str]
     field: str | None = None
     ambiguous_dates: bool = False
+    unknown_tickets: list[str] = []
 
 
 class FileOverview(msgspec.Struct):
@@ -97,7 +115,7 @@ class ParsedRow(msgspec.Struct):
 
     `row` counts from the heading, `sheet_row` from the top of the sheet. `unknown_categories`: texts that
     match no ticket category. In a re-imported export, `registration` is the row's registration id, and
-    `ended` whether it was cancelled, expired or refused.
+    `ended` whether it was cancelled, expired or refused. `left_out`: why the row is not to be registered.
     """
 
     row: int
@@ -107,6 +125,9 @@ class ParsedRow(msgspec.Struct):
     unknown_categories: list[str] = []
     registration: str = ""
     ended: bool = False
+    left_out: ReaderFault | None = None
+    warnings: list[ReaderFault] = []
+    arrangement: Arrangement | None = None
 
 
 class UnreadableFile(Exception):

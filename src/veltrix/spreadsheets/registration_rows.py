@@ -5,21 +5,22 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
+from veltrix.domain.registration import Arrangement
 from veltrix.spreadsheets.answer_cells import (
     AmbiguousCell,
     AnswerColumn,
-    comparison_key,
     extract_email,
-    keys_by_text,
     unescape_cell,
 )
 from veltrix.spreadsheets.column_mapping import ColumnMapping, normalize_heading
 from veltrix.spreadsheets.date_parsing import DayMonth
-from veltrix.spreadsheets.reader_protocol import ParsedRow, ReaderFault, ReadOptions
+from veltrix.spreadsheets.layouts import Layout, Meaning
+from veltrix.spreadsheets.reader_protocol import AMOUNT_KEY, ORDER_KEY, ParsedRow, ReaderFault, ReadOptions
+from veltrix.spreadsheets.standing import SHOWN_CHARS, Standing, StandingReader
+from veltrix.spreadsheets.ticket_names import TicketNames, ticket_name
 
-_LIST_SEPARATOR: Final = re.compile(r"[;,|\n]")
 _LAST_FIRST: Final = re.compile(r"[^,\d]{2,40}, *[^,\d]{1,40}")
 _TITLES: Final = re.compile(
     r"\b(?:jr|sr|phd|md|esq|ii|iii|iv|gmbh|ag|inc|ltd|llc|née?|geb|dr|prof|mba|ma|msc|bsc)\b\.?",
@@ -30,8 +31,21 @@ _LAST_FIRST_HEADING: Final = re.compile(
     r"(?:name|(?:nach|familien|zu)name|last(?:name)?|surname|familyname)(?:und|and)?"
     r"(?:vorname|rufname|first(?:name)?|givennames?|forename)"
 )
-_SHOWN_CHARS: Final = 80
+_NOTE_CHARS: Final = 200
 ENDED_STATUSES: Final = frozenset({"cancelled", "expired", "refused"})
+
+
+class ListRow(NamedTuple):
+    """A row of a list that is not Veltrix's own export. `number` counts from the heading."""
+
+    number: int
+    cells: dict[str, str]
+    standing: Standing
+
+
+class _Person(NamedTuple):
+    name: str
+    email: str
 
 
 class RowConverter:
@@ -44,6 +58,7 @@ class RowConverter:
         options: ReadOptions,
         rows: Sequence[list[str]],
         usual: DayMonth | None,
+        layout: Layout,
         *,
         own: bool,
     ) -> None:
@@ -64,23 +79,70 @@ class RowConverter:
             for name, index in columns.fields.items()
             if name.startswith("answers.")
         }
-        self._categories = keys_by_text(options.categories)
-        tickets = [key for key in options.categories if key not in options.addons]
-        self._default_category = options.category or (tickets[0] if len(tickets) == 1 else None)
-        exported = not columns.fields.keys().isdisjoint(("id", "registration"))
-        self._swap_names = not own and not exported and self._last_names_first(rows)
+        self._tickets = TicketNames(options, one_per_cell=bool(layout.name))
+        self.arrangement = options.arrangement
+        self._seats_max = options.seats_max
+        self._exported = not columns.fields.keys().isdisjoint(("id", "registration"))
+        statuses = () if self._exported else (self._cells(row).get("status", "") for row in rows)
+        self._standings = StandingReader(layout, options, columns.headings, statuses)
+        self._swap_names = not own and not self._exported and self._last_names_first(rows)
 
-    def convert_row(self, row: list[str], result: ParsedRow) -> dict[str, Any]:
-        """The request body for a row that is one registration. Errors and unknown categories are added to
-        `result`."""
-        cells = self._cells(row)
-        categories, unknown = self._parse_categories(cells.get("categories", ""))
-        result.unknown_categories += unknown
-        answers, seat_answers = self._parse_answers(cells, result)
+    def group_orders(self, rows: Iterable[tuple[int, list[str]]]) -> list[list[ListRow]]:
+        """The rows of each registration: those of one order that attend and are paid alike, as far as a
+        registration has room for them."""
+        groups: list[list[ListRow]] = []
+        orders: dict[object, tuple[list[ListRow], int]] = {}
+        for number, row in rows:
+            cells = self._cells(row)
+            standing = self._standings.read(cells | {"status": ""} if self._exported else cells)
+            if self._tickets.is_left_out(cells):
+                given = {"given": ticket_name(cells)[:SHOWN_CHARS]}
+                standing.left_out = ReaderFault("/categories", "ticket_left_out", given)
+            list_row = ListRow(number, cells, standing)
+            if not cells.get("order") or standing.left_out:
+                groups.append([list_row])
+                continue
+            key = (cells["order"], cells.get("buyer_email", "").casefold())
+            categories, _ = self._tickets.parse(cells)
+            tickets = standing.tickets * sum(category not in self._addons for category in categories)
+            group, taken = orders.get(key, ([], 0))
+            if not group or (
+                tickets and (taken + tickets > self._seats_max or _owes(group[0]) != _owes(list_row))
+            ):
+                group, taken = [], 0
+                groups.append(group)
+            group.append(list_row)
+            orders[key] = group, taken + tickets
+        return groups
+
+    def convert_order(self, rows: Sequence[ListRow], result: ParsedRow) -> dict[str, Any]:
+        """The request body for one of `group_orders`. All else that the rows say is added to `result`."""
+        attendees = [self._person(row.cells, "") for row in rows]
+        contact = _contact(self._person(rows[0].cells, "buyer_"), attendees)
+        if rows[0].standing.left_out and attendees[0].name:
+            contact = _Person(attendees[0].name, attendees[0].email or contact.email)
         seats: list[dict[str, Any]] = []
-        for key in categories:
-            self._add_seat(seats, key, seat_answers)
-        return self._build_body(cells, seats, answers)
+        answers: dict[str, Any] = {}
+        for (_, cells, standing), person in zip(rows, attendees, strict=True):
+            categories, unknown = self._tickets.parse(cells)
+            result.unknown_categories += unknown
+            result.faults += standing.faults
+            result.warnings += [warning for warning in standing.warnings if warning not in result.warnings]
+            row_answers, seat_answers = self._parse_answers(cells, result)
+            answers = row_answers | answers
+            for index, key in enumerate(categories * standing.tickets):
+                attendee = _attendee(person, contact) if index < len(categories) else None
+                self._add_seat(seats, key, seat_answers, attendee)
+        amounts = [row.standing.amount for row in rows if row.standing.amount]
+        result.left_out = rows[0].standing.left_out
+        result.arrangement = Arrangement.PAID_ELSEWHERE if amounts else rows[0].standing.arrangement
+        if _owes(rows[0]):
+            result.arrangement, amounts = rows[0].standing.arrangement, []
+        notes = {ORDER_KEY: rows[0].cells.get("order", ""), AMOUNT_KEY: " + ".join(amounts)}
+        cells = {f"metadata.{key}": text[:_NOTE_CHARS] for key, text in notes.items()}
+        for row in reversed(rows):
+            cells |= {name: text for name, text in row.cells.items() if text}
+        return self._build_body(cells, contact, seats, answers)
 
     def convert_seat_rows(self, rows: Sequence[list[str]], result: ParsedRow) -> dict[str, Any]:
         """The request body for the rows of one registration in an export by seat."""
@@ -97,7 +159,7 @@ class RowConverter:
                 and cells.get("registration_status") not in ENDED_STATUSES
             ):
                 continue
-            categories, unknown = self._parse_categories(cells.get("categories", ""))
+            categories, unknown = self._tickets.parse(cells)
             result.unknown_categories += unknown
             for key in categories:
                 name, email = cells.get("name", ""), cells.get("email", "")
@@ -107,8 +169,7 @@ class RowConverter:
                 )
                 has_attendee = is_guest or name != first_cells.get("contact_name", "")
                 self._add_seat(seats, key, seat_answers, attendee if has_attendee else None)
-        contact = {"name": first_cells.get("contact_name", ""), "email": first_cells.get("contact_email", "")}
-        return self._build_body(first_cells | contact, seats, answers)
+        return self._build_body(first_cells, self._person(first_cells, "contact_"), seats, answers)
 
     def _last_names_first(self, rows: Sequence[list[str]]) -> bool:
         """Whether names are written "Last, First", judged by the heading or by the rows with an e-mail
@@ -121,14 +182,22 @@ class RowConverter:
     def _cells(self, row: list[str]) -> dict[str, str]:
         return {name: row[index].strip() for name, index in self._columns.fields.items() if index < len(row)}
 
-    def _build_body(
-        self, cells: Mapping[str, str], seats: list[dict[str, Any]], answers: dict[str, Any]
-    ) -> dict[str, Any]:
-        name = _full_name(cells)
+    def _person(self, cells: Mapping[str, str], prefix: str) -> _Person:
+        """The person in the fields with this prefix; what the row lacks is empty."""
+        texts = (unescape_cell(cells.get(prefix + key, "")) for key in ("name", "first", "last", "email"))
+        name, first, last, email = (
+            "" if self._standings.meaning(text) is Meaning.BLANK else text for text in texts
+        )
+        name = _full_name(name, first, last)
         if self._swap_names:
             last, comma, first = name.partition(",")
             name = f"{first.strip()} {last.strip()}" if comma and _is_last_first(name) else name
-        contact = {"name": name, "email": extract_email(unescape_cell(cells.get("email", "")))}
+        return _Person(name, extract_email(email))
+
+    def _build_body(
+        self, cells: Mapping[str, str], person: _Person, seats: list[dict[str, Any]], answers: dict[str, Any]
+    ) -> dict[str, Any]:
+        contact = person._asdict()
         metadata = {key.partition(".")[2]: unescape_cell(text) for key, text in cells.items()
                     if text and key.startswith("metadata.")}  # fmt: skip
         body: dict[str, Any] = {"contact": contact, "seats": seats, "answers": answers, "metadata": metadata}
@@ -152,7 +221,7 @@ class RowConverter:
                     (seat_answers if key in self._seat_questions else answers)[key] = column.read(text)
                 except AmbiguousCell as error:
                     pointer = f"/{name.replace('.', '/', 1)}"
-                    result.faults.append(ReaderFault(pointer, error.code, {"given": text[:_SHOWN_CHARS]}))
+                    result.faults.append(ReaderFault(pointer, error.code, {"given": text[:SHOWN_CHARS]}))
         return answers, seat_answers
 
     def _add_seat(
@@ -176,25 +245,6 @@ class RowConverter:
         if attendee is not None:
             seats[-1]["attendee"] = attendee
 
-    def _parse_categories(self, text: str) -> tuple[list[str], list[str]]:
-        """The categories in a cell, one for each seat, by key or title; and the texts that match none."""
-        if not text and self._default_category is not None:
-            return [self._default_category], []
-        keys: list[str] = []
-        unknown: list[str] = []
-        whole_match = self._categories.get(comparison_key(text))
-        if whole_match is not None:
-            return [whole_match], []
-        for part in filter(None, map(str.strip, _LIST_SEPARATOR.split(text))):
-            part_match = self._categories.get(comparison_key(part))
-            words = [part] if part_match is not None else part.split()
-            matches = [self._categories.get(comparison_key(word)) for word in words]
-            if None in matches and len(words) > 1 and not any(matches):
-                words, matches = [part], [None]  # one unknown title, not several keys
-            keys += [key or word for key, word in zip(matches, words, strict=True)]
-            unknown += [word for key, word in zip(matches, words, strict=True) if key is None]
-        return keys, unknown
-
 
 def last_names_first(names: Iterable[str]) -> bool:
     """Whether a column clearly has names such as `Müller, Hans`."""
@@ -206,9 +256,30 @@ def _is_last_first(name: str) -> bool:
     return _LAST_FIRST.fullmatch(name) is not None and not _TITLES.search(name.partition(",")[2])
 
 
-def _full_name(cells: Mapping[str, str]) -> str:
+def _owes(row: ListRow) -> bool:
+    return row.standing.arrangement in (None, Arrangement.PAY_LATER)
+
+
+def _contact(buyer: _Person, attendees: Sequence[_Person]) -> _Person:
+    """The buyer. What the list lacks of them is that of the attendee who is most likely the buyer."""
+    email = buyer.email or next((person.email for person in attendees if person.email), "")
+    if buyer.name and (buyer.email or not any(person.name and person.email for person in attendees)):
+        return _Person(buyer.name, email)
+    likely = sorted(
+        attendees, key=lambda person: (person.email.casefold() != email.casefold(), bool(person.email))
+    )
+    return _Person(next((person.name for person in likely if person.name), ""), email)
+
+
+def _attendee(person: _Person, contact: _Person) -> dict[str, str] | None:
+    """A seat's attendee, unless that is the contact."""
+    if person.email and person.email.casefold() != contact.email.casefold():
+        return {"name": person.name or contact.name, "email": person.email}
+    return {"name": person.name} if person.name.casefold() not in ("", contact.name.casefold()) else None
+
+
+def _full_name(name: str, first: str, last: str) -> str:
     """The full name. If there is a first name too, a `Name` column may have the last name."""
-    name, first, last = (unescape_cell(cells.get(key, "")) for key in ("name", "first", "last"))
     if name and (last or not first or first.casefold() in name.casefold().split()):
         return name
     return " ".join(filter(None, (first, name or last)))

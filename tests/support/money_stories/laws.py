@@ -18,6 +18,7 @@ from tests.support.money_stories.player import (
     ORDER_LINK,
     PASS_PRICE,
     PASS_VISITS,
+    PRICES,
     REFUND_HOURS,
     REFUND_PERCENT,
     Player,
@@ -326,6 +327,24 @@ def _may_be_forfeited(player: Player, visits: list[Registration]) -> int:
     return sum(player.occurrence_start(visit.event) < deadline for visit in cancelled)
 
 
+def paid_elsewhere_is_not_ours(player: Player) -> Violations:
+    """It is not charged again, wherever the ticket goes. The other laws see to it that it is neither counted
+    nor refunded, because the world has no such money."""
+    for purchase in (purchase for purchase in player.world.purchases if purchase.paid_elsewhere):
+        covered = min(PRICES[key] for key in purchase.paid_elsewhere)
+        registrations = player.snapshot.of(purchase)
+        if not any("arrangement" in seat for entry in registrations for seat in entry.data["seats"]):
+            yield Violation(Law.ACCOUNTS, "nothing is paid elsewhere", str(purchase))
+        for registration in registrations:
+            seats = [seat for seat in registration.data["seats"] if "arrangement" in seat]
+            if seats and registration.data["status"] in ("held", "expired"):
+                yield Violation(Law.ACCOUNTS, "what was paid elsewhere is held", str(purchase))
+            if any(
+                seat["price"]["amount_minor"] > max(0, PRICES[seat["category"]] - covered) for seat in seats
+            ):
+                yield Violation(Law.ACCOUNTS, "what was paid elsewhere is charged", str(purchase))
+
+
 STANDING_LAWS = (
     no_errors,
     payers_get_their_own_money,
@@ -336,6 +355,7 @@ STANDING_LAWS = (
     rows_never_change,
     nobody_sees_others,
     visits_are_conserved,
+    paid_elsewhere_is_not_ours,
 )
 
 

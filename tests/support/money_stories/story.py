@@ -61,6 +61,8 @@ PROVIDER_WEIGHTS: dict[Action, float] = {
 }
 PROVIDER_EVERY = 5
 """One story in so many is about refunds, and also draws the steps at the provider."""
+MOVE_IN_EVERY = 27
+"""One story in so many begins with an import instead of an order."""
 THEMES = {
     "holders": ("transfer", "rebook", "buy_parking", "cancel_parking", "ask_for_invoice"),
     "refunds": ("pay_online", "cancel", "fail_refund", "handle_failed_refund", "rebook", "decide"),
@@ -73,7 +75,9 @@ THEMES = {
 THEME_FACTOR = 4
 LAST_STEP = money_steps.pay_after_transfer
 """Ends every story in which it is possible."""
-ACTIONS = {action.__name__: action for action in (*WEIGHTS, *PROVIDER_WEIGHTS, LAST_STEP)}
+ACTIONS = {
+    action.__name__: action for action in (*WEIGHTS, *PROVIDER_WEIGHTS, ticket_steps.move_in, LAST_STEP)
+}
 KINDS = ("event", "event", "series", "series", "series", "series", "course", "pass", "pass")
 DRAWS_MAX = 300
 LATE_WORK_S = 30
@@ -144,6 +148,8 @@ def _draw(random: Random, story: Story) -> Iterator[tuple[Action, Chooser]]:
         action: weight * (THEME_FACTOR if action in favourites else random.choice([0.2, 1, 1, 2]))
         for action, weight in WEIGHTS.items()
     } | (PROVIDER_WEIGHTS if at_provider else {})
+    if story.seed % MOVE_IN_EVERY == 0:
+        yield ticket_steps.move_in, Chooser(random)
     yield ticket_steps.order, Chooser(random)
     for action in random.choices(list(weights), list(weights.values()), k=DRAWS_MAX):
         if len(story.steps) < length:

@@ -1,5 +1,6 @@
 """Steps that change tickets and their holders: ordering, cancelling, transferring, rebooking and passes."""
 
+import json
 import re
 
 from tests.support.money_stories.laws import Law, Violation, money_position, position_is_unchanged
@@ -37,9 +38,7 @@ async def order(player: Player, choose: Chooser):
 
     buyer = player.world.add_person(name)
     buyer.purchase.invoice_requested = with_invoice
-    seats = [
-        {"category": key, "addons": addons} for key, *addons in (t.split("+") for t in basket.split(", "))
-    ]
+    seats = _seats_of(basket)
     dates: list[Json] = [{"event": event.id, "seats": seats} for event in events]
     if with_code:
         dates[0]["access_code"] = DISCOUNT_CODE
@@ -54,6 +53,22 @@ async def order(player: Player, choose: Chooser):
         await player.act(buyer, "/v1/bookings", body | {"dates": dates})
     else:
         await player.act(buyer, f"/v1/events/{dates[0].pop('event')}/registrations", body | dates[0])
+
+
+async def move_in(player: Player, choose: Chooser):
+    """The organizer imports somebody who has paid another product."""
+    require(player.setup.kind != "pass")
+    basket = choose(BASKETS)
+    buyer = player.world.add_person(player.world.unused_names()[0])
+    buyer.purchase.paid_elsewhere = tuple(re.findall(r"\w+", basket))
+    row = json.dumps({"contact": buyer.contact, "seats": _seats_of(basket)}).encode()
+    player.say(f"{buyer} is imported with {basket}, paid elsewhere.")
+    await player.act(None, f"/v1/events/{player.events[0].id}/imports?arrangement=paid_elsewhere", row)
+
+
+def _seats_of(basket: str) -> list[Json]:
+    tickets = (ticket.split("+") for ticket in basket.split(", "))
+    return [{"category": key, "addons": addons} for key, *addons in tickets]
 
 
 def _with_tickets(player: Player, choose: Chooser, *, of_cancelled_events: bool = False) -> Actor:

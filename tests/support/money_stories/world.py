@@ -43,13 +43,14 @@ class Purchase:
     """What one buyer ordered, and all that became of it through transfers and rebookings.
 
     `handed_back_minor` are refunds by hand, whose recipient the API does not name. `parking_payer` added and
-    paid the only parking space.
+    paid the only parking space. `paid_elsewhere` are the categories that another product was paid for.
     """
 
     people: list[Person] = field(default_factory=list)
     invoice_requested: bool = False
     handed_back_minor: int = 0
     parking_payer: Person | None = None
+    paid_elsewhere: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         return f"{self.people[0]}'s purchase"

@@ -11,7 +11,7 @@ from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_
 from veltrix.formatting.number_parsing import parse_count
 from veltrix.organizers.bulk.actions import DISCONTINUATIONS, Action
 from veltrix.organizers.bulk.job_operations import JobOut
-from veltrix.organizers.bulk.job_reports import EXPLAINED, ReportPage
+from veltrix.organizers.bulk.job_reports import EXPLAINED, ListedPerson, ReportPage
 from veltrix.ports.access import Scope
 from veltrix.registrations.selections import SELECTION
 from veltrix.web.problems import Problem
@@ -95,7 +95,8 @@ class JobPages:
         """Begin or stop the work."""
         fields, path = await visitor.form(), f"/v1/jobs/{quote(visitor.call.params['job'])}"
         if fields.get("action") == "begin":
-            await visitor.api.post(f"{path}/begin", {"mail": bool(fields.get("mail", "1"))})
+            is_import = (await visitor.api.read(JobOut, path)).kind == "import"
+            await visitor.api.post(f"{path}/begin", {"mail": bool(fields.get("mail")) or not is_import})
         elif fields.get("action") == "stop":
             await visitor.api.ask("DELETE", path)
         else:
@@ -127,10 +128,27 @@ class JobPages:
         elif job.status == "preview" or (others and job.begun and job.status in _ENDED):
             wanted = ",".join([*others, EXPLAINED])
             shown = await visitor.api.read(ReportPage, f"{path}/report", result=wanted, limit=_ROWS_SHOWN)
+        rows, has_more = shown.items, shown.next_cursor is not None
+        if job.status == "preview" and job.kind == "import":  # first what needs a look, then the others
+            people = await visitor.api.read(
+                ReportPage, f"{path}/report", result="accepted", limit=_ROWS_SHOWN
+            )
+            rows = rows + [row for row in people.items if not row.explanation]
+            has_more = has_more or people.next_cursor is not None
+        holds = job.kind == "import" and any(
+            row.result == "accepted" and row.person and _is_held(row.person, event) for row in rows
+        )
         return visitor.page(
-            "job.html", event=event, job=job, rows=shown.items, more=shown.next_cursor is not None,
+            "job.html", event=event, job=job, rows=rows, more=has_more, holds=holds,
             ended=job.status in _ENDED, titles=titles_of(visitor, event),
         )  # fmt: skip
+
+
+def _is_held(person: ListedPerson, event: dict[str, Any]) -> bool:
+    """Whether an imported row has a price and falls under the event's payment terms."""
+    priced = {category["key"] for category in event["categories"] if category["price"]["amount_minor"]}
+    keys = (key for ticket in person.tickets for key in (ticket.category, *ticket.addons))
+    return person.arrangement is None and not priced.isdisjoint(keys)
 
 
 def _selection(visitor: Visitor) -> dict[str, str]:

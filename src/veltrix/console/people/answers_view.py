@@ -28,10 +28,16 @@ def by_ticket(seats: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
 def answers_of(visitor: Visitor, event: dict[str, Any], view: dict[str, Any]) -> dict[int, Answered]:
     """The answers of a registration (0), and those of its tickets by their numbers."""
     given = {each["key"]: each for each in view["consents"]}
-    found = {0: [*_texts(visitor, event, view["answers"], given, 0), *view["metadata"].items()]}
+    found = {0: [*_texts(visitor, event, view["answers"], given, 0), *_metadata(visitor, view)]}
     for place, seat in enumerate(view["registration"]["seats"], 1):
         found[seat["number"]] = _texts(visitor, event, seat.get("answers") or {}, given, place)
     return found
+
+
+def _metadata(visitor: Visitor, view: dict[str, Any]) -> list[tuple[str, str]]:
+    """The metadata, with names for what an import has noted."""
+    names = visitor.text["columns"]["noted"]
+    return [(names.get(key, key), value) for key, value in view["metadata"].items()]
 
 
 def _texts(

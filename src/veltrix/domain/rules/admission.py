@@ -147,6 +147,8 @@ def _is_on_sale(context: Context, category: Category) -> bool:
 
 def price_refusal(context: Context, body: Register) -> Decided | None:
     """Why a price that the buyer chose is not accepted. The minimum does not apply to organizers."""
+    if body.arrangement is not UNSET and context.by_registrant:
+        return refused(Refusal.PRICE_REFUSED, "only the organizer makes an arrangement")
     if body.prices is UNSET:
         return None
     for key, price_minor in zip(body.categories, body.prices, strict=False):

@@ -75,7 +75,8 @@ def _moved_seat(
     source, target = spec.category(seat.category), spec.category(key)
     assert source is not None, "a published event keeps its categories"
     assert target is not None, "an unknown category is refused"
-    moved = replace(seat, category=key, price_minor=price_with(code, target), currency=target.currency)
+    price_minor = max(0, price_with(code, target) - seat.covered_minor)
+    moved = replace(seat, category=key, price_minor=price_minor, currency=target.currency)
     if seat.addon is not UNSET:
         moved.code = code.hash if code is not None and code.opens((key,)) else UNSET
     if not seat.has_place or registration.status not in SEATED:

@@ -120,8 +120,14 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> Decided:
         return refused(Refusal.UNKNOWN_SEAT, "the handover is not for these seats")
     event, after = context.event.event, next_version(context, registration)
     prices_minor = dict(zip(body.seats, handover.prices_minor, strict=True))
+    arranged = dict(zip(body.seats, body.arranged or (), strict=False))
     after.seats = tuple(
-        replace(seat, price_minor=prices_minor.get(seat.number, seat.price_minor)) for seat in after.seats
+        replace(
+            seat,
+            price_minor=prices_minor.get(seat.number, seat.price_minor),
+            arranged=arranged.get(seat.number) or seat.arranged,
+        )
+        for seat in after.seats
     )
     books = bookkeeper_of(after)
     books.take_over(handover, body.seats)

@@ -20,7 +20,15 @@ from veltrix.domain.money.pricing import (
 )
 from veltrix.domain.money.refunds import promised_now
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import Payment, PaymentMethod, Registration, RegistrationStatus, Seat
+from veltrix.domain.registration import (
+    Arranged,
+    Arrangement,
+    Payment,
+    PaymentMethod,
+    Registration,
+    RegistrationStatus,
+    Seat,
+)
 from veltrix.domain.rules.addons import combination_refusal, ordered_addons
 from veltrix.domain.rules.admission import (
     bank_transfers_ended,
@@ -168,6 +176,11 @@ def _with_seats(context: Context, body: Register, status: RegistrationStatus) ->
         code = find_code(spec, body.access_code)
         if code is not None:
             _apply_code(context, code, registration)
+    if body.arrangement is not UNSET:
+        for seat in registration.seats:
+            covered_minor = 0 if body.arrangement is Arrangement.PAY_LATER else seat.price_minor
+            seat.arranged = Arranged(body.arrangement, covered_minor)
+            seat.price_minor -= covered_minor
     return registration
 
 

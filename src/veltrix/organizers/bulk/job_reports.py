@@ -3,7 +3,8 @@ they run, and GET /v1/jobs/{job}/report serves them as JSON, CSV or a workbook."
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Iterable
+from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Mapping
+from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
@@ -11,6 +12,8 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.domain.registration import Arrangement
+from veltrix.jobs.files import StoredFile, TemporaryFiles
 from veltrix.jobs.runner import Job, JobContext, JobRunner
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
@@ -33,12 +36,32 @@ EXPLAINED: Final = "explained"
 
 class ItemResult(msgspec.Struct, array_like=True):
     """The result for a registration or an imported row. It stores no names, so that erasure does not have to
-    change it."""
+    change it. Those of a preview are in the file with the index `people_file`, which erasure deletes."""
 
     result: str
     registration: str = ""
     row: int = 0
     explanation: str = ""
+    people_file: int | None = None
+
+
+class ListedTicket(msgspec.Struct, omit_defaults=True):
+    """A ticket of an imported row, with the name and address of its attendee if that is not the contact."""
+
+    category: str
+    addons: list[str] = []
+    name: str = ""
+    email: str = ""
+
+
+class ListedPerson(msgspec.Struct, omit_defaults=True):
+    """An imported row as it would be registered. `amount` was paid elsewhere, as the list writes it."""
+
+    name: str
+    email: str
+    tickets: list[ListedTicket]
+    arrangement: Arrangement | None = None
+    amount: str = ""
 
 
 class ReportProgress(msgspec.Struct, omit_defaults=True):
@@ -48,10 +71,12 @@ class ReportProgress(msgspec.Struct, omit_defaults=True):
     report_rows: list[ItemResult] | UnsetType = msgspec.field(default=UNSET, name="report")
     report_parts: int | UnsetType = UNSET
     report_name: str = ""
+    people_files: list[StoredFile] = []
 
 
 class ReportRow(msgspec.Struct):
-    """What became of a person or a row. `row` counts from the top of the spreadsheet."""
+    """What became of a person or a row. `row` counts from the top of the spreadsheet. In the preview of an
+    import, `person` is what the row says, until the list is deleted."""
 
     result: str
     registration: str | UnsetType = UNSET
@@ -59,11 +84,12 @@ class ReportRow(msgspec.Struct):
     name: str | UnsetType | None = UNSET
     email: str | UnsetType | None = UNSET
     explanation: str | UnsetType = UNSET
+    person: ListedPerson | UnsetType = UNSET
 
 
+_HEADINGS: Final = ("result", "registration", "row", "name", "email", "explanation")
 _COLUMNS: Final = [
-    Column(name, ColumnType.NUMBER if name == "row" else ColumnType.TEXT)
-    for name in ReportRow.__struct_fields__
+    Column(name, ColumnType.NUMBER if name == "row" else ColumnType.TEXT) for name in _HEADINGS
 ]
 
 
@@ -84,7 +110,10 @@ class JobReports:
     """Stores and serves reports. The latest rows are in the job's record; full parts move to separate
     documents."""
 
-    def __init__(self, ports: Ports, signer: Signer, jobs: JobRunner, isolation: Isolation) -> None:
+    def __init__(
+        self, ports: Ports, signer: Signer, jobs: JobRunner, files: TemporaryFiles, isolation: Isolation
+    ) -> None:
+        self._files = files
         self._ports = ports
         self._jobs = jobs
         self._isolation = isolation
@@ -107,12 +136,25 @@ class JobReports:
             progress.report_parts, rows = number + 1, []
         progress.report_rows = rows
 
+    async def store_people(
+        self, context: JobContext[object, ReportProgress], people: Mapping[int, ListedPerson]
+    ) -> int:
+        """Store the people of a preview by their rows, and return the `people_file` for their results."""
+
+        async def content() -> AsyncIterator[bytes]:
+            yield msgspec.json.encode(people)
+
+        file = await self._files.write(context.organizer, context.event, "", "application/json", content())
+        context.progress.people_files.append(file)
+        return len(context.progress.people_files) - 1
+
     @staticmethod
     def reset(context: JobContext[object, ReportProgress]) -> None:
         """Clear the report and the job's counts, for a step that starts over."""
         context.job.done, context.job.counts = 0, {}
         progress = context.progress
         progress.report_rows, progress.report_parts, progress.report_name = [], 0, context.job.claim
+        progress.people_files = []
 
     async def results(
         self, record: Record[Job], first: int = 0
@@ -196,12 +238,12 @@ class JobReports:
                 or (result.explanation and EXPLAINED in result_filter)
             ):
                 page.append(result)
-        return json_response(ReportPage(await self._rows_with_contacts(page), next_cursor))
+        return json_response(ReportPage(await self._rows_with_contacts(record, page), next_cursor))
 
     async def _csv_lines(
         self, record: Record[Job], result_filter: frozenset[str]
     ) -> AsyncGenerator[bytes, None]:
-        yield ("\ufeff" + csv_line(ReportRow.__struct_fields__)).encode()
+        yield ("\ufeff" + csv_line(_HEADINGS)).encode()
         async for rows in self._rows(record, result_filter):
             yield "".join([csv_line(row, keep_digits=True) for row in rows]).encode()
 
@@ -214,15 +256,26 @@ class JobReports:
             if not result_filter or result.result in result_filter:
                 page.append(result)
             if len(page) == limits.JOB_CHUNK:
-                yield await self._cells(page)
+                yield await self._cells(record, page)
                 page = []
-        yield await self._cells(page)
+        yield await self._cells(record, page)
 
-    async def _cells(self, page: list[ItemResult]) -> list[list[Any]]:
-        return [[getattr(row, name) or None for name in ReportRow.__struct_fields__]
-                for row in await self._rows_with_contacts(page)]  # fmt: skip
+    async def _cells(self, record: Record[Job], page: list[ItemResult]) -> list[list[Any]]:
+        return [[getattr(row, name) or None for name in _HEADINGS]
+                for row in await self._rows_with_contacts(record, page)]  # fmt: skip
 
-    async def _rows_with_contacts(self, page: list[ItemResult]) -> list[ReportRow]:
+    async def _listed_people(self, record: Record[Job], page: list[ItemResult]) -> dict[int, ListedPerson]:
+        """The people of a preview by their rows, without those whose file is deleted."""
+        people: dict[int, ListedPerson] = {}
+        indexes = {result.people_file for result in page if result.people_file is not None}
+        files = msgspec.convert(record.value.state, ReportProgress).people_files if indexes else []
+        for file in (file for index, file in enumerate(files) if index in indexes):
+            with suppress(Problem):
+                raw = b"".join([part async for part in self._files.read(record.document.organizer, file)])
+                people |= msgspec.json.decode(raw, type=dict[int, ListedPerson])
+        return people
+
+    async def _rows_with_contacts(self, record: Record[Job], page: list[ItemResult]) -> list[ReportRow]:
         """Build report rows with the contacts' current names and addresses."""
         queries, rows = self._ports.queries, []
         by_id = {result.registration: await queries.registration(result.registration)
@@ -232,8 +285,11 @@ class JobReports:
         contacts = {
             registration.id: data.person for registration, data in zip(registrations, decrypted, strict=True)
         }
+        listed_people = await self._listed_people(record, page)
         for result in page:
             row = ReportRow(result.result)
+            if listed := listed_people.get(result.row):
+                row.name, row.email, row.person = listed.name, listed.email, listed
             if result.registration:
                 person = contacts.get(result.registration)
                 row.registration = result.registration

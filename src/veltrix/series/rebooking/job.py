@@ -189,9 +189,11 @@ class RebookingJob:
         await self._refund_accounts.copy_to_rebooking(organizer, old, new, self._clock.now_ms())
         if has_joined(old, new):
             return None
+        arranged = tuple(seat.arranged or None for seat in _seats_by_ticket(old))
         command = JoinOccurrence(
-            new.id, new.person, departure.new_seats, old.account.rebooked, departure.confirm
-        )
+            new.id, new.person, departure.new_seats, old.account.rebooked, departure.confirm,
+            arranged if any(arranged) else UNSET,
+        )  # fmt: skip
         decision = await self._submit(context, new, command, f"join-{progress.refused_joins}")
         if decision.outcome is Outcome.ACCEPTED:
             return None

@@ -124,8 +124,9 @@ class Rebookings:
         return await self._ports.queries.registration(claim.value.registration)
 
     async def _rules_can_move(self, registration: Registration, event: str) -> bool:
-        """Without a journal, the tickets that remain after a transfer cannot leave or join this event."""
-        if all(seat.passed_on is UNSET for seat in registration.seats):
+        """Without a journal, the tickets that remain after a transfer or have an arrangement cannot leave or
+        join this event."""
+        if all(seat.passed_on is UNSET and seat.arranged is UNSET for seat in registration.seats):
             return True
         return await self._gateway.has_journal((await self._event_cache.find(event)).partition)
 
@@ -240,7 +241,9 @@ def _can_take(view: EventView, registration: Registration, now_ms: int) -> bool:
     free = {pool.key: pool.free for pool in view.pools}
     for seat in seats:
         category = spec.category(seat.category)
-        if category is None or not sells_at(category, seat.price_minor) or category.currency != seat.currency:
+        if category is None or category.currency != seat.currency:
+            return False
+        if not sells_at(category, seat.price_minor + min(seat.covered_minor, category.price_minor)):
             return False
         for pool in category.pools:
             free[pool] = free.get(pool, 0) - 1

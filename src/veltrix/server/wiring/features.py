@@ -372,7 +372,7 @@ class BulkParts:
         send_tickets = None
         if notification is not None:
             send_tickets = partial(queue_ticket_resend, base.ports.clock, notification.notification_settings)
-        self.reports = JobReports(base.ports, base.signer, runner, base.isolation)
+        self.reports = JobReports(base.ports, base.signer, runner, jobs.files, base.isolation)
         self.actions = BulkActions(
             base.ports,
             base.signer,

@@ -26,6 +26,7 @@ from veltrix.domain.registration import (
     ACTIVE,
     SEATED,
     AddOnStatus,
+    Arrangement,
     PaymentMethod,
     Registration,
     RegistrationStatus,
@@ -376,9 +377,7 @@ class RegistrationViewBuilder:
             seat.number,
             registration.place_of(seat.number),
             self._title(seat),
-            self._text["card_pays"]
-            if registration.visit
-            else format_price(seat.price_minor, seat.currency, self._language),
+            self._text["card_pays"] if registration.visit else self._price(seat),
             seat.active,
             "" if seat.active else self._text["seat_passed_on" if transferred else "seat_cancelled"],
             name,
@@ -425,10 +424,15 @@ class RegistrationViewBuilder:
         attendee = attendees[index] if index < len(attendees) else None
         return (attendee.name, attendee.email or "") if attendee else ("", "")
 
+    def _price(self, seat: Seat) -> str:
+        if seat.arranged and seat.arranged.kind is Arrangement.PAID_ELSEWHERE and not seat.price_minor:
+            return str(self._text["paid_elsewhere"])
+        return format_price(seat.price_minor, seat.currency, self._language)
+
     def _addon_view(self, seat: Seat, ticket: Seat) -> AddOnView:
         assert seat.addon is not UNSET
         text, status, state = self._text, seat.addon.status, ""
-        price = format_price(seat.price_minor, seat.currency, self._language)
+        price = self._price(seat)
         waits = seat.active and status is AddOnStatus.WAITING
         if waits:
             state = text["addon_waiting"]

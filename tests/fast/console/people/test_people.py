@@ -340,6 +340,35 @@ async def test_the_preview_of_an_import_says_how_long_tickets_are_reserved(payme
         assert said in await ada.send({"column.A": "name", "column.B": "email", "category": "std"}, path)
 
 
+async def test_an_export_of_another_product_is_previewed():
+    """Unknown tickets are asked for. The preview has everybody, and no mail is chosen."""
+    async with a_console() as (house, _, browser):
+        tickets = [{"key": "std", "title": "Standard", "price": {"amount_minor": 900, "currency": "EUR"}}]
+        await house.adopted()
+        event, ada = await house.open_event(payment={"online": {}}, categories=tickets), await browser()
+        content = (
+            b"name,email,approval_status,ticket_name,amount\nIna Berg,ina@example.org,approved,Early,$7.00\n"
+            b"Tom Wolf,tom@example.org,declined,Early,\n"
+        )
+        headers = {"content-type": "text/csv"}
+        upload = await house.organizer.post(f"/v1/events/{event}/uploads", content=content, headers=headers)
+        path = f"/console/events/{event}/lists/{upload.json()['id']}"
+        shown = await ada.open(path)
+        assert 'name="ticket.D.0"' in shown
+        assert 'value="pay_later" selected' in shown
+        chosen = {f"column.{column['column']}": column["field"] for column in upload.json()["columns"]}
+        shown = await ada.send(chosen | {"ticket.D.0": "std", "arrangement": "pay_later"}, path)
+        assert all(text in shown for text in ("Ina Berg", "Paid elsewhere $7.00", "Tom Wolf", "declined"))
+        assert "reserved for" not in shown
+        assert 'name="mail" value="1" >' in shown
+        await ada.send({"action": "begin"})
+        await finished(ada)
+        (job,) = (await house.organizer.get("/v1/jobs")).json()["items"]
+        assert job["order"]["quiet"] is True
+        (ina,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        assert "Paid elsewhere" in await ada.open(f"/console/events/{event}/people/{ina['id']}")
+
+
 async def test_somebody_is_added_with_answers():
     """The form has the questions, so a required one is no dead end."""
     questions = [

@@ -54,7 +54,7 @@ _KIND_VERSIONS: Final[dict[type[Command], int]] = {
 _FIELD_VERSIONS: Final[dict[type[Command], dict[str, int]]] = {
     Register: {
         "addons": 4, "guests": 4, "prices": 7, "invoice": 7, "booking": 7, "visit": 7, "lead_ms": 8,
-        "course": 9, "max_total_minor": 11,
+        "course": 9, "max_total_minor": 11, "arrangement": 11,
     },
     Cancel: {"moved": 7, "fee_minor": 10},
     Transfer: {"corrects": 7, "follows": 9, "order": 11},

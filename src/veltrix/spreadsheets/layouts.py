@@ -1,0 +1,82 @@
+"""The layouts of other products' exports and of ordinary lists (`layouts.toml`): which heading is which
+field, and what the words in a column of statuses mean."""
+
+from __future__ import annotations
+
+import tomllib
+import unicodedata
+from collections.abc import Iterable
+from enum import StrEnum
+from functools import cache
+from importlib.resources import files
+
+import msgspec
+
+from veltrix.formatting.name_matching import fold_name
+
+
+class Meaning(StrEnum):
+    """What a cell says about a person. `BLANK` is a product's placeholder for an empty cell."""
+
+    YES = "yes"
+    NO = "no"
+    ATTENDING = "attending"
+    PAID = "paid"
+    METHOD = "method"
+    FREE = "free"
+    UNPAID = "unpaid"
+    UNDECIDED = "undecided"
+    ENDED = "ended"
+    BLANK = "blank"
+
+
+class Layout(msgspec.Struct, forbid_unknown_fields=True):
+    """A product's layout, or without a name that of any list. `layouts.toml` explains the fields."""
+
+    name: str = ""
+    marks: list[list[str]] = []
+    prepaid: bool = False
+    method_headings: list[str] = []
+    columns: dict[str, list[str]] = {}
+    words: dict[Meaning, list[str]] = {}
+
+    def meanings(self) -> dict[str, Meaning]:
+        """The meaning of each word, by its `layout_key`."""
+        layouts = (ordinary_layout(), self)
+        return {
+            word: meaning for layout in layouts for meaning, words in layout.words.items() for word in words
+        }
+
+
+def layout_key(text: str) -> str:
+    """A heading or word for comparison. `Attendee #` is a number, and differs from `Attendee`."""
+    text = unicodedata.normalize("NFKC", text).strip()
+    key = "".join(filter(str.isalnum, fold_name(text)))
+    return key + "number" if key and text.endswith("#") else key or text
+
+
+def ordinary_layout() -> Layout:
+    return _layouts()[0]
+
+
+def recognize_layout(heading: Iterable[str]) -> Layout:
+    """The layout of the product that wrote this header row, or else the ordinary one."""
+    keys = set(map(layout_key, heading))
+    ordinary, *products = _layouts()
+    return next((layout for layout in products if any(map(keys.issuperset, layout.marks))), ordinary)
+
+
+@cache
+def _layouts() -> list[Layout]:
+    data = tomllib.loads(files(__package__).joinpath("layouts.toml").read_text(encoding="utf-8"))
+    products = data.pop("products")
+    layouts = msgspec.convert([data, *products], list[Layout])
+    for layout in layouts:
+        for texts in (
+            layout.method_headings,
+            *layout.marks,
+            *layout.columns.values(),
+            *layout.words.values(),
+        ):
+            texts[:] = map(layout_key, texts)
+    return layouts

@@ -1,0 +1,133 @@
+"""Reads from a row of an imported list whether the person attends, has paid, and for how many."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from decimal import Decimal
+from typing import Final
+
+from veltrix.domain import limits
+from veltrix.domain.registration import Arrangement
+from veltrix.formatting.number_parsing import parse_count, parse_number
+from veltrix.spreadsheets.layouts import Layout, Meaning, layout_key, ordinary_layout
+from veltrix.spreadsheets.reader_protocol import ReaderFault, ReadOptions
+
+SHOWN_CHARS: Final = 80
+_DATE: Final = re.compile(r"\d{1,4}[./-]\d{1,2}(?:[/-]\d{1,4}|\.(?:\d{2,4})?)(?:[T ].*)?")
+_DIGIT_MEANINGS: Final = {"0": Meaning.NO, "1": Meaning.YES}
+_PAID: Final = (Meaning.YES, Meaning.PAID, Meaning.ATTENDING)
+_UNPAID: Final = (Meaning.NO, Meaning.UNPAID, Meaning.UNDECIDED)
+
+
+@dataclass(slots=True)
+class Standing:
+    """`left_out` says why the row is not registered. `amount` is what was paid elsewhere, as written."""
+
+    tickets: int = 1
+    arrangement: Arrangement | None = None
+    amount: str = ""
+    left_out: ReaderFault | None = None
+    faults: list[ReaderFault] = field(default_factory=list)
+    warnings: list[ReaderFault] = field(default_factory=list)
+
+
+class StandingReader:
+    """Reads the rows of one file, which has these `headings` by field and the cells `statuses`."""
+
+    def __init__(
+        self, layout: Layout, options: ReadOptions, headings: Mapping[str, str], statuses: Iterable[str]
+    ) -> None:
+        self._meanings = layout.meanings() | _DIGIT_MEANINGS
+        self._options = options
+        self._fields = set(headings)
+        is_about_method = layout_key(headings.get("paid", "")) in ordinary_layout().method_headings
+        self._paid = _PAID if is_about_method else (*_PAID, Meaning.METHOD)
+        self._is_prepaid = layout.prepaid and bool(self._fields & {"status", "cancelled", "price", "order"})
+        self._is_ticked = any(self.meaning(status) is Meaning.YES for status in set(statuses))
+
+    def meaning(self, text: str) -> Meaning | None:
+        """None for an unknown word."""
+        return self._meanings.get(layout_key(text)) if text else Meaning.BLANK
+
+    def read(self, cells: Mapping[str, str]) -> Standing:
+        standing, status = Standing(), self.meaning(cells.get("status", ""))
+        ended = self._ended_by(cells, status)
+        if ended and not self._options.again:
+            standing.left_out = _fault(cells, ended, "not_attending")
+        elif status is Meaning.UNDECIDED:
+            standing.left_out = _fault(cells, "status", "not_confirmed")
+        elif status is Meaning.BLANK and self._is_ticked:
+            standing.left_out = ReaderFault("/status", "not_ticked")
+        elif status is None:
+            standing.warnings.append(_fault(cells, "status", "unknown_status"))
+        self._count_tickets(cells, standing)
+        payment = Meaning.UNPAID if ended else self._payment(cells, status, standing)
+        chosen = self._options.arrangement
+        if payment is Meaning.PAID:
+            standing.arrangement = Arrangement.PAID_ELSEWHERE
+            amounts = (cells.get(name, "") for name in ("paid", "price"))
+            standing.amount = next((text for text in amounts if text != "1" and _amount(text)), "")
+        elif payment is Meaning.FREE:
+            standing.arrangement = Arrangement.FREE
+        elif payment is None or chosen is Arrangement.PAY_LATER:
+            standing.arrangement = chosen
+        return standing
+
+    def _ended_by(self, cells: Mapping[str, str], status: Meaning | None) -> str:
+        """The field that says that the person cancelled or declined, if any."""
+        if status in (Meaning.ENDED, Meaning.NO):
+            return "status"
+        if self.meaning(cells.get("cancelled", "")) not in (Meaning.BLANK, Meaning.NO, Meaning.ATTENDING):
+            return "cancelled"
+        return "paid" if self.meaning(cells.get("paid", "")) is Meaning.ENDED else ""
+
+    def _count_tickets(self, cells: Mapping[str, str], standing: Standing) -> None:
+        counts = {"quantity": 1, "guests": 0}
+        for name in counts:
+            if text := cells.get(name):
+                count = parse_count(text)
+                if isinstance(count, int) and 0 <= count <= limits.SEATS_PER_REGISTRATION_MAX:
+                    counts[name] = count
+                elif self.meaning(text) is Meaning.NO:
+                    counts[name] = 0
+                else:
+                    params = {"given": text[:SHOWN_CHARS], "most": limits.SEATS_PER_REGISTRATION_MAX}
+                    standing.faults.append(ReaderFault(f"/{name}", "no_quantity", params))
+        if not counts["quantity"]:
+            standing.left_out = standing.left_out or _fault(cells, "quantity", "not_confirmed")
+        standing.tickets = max(1, sum(counts.values()))
+
+    def _payment(
+        self, cells: Mapping[str, str], status: Meaning | None, standing: Standing
+    ) -> Meaning | None:
+        """Paid, free or unpaid; None if the list does not say."""
+        price = _amount(cells.get("price", ""))
+        if status is Meaning.UNPAID:
+            standing.warnings.append(_fault(cells, "status", "not_paid"))
+            return Meaning.UNPAID
+        if text := cells.get("paid", ""):
+            meaning, paid = self.meaning(text), _amount(text)
+            if meaning is Meaning.FREE or (paid == 0 and (price == 0 or self._is_prepaid)):
+                return Meaning.FREE
+            if meaning in self._paid or _DATE.fullmatch(text) or (paid and paid >= (price or 0)):
+                return Meaning.PAID
+            is_known = meaning in _UNPAID or paid is not None
+            standing.warnings.append(_fault(cells, "paid", "not_paid" if is_known else "unknown_payment"))
+            return Meaning.UNPAID
+        if status is Meaning.FREE:
+            return Meaning.FREE
+        if status is Meaning.PAID or (self._is_prepaid and status is not None):
+            return Meaning.FREE if price == 0 else Meaning.PAID
+        return Meaning.UNPAID if "paid" in self._fields else None
+
+
+def _amount(text: str) -> Decimal | None:
+    """The amount in a cell. `1.250` is not a fraction of a cent."""
+    number = parse_number(text) if text else None
+    return None if number is None else max(number.readings.values(), key=abs)
+
+
+def _fault(cells: Mapping[str, str], name: str, code: str) -> ReaderFault:
+    return ReaderFault(f"/{name}", code, {"given": cells[name][:SHOWN_CHARS]})

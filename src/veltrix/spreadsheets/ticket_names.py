@@ -1,0 +1,55 @@
+"""Finds the ticket categories that a cell of an imported list names."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Final
+
+from veltrix.spreadsheets.answer_cells import comparison_key, keys_by_text
+from veltrix.spreadsheets.reader_protocol import ReadOptions
+
+_LIST_SEPARATOR: Final = re.compile(r"[;,|\n]")
+
+
+def ticket_name(cells: Mapping[str, str]) -> str:
+    """The name by which the organizer maps a row's ticket."""
+    return " – ".join(filter(None, (cells.get("categories"), cells.get("variation"))))
+
+
+class TicketNames:
+    """`one_per_cell`: a cell is one name, whatever words it has, as in the exports of other products."""
+
+    def __init__(self, options: ReadOptions, *, one_per_cell: bool) -> None:
+        self._categories = keys_by_text(options.categories)
+        self._chosen = {comparison_key(name): key for name, key in options.tickets.items()}
+        self._one_per_cell = one_per_cell
+        tickets = [key for key in options.categories if key not in options.addons]
+        self._default = options.category or (tickets[0] if len(tickets) == 1 else None)
+
+    def is_left_out(self, cells: Mapping[str, str]) -> bool:
+        return bool(self._chosen) and self._chosen.get(comparison_key(ticket_name(cells))) == ""
+
+    def parse(self, cells: Mapping[str, str]) -> tuple[list[str], list[str]]:
+        """The categories of a row, one for each seat, by key or title; and the texts that match none."""
+        text = ticket_name(cells)
+        if not text:
+            return [] if self._default is None else [self._default], []
+        names = (text, cells.get("variation", ""), cells.get("categories", ""))
+        matches = (self._categories.get(comparison_key(name)) for name in names)
+        if key := self._chosen.get(comparison_key(text)) or next(filter(None, matches), None):
+            return [key], []
+        return ([text], [text]) if self._one_per_cell else self._parse_list(text)
+
+    def _parse_list(self, text: str) -> tuple[list[str], list[str]]:
+        keys: list[str] = []
+        unknown: list[str] = []
+        for part in filter(None, map(str.strip, _LIST_SEPARATOR.split(text))):
+            part_match = self._categories.get(comparison_key(part))
+            words = [part] if part_match is not None else part.split()
+            matches = [self._categories.get(comparison_key(word)) for word in words]
+            if None in matches and len(words) > 1 and not any(matches):
+                words, matches = [part], [None]  # one unknown title, not several keys
+            keys += [key or word for key, word in zip(matches, words, strict=True)]
+            unknown += [word for key, word in zip(matches, words, strict=True) if key is None]
+        return keys, unknown

@@ -1,0 +1,306 @@
+"""Exports of other products and lists of clubs: who is registered, with what, and who owes something."""
+
+# ruff: noqa: E501 - the header rows of exports are long
+
+from __future__ import annotations
+
+from random import Random
+
+import pytest
+
+from tests.support.house import a_house
+from tests.support.imports.files import send
+from tests.support.imports.sheets import XLSX, delimited, xlsx
+from tests.support.organizers.bulk_actions import carried_out
+from veltrix.domain import limits
+
+
+def price(amount_minor):
+    return {"amount_minor": amount_minor, "currency": "EUR"}
+
+
+SHOP = {
+    "pools": [{"key": "main", "capacity": 200}],
+    "categories": [
+        {"key": "std", "title": "Regular", "price": price(2500)},
+        {"key": "vip", "title": "VIP", "price": price(6000)},
+        {"key": "meal", "title": "Meal", "price": price(900), "addon_to": []},
+    ],
+    "payment": {"transfer": {"account_holder": "Acme", "iban": "DE02120300000000202051", "days": 9}},
+}
+INA = ("Ina Berg", "ina@example.org")
+PAID, FREE = "paid_elsewhere", "free"
+FAMILY = [(*INA, [("std", None, PAID), ("std", "Jo Berg", PAID)])]
+ALONE = [(*INA, [("std", None, PAID)])]
+OWING = ("Eva Lind", "eva@example.org", [("std", None, None)])
+LISTS = {
+    "Eventbrite": (
+        """Order #,First Name,Last Name,Email,Quantity,Ticket Type,Attendee #,Total Paid,Attendee Status
+        1,Ina,Berg,ina@example.org,1,Regular,5001,27.10,Attending
+        2,Tom,Wolf,tom@example.org,1,Regular,5002,27.10,Not Attending
+        1,Jo,Berg,ina@example.org,1,Regular,5003,27.10,Checked In
+        3,Eva,Lind,eva@example.org,1,VIP,5004,0.00,Attending""",
+        [*FAMILY, ("Eva Lind", "eva@example.org", [("vip", None, FREE)])],
+    ),
+    "Eventbrite with buyers": (
+        """Order ID,Attendee first name,Attendee last name,Attendee email,Ticket quantity,Ticket type,Ticket price,Buyer first name,Buyer last name,Buyer email
+        1,Info Requested,Info Requested,Info Requested,1,Regular,25.00,Ina,Berg,ina@example.org
+        1,Jo,Berg,jo@example.org,1,Regular,25.00,Ina,Berg,ina@example.org""",
+        FAMILY,
+    ),
+    "pretix positions": (
+        """Order code,Position ID,Status,Email,Product,Variation,Price,Attendee name,Attendee email,Invoice address name
+        AB3CD,1,paid,ina@example.org,Entry,Regular,25.00,Jo Berg,,Ina Berg
+        AB3CD,2,paid,ina@example.org,Meal,,9.00,,,Ina Berg
+        AB3CD,3,canceled,ina@example.org,Entry,VIP,60.00,Tom Wolf,,Ina Berg
+        EF7GH,1,pending,eva@example.org,Entry,Regular,25.00,Eva Lind,,""",
+        [(*INA, [("std", "Jo Berg", PAID), ("meal", "Jo Berg", PAID)]), OWING],
+    ),
+    "pretix Bestellzeilen": (
+        """Bestellnummer;Position;Status;E-Mail;Produkt;Preis;Name Teilnehmer*in;E-Mail Teilnehmer*in;Rechnungsadresse: Name
+        AB3CD;1;bezahlt;ina@example.org;Regular;25,00;Ina Berg;;
+        AB3CD;2;bezahlt;ina@example.org;Regular;25,00;Jo Berg;jo@example.org;
+        XY3CD;1;abgelaufen;tom@example.org;Regular;25,00;Tom Wolf;;
+        EF7GH;1;ausstehend;eva@example.org;Regular;25,00;;;Eva Lind""",
+        [*FAMILY, OWING],
+    ),
+    "pretix orders": (
+        """Order code,Order total,Status,Email,Name,Positions
+        AB3CD,50.00,paid,ina@example.org,Ina Berg,2
+        XY3CD,25.00,approval pending,tom@example.org,Tom Wolf,1""",
+        [(*INA, [("std", None, PAID)] * 2)],
+    ),
+    "Luma": (
+        """api_id,name,first_name,last_name,email,approval_status,amount,ticket_type_id,ticket_name
+        g1,Ina Berg,Ina,Berg,ina@example.org,approved,€25.00,t1,Regular
+        g2,Tom Wolf,Tom,Wolf,tom@example.org,declined,€0.00,t1,Regular
+        g3,Uwe Ott,Uwe,Ott,uwe@example.org,invited,,,
+        g4,Ali Can,Ali,Can,ali@example.org,pending_approval,,t1,Regular""",
+        ALONE,
+    ),
+    "Tito": (
+        """Number,Ticket,Ticket Full Name,Ticket Email,Void Status,Price,Order Reference,Order Name,Order Email
+        1,Regular,,,,25.0,K1,Ina Berg,ina@example.org
+        2,Regular,Jo Berg,jo@example.org,,25.0,K1,Ina Berg,ina@example.org
+        3,Regular,Tom Wolf,tom@example.org,voided,25.0,K1,Ina Berg,ina@example.org""",
+        FAMILY,
+    ),
+    "Meetup": (
+        """Name\tUser ID\tRSVP\tGuests\tEmail
+        Ina Berg\tuser 11\tYes\t1\tina@example.org
+        Tom Wolf\tuser 12\tNo\t\ttom@example.org
+        Uwe Ott\tuser 13\tWaiting List\t\tuwe@example.org""",
+        [(*INA, [("std", None, None)] * 2)],
+    ),
+    "Indico": (
+        """ID,Name,Email Address,Registration state,Price
+        1,Ina Berg,ina@example.org,Completed,€25.00
+        2,Tom Wolf,tom@example.org,Withdrawn,€25.00
+        3,Uwe Ott,uwe@example.org,Pending,€25.00
+        4,Eva Lind,eva@example.org,Awaiting payment,€25.00""",
+        [*ALONE, OWING],
+    ),
+    "HelloAsso": (
+        """Référence commande;Statut de la commande;Nom participant;Prénom participant;Nom payeur;Prénom payeur;Email payeur;Billet;Tarif;Montant tarif
+        71;Validé;Berg;Ina;Berg;Ina;ina@example.org;https://example.org/1;Regular;25,00
+        71;Validé;Berg;Jo;Berg;Ina;ina@example.org;https://example.org/2;Regular;25,00
+        72;Annulé;Wolf;Tom;Wolf;Tom;tom@example.org;https://example.org/3;Regular;25,00""",
+        FAMILY,
+    ),
+    "English club": (
+        """Name,Email,Tickets,Price,Amount paid
+        Ina Berg,ina@example.org,2,£50,£50
+        Tom Wolf,tom@example.org,0,,
+        Eva Lind,eva@example.org,1,£25,£10""",
+        [(*INA, [("std", None, PAID)] * 2), OWING],
+    ),
+    "German club": (
+        """Name;Vorname;E-Mail;Status;Zusage;Bezahlt am
+        Berg;Ina;ina@example.org;passiv;x;3.5.2031
+        Wolf;Tom;tom@example.org;aktiv;;
+        Lind;Eva;eva@example.org;aktiv;ja;""",
+        [*ALONE, OWING],
+    ),
+    "paying club": (
+        """Name;E-Mail;Zahlung;Storniert
+        Ina Berg;ina@example.org;bezahlt;nein
+        Tom Wolf;tom@example.org;bezahlt;12.5.2031
+        Eva Lind;eva@example.org;Überweisung;""",
+        [*ALONE, OWING],
+    ),
+    "French club": (
+        """Nom;Prénom;Courriel;Statut;Payé
+        Berg;Ina;ina@example.org;Inscrite;chèque
+        Wolf;Tom;tom@example.org;Désisté;oui
+        Lind;Eva;eva@example.org;Inscrite;non""",
+        [*ALONE, OWING],
+    ),
+}
+
+
+def file_of(name):
+    return "\n".join(line.lstrip(" ") for line in LISTS[name][0].splitlines()).encode()
+
+
+async def preview(house, event, content, kind="text/csv", **options):
+    """The upload and the response to its preview, with the columns as suggested."""
+    path = f"/v1/events/{event}/uploads"
+    seen = (await house.organizer.post(path, content=content, headers={"content-type": kind})).json()
+    columns = {column["column"]: column["field"] for column in seen["columns"] if column["field"]}
+    body = {"columns": columns, "category": "std"} | options
+    return seen, (await house.organizer.post(f"{path}/{seen['id']}/import", json=body)).json()
+
+
+async def report_of(house, job):
+    return (await house.organizer.get(f"/v1/jobs/{job['id']}/report")).json()["items"]
+
+
+async def registered(house, event):
+    return (await house.organizer.get(f"/v1/events/{event}/registrations?limit=500")).json()["items"]
+
+
+def summary(registration):
+    seats = [
+        (seat["category"], (seat.get("attendee") or {}).get("name"), seat.get("arrangement"))
+        for seat in registration["seats"]
+    ]
+    return registration["contact"]["name"], registration["contact"]["email"], seats
+
+
+@pytest.mark.parametrize("name", LISTS)
+async def test_a_list_is_taken_as_it_is_meant(name):
+    """The preview has the people as they will be, and a reason for each other row. A repeat adds nobody."""
+    expected = LISTS[name][1]
+    async with a_house() as house:
+        await house.adopted()
+        event = await house.open_event(**SHOP)
+        seen, job = await preview(house, event, file_of(name))
+        assert seen["product"] == ("" if name.endswith("club") else name.split()[0])
+        rows = await report_of(house, job)
+        accepted = [(row["name"], row["email"]) for row in rows if row["result"] == "accepted"]
+        assert accepted == [person[:2] for person in expected]
+        assert all("left out" in row["explanation"] for row in rows if row["result"] != "accepted")
+        await carried_out(house, job)
+        await carried_out(house, (await preview(house, event, file_of(name)))[1])
+        registrations = await registered(house, event)
+        assert list(map(summary, registrations)) == expected
+        for registration in registrations:
+            is_arranged = "arrangement" in registration["seats"][0]
+            assert registration["status"] == ("confirmed" if is_arranged else "held")
+            assert bool(registration.get("payment", {}).get("due_minor")) != is_arranged
+
+
+async def test_numbers_of_attendees_are_no_names():
+    """Also without a known layout, and in one request."""
+    async with a_house() as house:
+        event = await house.open_event(**SHOP)
+        content = b"Guest #,Ticket #,First Name,Last Name,Email,Ticket\n7,8,Ina,Berg,ina@example.org,VIP\n"
+        (row,), _ = await send(house, event, content, query="?dry_run=true")
+        assert row["person"] == {"name": INA[0], "email": INA[1], "tickets": [{"category": "vip"}]}
+
+
+async def test_the_positions_of_a_workbook_are_read():
+    """pretix writes orders, positions and fees as sheets."""
+    orders, positions = (
+        [line.split(",") for line in file_of(name).decode().splitlines()]
+        for name in ("pretix orders", "pretix positions")
+    )
+    fees = [["Order code", "Status", "Email", "Fee type", "Price", "Invoice address name"]]
+    async with a_house() as house:
+        await house.adopted()
+        event = await house.open_event(**SHOP)
+        _, last = await send(house, event, xlsx(orders, positions, fees), XLSX)
+        assert last["file"]["product"] == "pretix"
+        registrations = await registered(house, event)
+        assert list(map(summary, registrations)) == LISTS["pretix positions"][1]
+        assert registrations[0]["metadata"] == {"order_elsewhere": "AB3CD", "paid_elsewhere": "25.00 + 9.00"}
+
+
+async def test_the_organizer_maps_unknown_tickets():
+    """A product's name is never read as several tickets. An order is known again with other tickets."""
+    content = (
+        b"Order #,Attendee #,Name,Email,Ticket Type\n1,1,Ina Berg,ina@example.org,VIP Regular\n"
+        b"1,2,Ina Berg,ina@example.org,Donation\n"
+    )
+    async with a_house() as house:
+        await house.adopted()
+        event = await house.open_event(**SHOP)
+        seen, job = await preview(house, event, content)
+        assert seen["columns"][4]["unknown_tickets"] == ["VIP Regular", "Donation"]
+        assert job["counts"] == {"refused": 1}
+        _, problem = await preview(house, event, content, tickets={"Donation": "hat"})
+        assert [error["field"] for error in problem["errors"]] == ["/tickets"]
+        for key in ("vip", "std"):
+            _, job = await preview(house, event, content, tickets={"VIP Regular": key, "Donation": ""})
+            await carried_out(house, job)
+        assert list(map(summary, await registered(house, event))) == [(*INA, [("vip", None, PAID)])]
+
+
+@pytest.mark.parametrize(("arrangement", "due_minor"), [(FREE, 0), (PAID, 0), ("pay_later", 2500)])
+async def test_an_arrangement_holds_nobody(arrangement, due_minor):
+    """Neither at once nor from the waitlist. A change to a dearer ticket costs the difference."""
+    content = b"Name,Email,Ticket\nIna Berg,ina@example.org,std\nEva Lind,eva@example.org,std\n"
+    async with a_house() as house:
+        await house.adopted()
+        event = await house.open_event(**SHOP | {"pools": [{"key": "main", "capacity": 1}]})
+        rows, _ = await send(house, event, content, query=f"?arrangement={arrangement}")
+        assert [row["status"] for row in rows] == ["confirmed", "waitlisted"]
+        first, second = (f"/v1/registrations/{row['registration']}" for row in rows)
+        await house.organizer.post(f"{first}/cancel", json={})
+        promoted = (await registered(house, event))[1]
+        assert (promoted["status"], promoted.get("payment", {}).get("due_minor", 0)) == (
+            "confirmed",
+            due_minor,
+        )
+        body = {"seat": promoted["seats"][0]["number"], "category": "vip"}
+        await house.organizer.post(f"{second}/move", json=body)
+        assert (await registered(house, event))[1]["payment"]["due_minor"] == due_minor + 3500
+
+
+async def test_old_rules_refuse_what_is_paid_elsewhere():
+    """Those rows say why, and the others are imported. No job gets params that 0.7.0 cannot read."""
+    async with a_house(rules_version=10) as house:
+        await house.adopted()
+        event = await house.open_event(**SHOP)
+        seen, problem = await preview(house, event, file_of("Indico"), arrangement="pay_later")
+        assert (seen["arrangements"], problem["errors"][0]["field"]) == ([], "/arrangement")
+        _, report = await carried_out(house, (await preview(house, event, file_of("Indico")))[1])
+        assert "upgrade" in report[0]["explanation"]
+        assert list(map(summary, await registered(house, event))) == [OWING]
+
+
+async def test_an_erasure_takes_the_names_out_of_a_preview(monkeypatch):
+    """They are stored in parts, like the list."""
+    monkeypatch.setattr(limits, "JOB_CHUNK", 2)
+    async with a_house() as house:
+        await house.adopted()
+        event = await house.open_event(**SHOP)
+        _, job = await preview(house, event, file_of("Indico"))
+        names = [row["name"] for row in await report_of(house, job)]
+        assert names == ["Ina Berg", "Tom Wolf", "Uwe Ott", "Eva Lind"]
+        await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": "tom@example.org"})
+        assert [row.get("name") for row in await report_of(house, job)] == [None] * 4
+
+
+@pytest.mark.parametrize("seed", range(4))
+async def test_each_attending_row_is_one_ticket_however_often_it_comes(seed):
+    """Orders of any size in any order of rows, with cancelled and unpaid ones among them."""
+    random = Random(seed)
+    rows = [
+        [f"A{order}", status, f"b{order % 3}@example.org", random.choice(["Regular", "VIP"]), name]
+        for order in range(6)
+        for status in random.choices(["paid", "paid", "pending", "canceled"], k=random.randint(1, 6))
+        for name in [random.choice(["Ina Berg", "Jo Berg"])]
+    ]
+    async with a_house() as house:
+        await house.adopted()
+        event = await house.open_event(**SHOP, seats_per_registration=3)
+        random.shuffle(rows)
+        content = delimited([["Order code", "Status", "Email", "Product", "Attendee name"], *rows]).encode()
+        for _ in range(2):
+            await send(house, event, content)
+            seats = [
+                seat for registration in await registered(house, event) for seat in registration["seats"]
+            ]
+            statuses = sorted("paid" if "arrangement" in seat else "pending" for seat in seats)
+            assert statuses == sorted(row[1] for row in rows if row[1] != "canceled")
