@@ -43,7 +43,7 @@ from veltrix.observability.metrics import NullMetrics
 from veltrix.observability.tracing import OFF
 from veltrix.ports.access import Scope
 from veltrix.ports.log import Appended, LogRecord, Record
-from veltrix.ports.notification.channel import Finding, Unfit
+from veltrix.ports.notification.channel import Attempt, Finding, Sent, Unfit
 from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.processing.service import ProcessingService
 from veltrix.server.service import RegistrationService
@@ -125,6 +125,16 @@ class Inside:
         return Finding(Unfit.NOT_PUBLIC, "127.0.0.1 (loopback)") if "127.0.0.1" in url else None
 
 
+class AcceptingMailServers:
+    """Mail servers that accept every account and mail, without connecting anywhere."""
+
+    async def send(self, account: Any, mail: Any) -> Attempt:
+        return Attempt(Sent.ACCEPTED)
+
+    async def check(self, account: Any, mail: Any = None) -> None:
+        return None
+
+
 class House:
     """The services with their ports, and clients for them."""
 
@@ -155,6 +165,7 @@ class House:
             b"t" * 32,
             TemplatePreviews(SenderIdentity("Acme", "acme@example.org", "http://house"), built_in_texts()),
             self.notices,
+            changes.pop("mail_servers", None) or AcceptingMailServers(),
         )
         ports = Ports(
             log=self.log,

@@ -23,13 +23,13 @@ from typing import Final
 
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.notification.channel import Attempt, Mail, Sent
-from veltrix.ports.notification.notices import EMAIL
+from veltrix.ports.notification.notices import EMAIL, WRITTEN_TO_FILE
 
 SUFFIX: Final = ".eml"
 _PARTIAL: Final = ".partial"
 _GROUP_MAX: Final = 256
 _FILE_NAME: Final = re.compile(r"[A-Za-z0-9_-]{1,100}")
-_ACCEPTED: Final = Attempt(Sent.ACCEPTED)
+_ACCEPTED: Final = Attempt(Sent.ACCEPTED, WRITTEN_TO_FILE)
 
 
 class Spool:

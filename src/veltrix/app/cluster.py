@@ -60,6 +60,7 @@ from veltrix.commands.settings import Settings
 from veltrix.config import Config
 from veltrix.domain import limits
 from veltrix.invoices.attachments import InvoiceAttachments
+from veltrix.notification.circuit_breaker import announce_transport
 from veltrix.notification.service import NotificationService
 from veltrix.observability.checker import RESOURCE, Checker
 from veltrix.observability.diagnosis import Diagnosis
@@ -69,6 +70,7 @@ from veltrix.ports.errors import Unavailable
 from veltrix.processing.service import ProcessingService
 from veltrix.processing.ticker import Ticker
 from veltrix.records.brandings import BrandingStore
+from veltrix.records.mail_accounts import MailAccountStore
 from veltrix.records.withheld_receipts import WithheldReceiptStore
 
 _log = get_logger("cluster")
@@ -267,6 +269,8 @@ async def _notification(to: EngineSetup) -> _Process:
     brandings = BrandingStore(documents, signer, to.entropy, to.clock)
     attachments = InvoiceAttachments(keys, documents, brandings, signer, to.entropy, Processes(1))
     to.stack.push_async_callback(attachments.close)
+    accounts = MailAccountStore(documents, signer, to.entropy, to.clock)
+    await announce_transport(notices, notices, to.config.notification.channel)
     service = NotificationService(
         notices=notices,
         queries=ledger,
@@ -277,7 +281,7 @@ async def _notification(to: EngineSetup) -> _Process:
         entropy=to.entropy,
         settings=notification_config(to.config, None, signer),
         stores=optional_stores_of(
-            to.config, SqlNotificationSettings(PostgresTables(postgres)), notices, to.stack
+            to.config, SqlNotificationSettings(PostgresTables(postgres)), notices, accounts, to.stack
         ),
         brandings=brandings,
         attachments=attachments,

@@ -26,6 +26,7 @@ from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock, Entropy
 from veltrix.ports.vault import Vault
 from veltrix.records.brandings import BrandingStore
+from veltrix.records.mail_accounts import MailAccountStore
 from veltrix.records.withheld_receipts import WithheldReceiptStore
 
 
@@ -61,6 +62,7 @@ def notification_of(
         ports.vault, ports.documents, brandings, ports.signer, ports.entropy, Processes(1)
     )
     stack.push_async_callback(attachments.close)
+    accounts = MailAccountStore(ports.documents, ports.signer, ports.entropy, ports.clock)
     service = NotificationService(
         notices=ports.notices,
         queries=ports.queries,
@@ -70,7 +72,7 @@ def notification_of(
         clock=ports.clock,
         entropy=ports.entropy,
         settings=notification_config(config, port, ports.signer),
-        stores=optional_stores_of(config, ports.notification_settings, ports.notices, stack),
+        stores=optional_stores_of(config, ports.notification_settings, ports.notices, accounts, stack),
         brandings=brandings,
         attachments=attachments,
         withheld=WithheldReceiptStore(ports.documents, ports.signer, ports.entropy),

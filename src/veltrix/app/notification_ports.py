@@ -7,14 +7,18 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from typing import TYPE_CHECKING, Protocol
 
 from veltrix.adapters.master_key import derive
+from veltrix.adapters.smtp import AccountServers
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.adapters.sqlite import OutreachFile, SqliteNotices
 from veltrix.adapters.webhook import WebhookDestinations, WebhookPoster
+from veltrix.adapters.webhook.guard import GuardedSockets
 from veltrix.app.cluster_extra import require_extra
 from veltrix.app.data_directory import DataDirectory, master_key_of
 from veltrix.config import Config
 from veltrix.notification.config import NotificationConfig
+from veltrix.notification.mail_routing import MailRouter
 from veltrix.notification.stores import OptionalStores
+from veltrix.ports.notification.accounts import MailAccounts
 from veltrix.ports.notification.admin_actions import ActionProgress
 from veltrix.ports.notification.notices import Deliveries
 from veltrix.ports.notification.settings import NotificationSettingsStore
@@ -68,6 +72,15 @@ def poster_of(config: Config) -> WebhookPoster:
     return WebhookPoster(config.webhooks.allow_networks)
 
 
+def mail_servers_of(config: Config, stack: AsyncExitStack) -> AccountServers:
+    """Connects to organizers' mail servers, where webhooks may go."""
+    sockets = GuardedSockets(config.webhooks.allow_networks)
+    servers = AccountServers(sockets.connect)
+    stack.push_async_callback(sockets.close)
+    stack.push_async_callback(servers.close)
+    return servers
+
+
 class NoticeReads(Deliveries, ActionProgress, Protocol):
     """What registration reads in the store of notices."""
 
@@ -86,8 +99,9 @@ def notification_ports_of(
     destinations = destinations_of(config)
     stack.push_async_callback(destinations.close)
     previews = TemplatePreviews(settings.mail_sender(), built_in_texts())
+    servers = mail_servers_of(config, stack)
     return NotificationPorts(
-        notification_settings, notices, destinations, secret_key(config), previews, notices
+        notification_settings, notices, destinations, secret_key(config), previews, notices, servers
     )
 
 
@@ -95,9 +109,11 @@ def optional_stores_of(
     config: Config,
     notification_settings: NotificationSettingsStore,
     notices: SqliteNotices | PostgresNotices,
+    accounts: MailAccounts,
     stack: AsyncExitStack,
 ) -> OptionalStores:
-    """The stores that the notification service uses for webhooks and admin actions."""
+    """The stores that the notification service uses for webhooks, mail accounts and admin actions."""
     poster = poster_of(config)
     stack.push_async_callback(poster.close)
-    return OptionalStores(notification_settings, notices, notices, poster, secret_key(config))
+    router = MailRouter(accounts, mail_servers_of(config, stack), notices)
+    return OptionalStores(notification_settings, notices, notices, poster, secret_key(config), router)

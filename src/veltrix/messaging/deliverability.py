@@ -1,5 +1,5 @@
-"""Checks whether an organizer's mail can reach an address: it may have bounced or be suppressed, or this
-deployment may send no mail at all."""
+"""Checks whether an organizer's mail can reach an address: it may have bounced or be suppressed, or their
+mail may not work at all."""
 
 from __future__ import annotations
 
@@ -7,10 +7,11 @@ import asyncio
 from enum import StrEnum
 from typing import Final
 
-from veltrix.commands.settings import LiveSettings
 from veltrix.domain.credentials import Signer
+from veltrix.messaging.mail_state import MailStates
 from veltrix.messaging.suppressions import email_hashes, suppressions_of
 from veltrix.ports.errors import PortError
+from veltrix.ports.notification.accounts import MailState
 from veltrix.ports.notification.settings import EVERY_CATEGORY, Reason
 from veltrix.ports.registration import NotificationPorts
 
@@ -19,7 +20,7 @@ _BATCH_WINDOW_S: Final = 0.05
 
 class DeliveryProblem(StrEnum):
     """Why mail does not arrive. `returned`: the address bounced or is invalid. `off`: the organizer or the
-    recipient stopped all mail to it. `unsent`: this deployment sends no mail."""
+    recipient stopped all mail to it. `unsent`: the organizer's mail does not work."""
 
     NONE = ""
     RETURNED = "returned"
@@ -30,10 +31,8 @@ class DeliveryProblem(StrEnum):
 class DeliverabilityChecker:
     """`is_deliverable` batches the lookups of concurrent requests."""
 
-    def __init__(
-        self, settings: LiveSettings, signer: Signer, notification: NotificationPorts | None
-    ) -> None:
-        self._settings = settings
+    def __init__(self, states: MailStates, signer: Signer, notification: NotificationPorts | None) -> None:
+        self._states = states
         self._signer = signer
         self._notification = notification
         self._pending: dict[tuple[str, str], None] = {}
@@ -41,7 +40,7 @@ class DeliverabilityChecker:
 
     async def is_deliverable(self, organizer: str, email: str) -> bool:
         """Whether no obstacle is known for this address. False if the lookup fails."""
-        if self._notification is None or not self._settings.current.mail_leaves:
+        if self._notification is None or await self._states.of(organizer) is not MailState.WORKING:
             return False
         addresses = email_hashes(self._signer, organizer, email)
         if not addresses:
@@ -69,7 +68,7 @@ class DeliverabilityChecker:
     async def mail_trouble(self, organizer: str, email: str) -> DeliveryProblem:
         """What is wrong with an organizer's mail to this address."""
         ports = self._notification
-        if ports is None or not self._settings.current.mail_leaves:
+        if ports is None or await self._states.of(organizer) is not MailState.WORKING:
             return DeliveryProblem.UNSENT
         addresses = email_hashes(self._signer, organizer, email)
         if not addresses:

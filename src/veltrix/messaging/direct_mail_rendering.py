@@ -49,6 +49,7 @@ def render_mail(mail: DirectMail, name: str, branding: Branding = NO_BRANDING) -
         mail.language,
         name,
         mail.calendar,
+        branding,
     )
 
 

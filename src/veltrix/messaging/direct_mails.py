@@ -15,7 +15,8 @@ from veltrix.formatting.formats import language_of
 from veltrix.messaging.direct_mail_rendering import DirectMail, render_mail
 from veltrix.messaging.suppressions import email_hashes
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind, one_off_mail_id
-from veltrix.ports.notification.notices import EMAIL, TRANSACTIONAL, NoticeStatus, Wanted
+from veltrix.ports.notification.channel import Mail
+from veltrix.ports.notification.notices import EMAIL, TRANSACTIONAL, UNSENT, NoticeStatus, Wanted
 from veltrix.ports.notification.previews import Letter
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock, Entropy
@@ -72,6 +73,16 @@ class DirectMailer:
             organizer, email, rendered, TRANSACTIONAL, "ltr", address, request, order, by=requester
         )
 
+    async def compose(self, organizer: str, email: str, mail: DirectMail) -> Mail:
+        """A mail in an organizer's name to a valid address, for a caller who sends it."""
+        recipient, previews = mailable_email(email), self._notification.previews
+        assert recipient is not None and previews is not None
+        rendered = render_mail(mail, "", await self._brandings.find(organizer, ""))
+        message_id = f"ltr_{self._entropy.token(16).hex()}"
+        return Mail(
+            message_id, "", recipient, previews.letter(rendered, recipient, message_id, self._clock.now_ms())
+        )
+
     async def queue(
         self,
         organizer: str,
@@ -125,4 +136,6 @@ class DirectMailer:
         deliveries = await self._notification.deliveries.search(
             Wanted(ids=(one_off_mail_id(number, EMAIL),)), None, 1
         )
-        return deliveries[0].status if deliveries else NoticeStatus.PENDING
+        if not deliveries:
+            return NoticeStatus.PENDING
+        return NoticeStatus.SUPPRESSED if deliveries[0].shown_status == UNSENT else deliveries[0].status

@@ -117,16 +117,19 @@ class Message(msgspec.Struct):
 
 class MessageDeliveries(msgspec.Struct):
     """The mails of a message: `delivered` to the mail server, `refused` by it or given up, not sent because
-    the person wants none or the message was stopped (`suppressed`), and `waiting`."""
+    the person wants none or the message was stopped (`suppressed`), `waiting`, and only written to a file
+    (`unsent`)."""
 
     delivered: int
     refused: int
     suppressed: int
     waiting: int
+    unsent: int = 0
 
 
 class MessageOut(msgspec.Struct, kw_only=True):
-    """A message. `people` is how many it was sent to so far.
+    """A message. `people` is how many it is addressed to so far. The mails to `unsent` of them were only
+    written to files.
 
     `reason` says why it was not sent to all: the event was `cancelled`, it was too `late`, or it `failed`,
     for example because the question whose answer chose its people was removed.
@@ -145,6 +148,7 @@ class MessageOut(msgspec.Struct, kw_only=True):
     began_at: str | None
     ended_at: str | None
     people: int
+    unsent: int = 0
     reason: str | None
     earlier: list[str]
 
@@ -186,15 +190,16 @@ def message_out(record: Record[Message], event: Event) -> MessageOut:
     )
 
 
-def deliveries_out(status_counts: Mapping[NoticeStatus, int]) -> MessageDeliveries:
-    """Group the counts of notice statuses into the four that organizers see."""
+def deliveries_out(status_counts: Mapping[NoticeStatus, int], unsent: int = 0) -> MessageDeliveries:
+    """Group the counts of notice statuses into those that organizers see."""
     given_up = (NoticeStatus.REFUSED, NoticeStatus.DEAD, NoticeStatus.EXPIRED)
     waiting = (NoticeStatus.PENDING, NoticeStatus.ATTEMPTING, NoticeStatus.UNKNOWN)
     return MessageDeliveries(
-        status_counts.get(NoticeStatus.ACCEPTED, 0),
+        max(0, status_counts.get(NoticeStatus.ACCEPTED, 0) - unsent),
         sum(status_counts.get(status, 0) for status in given_up),
         status_counts.get(NoticeStatus.SUPPRESSED, 0),
         sum(status_counts.get(status, 0) for status in waiting),
+        unsent,
     )
 
 

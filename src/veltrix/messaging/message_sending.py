@@ -42,10 +42,11 @@ from veltrix.ports.notification.admin_actions import (
     MessageText,
 )
 from veltrix.ports.notification.notice_partitions import MESSAGE_PARTITION
-from veltrix.ports.notification.notices import WEBHOOK, Wanted
+from veltrix.ports.notification.notices import EMAIL, Wanted, account_target
 from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.ports.system import Entropy
+from veltrix.records.mail_accounts import MailAccountStore
 from veltrix.records.store import Record, RecordStore
 from veltrix.registrations.selections import select_registration_ids
 from veltrix.web.links import Links
@@ -104,6 +105,7 @@ class MessageSender:
         self._jobs = jobs
         self.past_attendees = earlier
         self.records = RecordStore(ports.documents, links.signer, ports.entropy, KIND, Message)
+        self._mail_accounts = MailAccountStore(ports.documents, links.signer, ports.entropy, ports.clock)
         self.job_kind = JobKind(KIND, MessageParams, MessageProgress, self.step)
 
     async def schedule(self, key: ApiKey, message_id: str, message: Message, event: Event) -> Message:
@@ -293,15 +295,17 @@ class MessageSender:
         return None if await self.records.change(record, sent) else now_ms
 
     async def _has_backlog(self, context: _Context) -> bool:
-        """Whether the last batch is still unprocessed, or any mail is overdue. If so, the batch size is
-        halved."""
+        """Whether the last batch is still unprocessed, or a mail in the same queue is overdue. If so, the
+        batch size is halved."""
         progress, carried_out = context.progress, self._notification.carried_out
         assert carried_out is not None, "messages are only offered with it"
         busy = (await carried_out.progress()).seq < progress.last_action
         if not busy:
             since_ms = self._ports.clock.now_ms() - _BACKLOG_AGE_MS
+            has_account = await self._mail_accounts.find(context.organizer) is not None
+            target = account_target(context.organizer) if has_account else EMAIL
             busy = any(
-                backlog.channel != WEBHOOK
+                backlog.target == target
                 and backlog.oldest_due_ms is not None
                 and backlog.oldest_due_ms < since_ms
                 for backlog in await self._notification.deliveries.backlog()

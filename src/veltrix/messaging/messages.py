@@ -24,6 +24,7 @@ from veltrix.messaging.message_schemas import (
     Group,
     Message,
     MessageIn,
+    MessageOut,
     MessagePage,
     MessageStatus,
     MessageView,
@@ -191,7 +192,7 @@ class MessageOperations:
             None if last is None else encode_cursor("messages", event.id, f"{last.created_ms}.{last.id}")
         )
         page = [await self._sender.sync_with_job(record) for record in records[:limit]]
-        return json_response(MessagePage([message_out(record, event) for record in page], next_cursor))
+        return json_response(MessagePage([await self._out(record, event) for record in page], next_cursor))
 
     @Operation(
         "GET",
@@ -415,14 +416,20 @@ class MessageOperations:
             raise Problem("unknown_message")
         return record
 
+    async def _out(self, record: Record[Message], event: Event) -> MessageOut:
+        body, number = message_out(record, event), record.value.number
+        if number:
+            body.unsent = await self._notification.deliveries.unsent_count(MESSAGE_PARTITION, number)
+        return body
+
     async def _response(self, record: Record[Message], event: Event, status: int = 200) -> HttpResponse:
         number = record.value.number
         status_counts = (
             await self._notification.deliveries.statuses(MESSAGE_PARTITION, number) if number else {}
         )
-        body = message_out(record, event)
+        body = await self._out(record, event)
         body.people = max(body.people, sum(status_counts.values()))
         headers = [(b"etag", etag(record.document.version))]
         if status == 201:
             headers.append((b"location", f"/v1/events/{event.id}/messages/{record.id}".encode()))
-        return json_response(MessageView(body, deliveries_out(status_counts)), status, headers)
+        return json_response(MessageView(body, deliveries_out(status_counts, body.unsent)), status, headers)

@@ -15,6 +15,7 @@ from veltrix.domain.notices import Addressee, NoticeKind, everyone
 from veltrix.domain.registration import ACTIVE
 from veltrix.encoding.change_webhooks import RecordChange
 from veltrix.notification.mail.one_off_mails import notice_for_test_mail
+from veltrix.notification.mail_routing import MailRouter
 from veltrix.notification.shared_clock import SharedClock
 from veltrix.notification.wait import wait_for_wakeup
 from veltrix.observability.logging import get_logger
@@ -31,7 +32,7 @@ from veltrix.ports.notification.notice_partitions import (
     MESSAGE_PARTITION,
     TICKETS_PARTITION,
 )
-from veltrix.ports.notification.notices import WEBHOOK, Notice
+from veltrix.ports.notification.notices import WEBHOOK, Notice, account_target
 from veltrix.ports.notification.settings import NotificationSettingsStore
 from veltrix.ports.queries import Filter, Queries
 
@@ -51,6 +52,7 @@ class AdminActionRunner:
     wake_dispatcher: Callable[[], None]
     mail_channels: tuple[str, ...] = ()
     queries: Queries | None = None
+    router: MailRouter | None = None
     _wake: asyncio.Event = field(default_factory=asyncio.Event)
     _stopping: bool = False
     _checked: bool = False
@@ -89,6 +91,10 @@ class AdminActionRunner:
         notices = self._notices(action)
         if action.kind is AdminActionKind.TICKETS:
             notices = await self._tickets(action)
+        if self.router is not None:
+            await self.router.assign(notices)
+            if action.kind is AdminActionKind.ENABLE and action.target == account_target(action.organizer):
+                await self.router.reroute([action.organizer])
         after = await self.action_executor.carry_out(action, at, self.clock.now_ms(), notices)
         if after.seq == action.seq:
             _log.info("order_carried_out", order=action.seq, kind=action.kind.value, by=action.by)

@@ -16,6 +16,7 @@ from veltrix.notification.mail.custom_texts import CustomTextCache
 from veltrix.notification.mail.mail_sender import MailSender
 from veltrix.notification.mail.messages import MessageTexts
 from veltrix.notification.mail.renderer import Renderer
+from veltrix.notification.mail_routing import MailRouter
 from veltrix.notification.notice_data import NoticeDataLoader
 from veltrix.notification.sender import Sender
 from veltrix.notification.stores import OptionalStores
@@ -37,6 +38,7 @@ class Channels:
 
     to_people: Mapping[str, Sender]
     to_endpoints: Mapping[str, Sender] = field(default_factory=dict)
+    router: MailRouter | None = None
     senders: Mapping[str, Sender] = field(init=False)
 
     def __post_init__(self) -> None:
@@ -71,4 +73,4 @@ def all_channels(
         return Channels(to_people)
     base_url = settings.base_url.rstrip("/")
     webhooks = WebhookSender(endpoints, data_loader, stores.poster, clock, base_url)
-    return Channels(to_people, {WEBHOOK: webhooks})
+    return Channels(to_people, {WEBHOOK: webhooks}, stores.router)

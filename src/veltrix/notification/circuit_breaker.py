@@ -18,7 +18,14 @@ from veltrix.notification.retry import TargetChange, target_change
 from veltrix.observability.logging import get_logger
 from veltrix.ports.notification.admin_actions import ActionExecutor
 from veltrix.ports.notification.channel import Attempt
-from veltrix.ports.notification.notices import ConcurrencyLimit, ConcurrencyLimits, Deliveries, Notice
+from veltrix.ports.notification.notices import (
+    TRANSPORT,
+    ConcurrencyLimit,
+    ConcurrencyLimits,
+    Deliveries,
+    Notice,
+    account_target,
+)
 from veltrix.ports.notification.settings import Endpoint, OnUnknown
 from veltrix.ports.system import Clock
 
@@ -70,7 +77,7 @@ class CircuitBreakers:
         """How many targets are in each state, of those that ever failed."""
         counts = dict.fromkeys(TargetState, 0)
         for target in self._targets.values():
-            counts[target.state] += 1
+            counts[target.state] += target.name != TRANSPORT
         return counts
 
     def concurrency_limits(
@@ -105,6 +112,8 @@ class CircuitBreakers:
 
     def _endpoint_max(self, name: str) -> int:
         """How many notices may be in flight to an endpoint: the faster it answers, the more."""
+        if name.startswith(account_target("")):
+            return limits.MAIL_ACCOUNT_IN_FLIGHT
         latency_s = self._latency_s.get(name)
         if latency_s is None:
             return limits.WEBHOOKS_PER_ENDPOINT
@@ -163,6 +172,13 @@ class CircuitBreakers:
         if len(self._latency_s) >= _LATENCIES_MAX:
             del self._latency_s[next(iter(self._latency_s))]
         self._latency_s[name] = before + _NEW_WEIGHT * (seconds - before)
+
+
+async def announce_transport(deliveries: Deliveries, action_executor: ActionExecutor, channel: str) -> None:
+    """Record whether mails are sent or written to files: other services may have another configuration."""
+    stored = next(iter(await deliveries.targets([TRANSPORT])), Target(TRANSPORT))
+    if stored.why != channel:
+        await action_executor.change_target(replace(stored, why=channel))
 
 
 def _changed(target: Target, changes: list[TargetChange]) -> Target:

@@ -64,6 +64,8 @@ class Dispatcher:
     _newer_fences: dict[str, int] = field(default_factory=dict)
     _by_target: Counter[str] = field(default_factory=Counter)
     _webhooks: int = 0
+    """In flight, with the mails through organizers' accounts, which are limited in the same way."""
+    _through_accounts: set[str] = field(default_factory=set)
     _forgotten: set[str] = field(default_factory=set)
     _outdated: set[str] = field(default_factory=set)
     _results: list[Result] = field(default_factory=list)
@@ -124,7 +126,8 @@ class Dispatcher:
         if not notices:
             return
         self._forgotten.update(notice for notice in notices if self._sending.get(notice, self) is None)
-        sending = [task for notice in notices if (task := self._sending.get(notice)) is not None]
+        ours = (notice for notice in notices if notice not in self._through_accounts)  # others leave no file
+        sending = [task for notice in ours if (task := self._sending.get(notice)) is not None]
         if sending:
             await asyncio.wait(sending)
         for sender in self.channels.senders.values():
@@ -174,7 +177,9 @@ class Dispatcher:
             self._sending[each.notice.id] = None
             self._gauges.in_flight_ms[each.notice.id] = each.notice.created_ms
             self._by_target[each.notice.target] += 1
-            self._webhooks += each.notice.to_endpoint
+            self._webhooks += each.notice.is_external
+            if each.notice.own_account:
+                self._through_accounts.add(each.notice.id)
         try:
             if claimed:
                 await self._start(claimed, claimed_s + lease_s * _LEASE_USED)
@@ -185,7 +190,7 @@ class Dispatcher:
             self._put_back_unprepared(
                 [each for each in claimed if self._sending.get(each.notice.id, self) is None]
             )
-        hooks = sum(each.notice.to_endpoint for each in claimed)
+        hooks = sum(each.notice.is_external for each in claimed)
         more = len(claimed) == most or 0 < mails <= len(claimed) - hooks or 0 < webhooks <= hooks
         # Otherwise nothing is due until something happens. Only a rate limit allows more as time passes.
         self._claim_now |= more or (self.breakers is not None and self.breakers.mail_rate_per_s > 0)
@@ -222,7 +227,8 @@ class Dispatcher:
         if mails < min(limits.NOTICE_CLAIM_MAX, (most + 1) // 2):
             mails = 0
         webhooks = limits.WEBHOOKS_IN_FLIGHT_MAX - self._webhooks
-        known = self.endpoints is not None and (mails or self.endpoints.by_id)
+        has_accounts = self.channels.router is not None and self.channels.router.has_seen_account
+        known = self.endpoints is not None and (mails or self.endpoints.by_id or has_accounts)
         if not known or webhooks < limits.NOTICE_CLAIM_MAX:
             webhooks = 0
         return min(mails, limits.NOTICE_CLAIM_MAX), min(webhooks, limits.WEBHOOKS_CLAIM_MAX)
@@ -356,7 +362,8 @@ class Dispatcher:
             result = replace(result, fence=self._newer_fences.pop(notice.id))
         if notice.id in self._sending:
             del self._sending[notice.id]
-            self._webhooks -= notice.to_endpoint
+            self._webhooks -= notice.is_external
+            self._through_accounts.discard(notice.id)
             target = notice.target
             self._by_target[target] -= 1
             if not self._by_target[target]:
@@ -366,7 +373,7 @@ class Dispatcher:
         self._outdated.discard(notice.id)
         self._results.append(result)
         # The endpoint may get another notice, or a target that was paused works again.
-        self._claim_now |= notice.to_endpoint or (self.breakers is not None and self.breakers.changed)
+        self._claim_now |= notice.is_external or (self.breakers is not None and self.breakers.changed)
         if not self._sending or len(self._results) >= min(limits.NOTICE_CLAIM_MAX, self.mails_max // 2):
             self._flush_soon()
         elif len(self._results) == 1:  # do not wait for slower ones

@@ -92,6 +92,7 @@ class FanOuts:
         last = len(page) < most
         if not last:
             sometimes("fanout.paged")
+        await self.maker.route(made)
         await self.notices.advance(job, None if last else page[-1].arrival, made)
         if made:
             self.metrics.planned(job.kind, len(made))

@@ -33,6 +33,7 @@ from veltrix.domain.notices import (
 from veltrix.domain.registration import Registration
 from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
 from veltrix.notification.mail.one_off_mails import ids_of_erased_mails
+from veltrix.notification.mail_routing import MailRouter
 from veltrix.notification.metrics import NotificationMetrics
 from veltrix.notification.notice_data import NoticeEvents, RecentFacts
 from veltrix.notification.previous_holders import previous_holder_addressees
@@ -61,6 +62,11 @@ class NoticeMaker:
     recent: RecentFacts
     channels: tuple[str, ...]
     clock: Clock
+    router: MailRouter | None = None
+
+    async def route(self, notices: Sequence[Notice]) -> None:
+        if self.router is not None:
+            await self.router.assign(notices)
 
     async def for_people(
         self, numbered: NumberedFact, people: Sequence[Addressee], planned: Sequence[Notice]
@@ -358,6 +364,7 @@ class Planner:
             )  # an endpoint gets every fact decided after its creation was answered
         for numbered in part:
             await self._plan(numbered, planned)
+        await self.maker.route(planned.notices)
         await self.notices.record(partition, at, part[-1].seq, planned)
         if self.tracer.enabled:
             self._trace(part, began_s)

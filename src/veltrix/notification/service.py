@@ -80,7 +80,7 @@ class NotificationService:
         channels = all_channels(
             mail, data_loader, shared_clock, settings, stores, endpoints, brandings, attachments
         )
-        maker = NoticeMaker(notices, recent, tuple(channels.to_people), clock)
+        maker = NoticeMaker(notices, recent, tuple(channels.to_people), clock, channels.router)
         self._notices, self._queries = notices, queries
         self._base_url = settings.mail_sender().base_url
         horizon = PlanningHorizon(notices, queries, stores, settings.partitions, shared_clock)
@@ -103,6 +103,7 @@ class NotificationService:
                 dispatcher.wake,
                 tuple(transport.name for transport in mail),
                 queries,
+                stores.router,
             )
         self._planning: list[asyncio.Task[None]] = []
         self._dispatching: asyncio.Task[None] | None = None

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from veltrix.notification.mail_routing import MailRouter
 from veltrix.ports.notification.admin_actions import ActionExecutor
 from veltrix.ports.notification.channel import WebhookTransport
 from veltrix.ports.notification.notices import Deliveries
@@ -16,7 +17,8 @@ class OptionalStores:
     mail.
 
     `deliveries` and `action_executor` belong to the store that also holds the notices. `secret_key` (32
-    bytes) opens what registration sealed for organizers (`sealing.seal_secret`).
+    bytes) opens what registration sealed for organizers (`sealing.seal_secret`). Without `router`,
+    organizers' mail accounts are not used.
     """
 
     notification_settings: NotificationSettingsStore
@@ -24,3 +26,4 @@ class OptionalStores:
     action_executor: ActionExecutor
     poster: WebhookTransport
     secret_key: bytes
+    router: MailRouter | None = None

@@ -11,6 +11,7 @@ from veltrix.ports.identity import IdentityProvider
 from veltrix.ports.journal import JournalStore
 from veltrix.ports.log import Log
 from veltrix.ports.members import Members
+from veltrix.ports.notification.accounts import MailServers
 from veltrix.ports.notification.admin_actions import ActionProgress
 from veltrix.ports.notification.channel import Destinations
 from veltrix.ports.notification.notices import Deliveries
@@ -49,6 +50,7 @@ class NotificationPorts:
     secret_key: bytes
     previews: Previews | None = None
     carried_out: ActionProgress | None = None
+    mail_servers: MailServers | None = None
 
 
 @dataclass(frozen=True, slots=True)

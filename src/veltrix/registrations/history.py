@@ -105,7 +105,8 @@ class HistoryEntry(msgspec.Struct, kw_only=True):
 
     `by` is `registrant`, `organizer` or `system`, or null if unknown; `name` is the organizer's key or
     member. `notice` is the kind of a mail, and `status` its delivery status: that of the notice, or
-    `together` if one mail covered the whole booking. For money, `reason` is `refund`, `refund_failed`,
+    `together` if one mail covered the whole booking, or `unsent` if it was only written to a file.
+    For money, `reason` is `refund`, `refund_failed`,
     `mistaken` (a payment was reversed), `date_changed` (it moved with a rebooking), or the organizer's
     decision: `money_returns` or `money_kept`.
     """

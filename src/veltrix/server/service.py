@@ -50,6 +50,7 @@ class RegistrationService:
             base.stores.brandings,
             registrations.decisions,
             registrations.actions,
+            base.mail_states,
             sends_mail=base.notification is not None,
         )
         operations = collect_operations(*all_handlers(base, features, pages, self._probes))

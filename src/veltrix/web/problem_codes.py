@@ -108,6 +108,7 @@ REJECTIONS: Final[dict[str, int]] = {
     "only_together": 409,
     "card_too_early": 409,
     "no_payment_account": 409,
+    "no_mail_account": 409,
     "no_payouts": 409,
     "dates_refused": 409,
     "no_bank_account": 409,

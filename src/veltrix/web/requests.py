@@ -23,6 +23,7 @@ from veltrix.domain.money.refunds import Course
 from veltrix.formatting.sanitizing import has_encoding_error, sanitize_line, sanitize_multiline
 from veltrix.ports.access import ApiKey
 from veltrix.ports.branding import NO_BRANDING
+from veltrix.ports.notification.accounts import MailState
 from veltrix.texts import LANGUAGES
 from veltrix.web import headers
 from veltrix.web.authorization import AccessRule
@@ -148,8 +149,9 @@ class HttpRequest:
 
     __slots__ = (
         "_first_message", "branding", "caution", "course", "event_language", "few_dates", "headers",
-        "in_process", "invoices", "is_resumed", "key", "languages", "method", "operation", "params",
-        "receive", "result", "scope", "seed", "series", "sites", "still", "strong", "trace", "trace_id",
+        "in_process", "invoices", "is_resumed", "key", "languages", "mail_state", "method",
+        "operation", "params", "receive",
+        "result", "scope", "seed", "series", "sites", "still", "strong", "trace", "trace_id",
     )  # fmt: skip
 
     def __init__(
@@ -172,6 +174,7 @@ class HttpRequest:
         self.event_language = ""
         self.languages: tuple[str, ...] = ()
         self.branding = NO_BRANDING
+        self.mail_state = MailState.WORKING
         self.sites: tuple[str, ...] = ()
         self.invoices: tuple[str, bool, bool] | None = None
         self.caution = ""

@@ -28,7 +28,7 @@ async def spool(request, tmp_path):
 async def test_each_mail_is_one_file(spool, tmp_path):
     """A mail is a file named by its notice, with its bytes, that only its owner may read."""
     attempts = await asyncio.gather(*(spool.send(mail(number)) for number in range(300)))
-    assert set(attempts) == {Attempt(Sent.ACCEPTED)}
+    assert set(attempts) == {Attempt(Sent.ACCEPTED, "not sent: only written to a file")}
     files = list((tmp_path / "deep" / "spool").iterdir())
     assert {file.name for file in files} == {f"ntc_{number:032x}.eml" for number in range(300)}
     assert all(file.read_bytes() == mail().content for file in files)
@@ -72,7 +72,7 @@ async def test_a_failing_disk_is_no_loss(spool, tmp_path):
     blocked.mkdir()
     attempt = await spool.send(mail(2))
     assert attempt.sent in (Sent.NOT_SENT, Sent.UNKNOWN)
-    assert await spool.send(mail(3)) == Attempt(Sent.ACCEPTED)
+    assert await spool.send(mail(3)) == Attempt(Sent.ACCEPTED, "not sent: only written to a file")
 
 
 async def test_a_removed_directory_is_made_again(spool, tmp_path):
@@ -80,7 +80,7 @@ async def test_a_removed_directory_is_made_again(spool, tmp_path):
     await spool.send(mail(1))
     spool.path(mail(1).notice).unlink()
     (tmp_path / "deep" / "spool").rmdir()
-    assert await spool.send(mail(2)) == Attempt(Sent.ACCEPTED)
+    assert await spool.send(mail(2)) == Attempt(Sent.ACCEPTED, "not sent: only written to a file")
 
 
 async def test_a_mail_that_cannot_be_forgotten_is_an_error(spool):

@@ -13,6 +13,7 @@ from veltrix.domain.event import BankTransfer
 from veltrix.domain.notices import TEMPLATED
 from veltrix.encoding.encryption import Person
 from veltrix.messaging.direct_mail_rendering import render_mail
+from veltrix.messaging.mail_accounts import AccountTestMail
 from veltrix.payments.online import payer_mails
 from veltrix.ports.branding import Branding
 from veltrix.series import update_mails
@@ -46,6 +47,7 @@ EXAMPLES = [
     MyTicketsMail("en", "Club", [ListedRegistration(URL, TITLE, DAY, False, False, [], DAY, True)]),
     PassWithdrawalMail("en", TITLE, DAY, URL),
     SignInMail("en", URL),
+    AccountTestMail("en"),
     booking.BookingCancelledMail("en", TITLE, [DAY], REFUND, URL),
     booking.BookingCancelledMail("en", TITLE, [DAY], booking.RefundSummary(), URL),
     booking.BookingConfirmedMail("en", TITLE, [OCCURRENCE], "", True, DETAILS),

@@ -650,6 +650,10 @@ async def no_payment_account(house):
     return await house.organizer.get("/v1/payment-account")
 
 
+async def no_mail_account(house):
+    return await house.organizer.get("/v1/mail-account")
+
+
 async def no_payouts(house):
     await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
     return await house.organizer.get("/v1/payouts/unknown")

@@ -231,6 +231,13 @@ async def bank_refunds(walk):
     await walk("markRefundReturned")
 
 
+async def mail_account(walk):
+    for name in "saveMailAccount", "testMailAccount", "catchUpMail":
+        await walk(name)
+    await walk.read("getMailAccount", "getMailStatus")
+    await walk("removeMailAccount")
+
+
 async def online_payments(walk):
     house, provider = walk.house, walk.provider
     await walk("savePaymentAccount", {"provider": "stripe", "secret": "rk_test_1"})
@@ -255,7 +262,7 @@ async def online_payments(walk):
 
 SCENARIOS = (
     events, registrations, holders, door, jobs, organizers, messaging, bounces, series, bank_statements,
-    bank_refunds, online_payments,
+    bank_refunds, mail_account, online_payments,
 )  # fmt: skip
 """Those that make changes."""
 

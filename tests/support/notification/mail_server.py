@@ -147,7 +147,7 @@ async def serving(
         listening.close()
         tasks = []
         for each in protocols:
-            if each.transport is not None:
+            if each.transport is not None and not transport_of(each).is_closing():
                 transport_of(each).abort()
             if each._handler_coroutine is not None:
                 each._handler_coroutine.cancel()  # one whose handshake failed would wait for minutes

@@ -174,7 +174,7 @@ async def test_what_people_were_told_and_chose_is_forgotten_with_them(platform: 
         assert EMAIL in shown.text and NAME in shown.text
         everything = (await client.get("/v1/people/export", params={"email": EMAIL})).json()
         assert everything["events"][0]["decisions"][0]["data"]["name"] == NAME
-        assert [each["status"] for each in everything["events"][0]["notices"]] == ["accepted"]
+        assert [each["status"] for each in everything["events"][0]["notices"]] == ["unsent"]
         await client.post("/v1/templates/confirmed/en/preview", json={"event": event})
         await client.post("/v1/templates/confirmed/en/test", json={"to": EMAIL})
         await client.post("/v1/templates/confirmed/en/test", json={"to": "grace@example.org"})

@@ -52,7 +52,7 @@ async def test_the_path_of_a_registration(shared_platform: Platform) -> None:
             None,
             *(later - sooner for sooner, later in pairwise(times)),
         ]
-        assert steps[-1]["detail"] == "accepted"
+        assert steps[-1]["detail"] == "accepted: not sent: only written to a file"
     code, out = await shared_platform.run("trace", registration)
     assert code == 0
     assert "in all" in out and "register, partition 0, offset" in out

@@ -13,6 +13,8 @@ from veltrix.ports.errors import Fenced
 from veltrix.ports.notification.admin_actions import REPLAYED, AdminAction, AdminActionKind, Progress
 from veltrix.ports.notification.channel import Sent
 from veltrix.ports.notification.notices import (
+    OPEN,
+    WRITTEN_TO_FILE,
     AttemptRow,
     Backlog,
     Bounce,
@@ -76,6 +78,28 @@ class MemoryDeliveries(NoticeRows):
                 if (entry.notice.partition, entry.notice.seq) == of
             )
         )
+
+    async def unsent(self, organizer: str, after: int, before: int | None, limit: int) -> list[Delivery]:
+        newest = await self.search(Wanted(organizer=organizer), before, len(self._entries))
+        return [mail for mail in newest if mail.detail == WRITTEN_TO_FILE and mail.place > after][:limit]
+
+    async def unsent_count(self, partition: int, seq: int) -> int:
+        self._check_open()
+        return sum(
+            (entry.notice.partition, entry.notice.seq, entry.detail) == (partition, seq, WRITTEN_TO_FILE)
+            for entry in self._entries.values()
+        )
+
+    async def reroute(self, organizer: str, *, own_account: bool) -> int:
+        self._check_open()
+        misplaced = [
+            entry
+            for entry in self._matching(Wanted(organizer=organizer, statuses=OPEN))
+            if entry.notice.may_use_account and entry.notice.own_account != own_account
+        ]
+        for entry in misplaced:
+            entry.notice = replace(entry.notice, own_account=own_account)
+        return len(misplaced)
 
     async def unknown_attempts(self) -> int:
         self._check_open()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Any, Final
@@ -14,7 +15,10 @@ from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.notification.admin_actions import REPLAYED, AdminAction, AdminActionKind, Progress
 from veltrix.ports.notification.notices import (
+    EMAIL,
     FAILED,
+    SIGN_IN,
+    WRITTEN_TO_FILE,
     AttemptRow,
     Backlog,
     Bounce,
@@ -22,6 +26,7 @@ from veltrix.ports.notification.notices import (
     Notice,
     NoticeStatus,
     Wanted,
+    account_target,
 )
 
 NOTICE_COLUMNS: Final = (
@@ -56,8 +61,28 @@ WHERE organizer = $1 AND address > $2 ORDER BY address LIMIT $3
 """
 _HAS_FAILED: Final = "status IN ('refused', 'dead', 'expired', 'suppressed')"
 """The condition of an index."""
+_CHANNEL: Final = "split_part(channel, ':', 1)"
+_IS_UNSENT: Final = f"detail = '{WRITTEN_TO_FILE}'"
+_UNSENT: Final = f"""
+SELECT {_DELIVERY} FROM notification.notices
+WHERE organizer = $1 AND {_IS_UNSENT} AND place > $2 AND place < $3 ORDER BY place DESC LIMIT $4
+"""
+_REROUTE: Final = f"""
+WITH moved AS (
+    UPDATE notification.notices SET channel = $1 WHERE place IN (
+        SELECT place FROM notification.notices n
+        WHERE ({_TARGET} = $2 AND {_WAITING} OR channel = $2 AND status = 'attempting')
+            AND organizer = $3 AND kind <> '{SIGN_IN}' AND NOT EXISTS (
+                SELECT FROM notification.notices t
+                WHERE (t.partition, t.seq, t.recipient, t.channel, t.organizer)
+                    = (n.partition, n.seq, n.recipient, $1, n.organizer)
+            )
+        FOR UPDATE SKIP LOCKED
+    ) RETURNING 1
+) SELECT count(*) FROM moved
+"""
 _BACKLOG: Final = f"""
-SELECT {_TARGET}, min(channel), count(*), min(created_ms) FILTER (WHERE NOT ({_IS_HELD})), min(due_ms)
+SELECT {_TARGET}, min({_CHANNEL}), count(*), min(created_ms) FILTER (WHERE NOT ({_IS_HELD})), min(due_ms)
 FROM notification.notices WHERE {_WAITING} GROUP BY 1 ORDER BY 1
 """
 
@@ -106,6 +131,16 @@ class PostgresDeliveries:
     async def statuses(self, partition: int, seq: int) -> dict[NoticeStatus, int]:
         return {NoticeStatus(status): count for status, count in await self._read(_STATUSES, partition, seq)}
 
+    async def unsent(self, organizer: str, after: int, before: int | None, limit: int) -> list[Delivery]:
+        rows = await self._read(_UNSENT, organizer, after, before or sys.maxsize, limit)
+        return [_delivery(row) for row in rows]
+
+    async def unsent_count(self, partition: int, seq: int) -> int:
+        query = (
+            f"SELECT count(*) FROM notification.notices WHERE partition = $1 AND seq = $2 AND {_IS_UNSENT}"
+        )
+        return int((await self._read(query, partition, seq))[0][0])
+
     async def unknown_attempts(self) -> int:
         return int((await self._read(_UNKNOWN_ATTEMPTS))[0][0])
 
@@ -132,6 +167,11 @@ class PostgresDeliveries:
             "UPDATE notification.progress SET seq = $1, place = 0 WHERE seq = $2 AND place = $3 RETURNING 1"
         )
         return bool(await self._write(query, (seq, at.seq, at.place)))
+
+    async def reroute(self, organizer: str, *, own_account: bool) -> int:
+        account = account_target(organizer)
+        values = (account, EMAIL, organizer) if own_account else (EMAIL, account, organizer)
+        return int((await self._write(_REROUTE, values))[0][0])
 
     async def change_target(self, target: Target) -> bool:
         state = (target.name, target.state.value, target.since_ms, target.why)
@@ -179,7 +219,7 @@ def notice_row(notice: Notice) -> tuple[Any, ...]:
         notice.kind,
         notice.registration,
         notice.recipient,
-        notice.channel,
+        notice.stored_channel,
         notice.key_id,
         notice.created_ms,
         notice.trace,
@@ -208,10 +248,12 @@ def _condition(wanted: Wanted) -> tuple[str, list[Any]]:
         values.append(value)
         parts.append(text.replace("?", f"${len(values) + 2}"))
 
-    for column in ("organizer", "event", "registration", "channel", "kind"):
+    for column in ("organizer", "event", "registration", "kind"):
         value = getattr(wanted, column)
         if value is not None:
             add(f"{column} = ?", value)
+    if wanted.channel is not None:
+        add(f"{_CHANNEL} = ?", wanted.channel)
     if wanted.ids:
         add("id = ANY (?::text[])", list(wanted.ids))
     if wanted.statuses:
@@ -235,4 +277,4 @@ def _condition(wanted: Wanted) -> tuple[str, list[Any]]:
 def _delivery(row: Any) -> Delivery:
     place, status, attempts, detail, due_ms, tried_ms, planned_ms, *fields = row
     standing = (NoticeStatus(status), attempts, detail, due_ms, tried_ms, planned_ms)
-    return Delivery(place, Notice(*fields), *standing)
+    return Delivery(place, Notice.from_row(fields), *standing)

@@ -98,7 +98,7 @@ class PostgresNotices(PostgresDeliveries):
             *_limit_row(allowed.others),
         )
         return [
-            Claimed(Notice(*fields), attempts + 1 - before, fence + 1)
+            Claimed(Notice.from_row(fields), attempts + 1 - before, fence + 1)
             for attempts, before, fence, *fields in await self._write(_CLAIM, values)
         ]
 
@@ -131,7 +131,7 @@ class PostgresNotices(PostgresDeliveries):
 
     async def of_registration(self, registration: str) -> list[tuple[Notice, NoticeStatus, int, str]]:
         return [
-            (Notice(*fields), NoticeStatus(status), attempts, detail)
+            (Notice.from_row(fields), NoticeStatus(status), attempts, detail)
             for status, attempts, detail, *fields in await self._read(_OF_REGISTRATION, registration)
         ]
 

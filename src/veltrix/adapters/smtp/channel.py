@@ -9,19 +9,23 @@ sent together with them, and every lost connection would have an unknown outcome
 from __future__ import annotations
 
 import asyncio
+import errno
 import re
+import socket
 import ssl
 from collections import deque
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from enum import StrEnum
 from typing import Final, cast
 
-from aiosmtplib.errors import SMTPException, SMTPResponseException
+from aiosmtplib.errors import SMTPAuthenticationError, SMTPException, SMTPResponseException
 
 from veltrix.adapters.smtp.answers import CLOSING, GO_ON, Answer, detail_of, refusal
 from veltrix.adapters.smtp.conversation import Conversation, Late, Lost
 from veltrix.adapters.smtp.hello import Client, full_name
 from veltrix.domain import limits
+from veltrix.ports.notification.accounts import AccountFault
+from veltrix.ports.notification.accounts import MailSecurity as Security
 from veltrix.ports.notification.channel import Attempt, Mail, Sent
 from veltrix.ports.notification.notices import EMAIL
 from veltrix.ports.tls_errors import ca_remedy
@@ -31,14 +35,6 @@ _NO_PATH: Final = re.compile(r"[\x00-\x20\x7f<>]")
 _NO_LINE_END: Final = bytes(set(range(256)) - {10, 13})
 _LOCAL_PART_MAX_BYTES: Final = 64  # RFC 5321, 4.5.3.1.1
 _STEPS: Final = ("MAIL", "RCPT", "DATA")
-
-
-class Security(StrEnum):
-    """How a connection is protected."""
-
-    NONE = "none"
-    STARTTLS = "starttls"
-    TLS = "tls"
 
 
 class _Failed(Exception):
@@ -68,7 +64,8 @@ class _Connection:
 
 
 class SmtpChannel:
-    """Sends mail to one server (a relay) on at most `connections` connections."""
+    """Sends mail to one server (a relay) on at most `connections` connections. `open_socket` connects to
+    it, if that is not left to the SMTP library."""
 
     def __init__(
         self,
@@ -82,7 +79,9 @@ class SmtpChannel:
         timeout_s: float = limits.SEND_TIMEOUT_S,
         tls_context: ssl.SSLContext | None = None,
         hello_name: str | None = None,
+        open_socket: Callable[[], Awaitable[socket.socket]] | None = None,
     ) -> None:
+        self._open_socket = open_socket
         self._host, self._port, self._security = host, port, security
         self._username, self._password = username, password
         self._timeout_s = timeout_s
@@ -125,6 +124,15 @@ class SmtpChannel:
             return failed.attempt.detail
         connection.talk.say(b"QUIT\r\n")
         return ""
+
+    async def log_in(self) -> AccountFault | None:
+        """Connect and log in, and keep the connection for the next mail."""
+        try:
+            connection = await self._connect(asyncio.get_running_loop().time() + self._timeout_s)
+        except _Failed as failed:
+            return _fault_of(failed.__cause__)
+        self._done(connection, keep=True)
+        return None
 
     async def forget(self, notices: list[str]) -> None:
         """Nothing is kept here, and a server cannot be asked to delete a mail."""
@@ -194,7 +202,7 @@ class SmtpChannel:
     async def _connect(self, deadline_s: float) -> _Connection:
         client = Client(
             hostname=self._host,
-            port=self._port,
+            port=self._port if self._open_socket is None else None,
             local_hostname=self._hello_name,
             timeout=_left_s(deadline_s),
             use_tls=self._security is Security.TLS,
@@ -205,7 +213,7 @@ class SmtpChannel:
         )
         try:
             async with asyncio.timeout_at(deadline_s):
-                await client.connect()
+                await client.connect(sock=None if self._open_socket is None else await self._open_socket())
                 if client.is_ehlo_or_helo_needed:
                     await client.greet()
         except SMTPResponseException as error:
@@ -238,6 +246,22 @@ class SmtpChannel:
         elif talk.usable:
             connection.idle_since_s = asyncio.get_running_loop().time()
             self._idle.append(connection)
+
+
+def _fault_of(error: BaseException | None) -> AccountFault:
+    """What an organizer can correct, given the error of connecting and logging in."""
+    cause = error.__cause__ if error is not None and isinstance(error.__cause__, OSError) else error
+    if isinstance(cause, socket.gaierror):
+        return AccountFault.UNKNOWN_HOST
+    if isinstance(cause, ssl.SSLCertVerificationError):
+        return AccountFault.CERTIFICATE
+    if isinstance(cause, ssl.SSLError) or "STARTTLS" in str(cause):
+        return AccountFault.ENCRYPTION
+    if isinstance(cause, OSError) and cause.errno == errno.EACCES:
+        return AccountFault.FORBIDDEN
+    if isinstance(cause, SMTPAuthenticationError) or "auth" in str(cause).lower():
+        return AccountFault.LOGIN
+    return AccountFault.UNREACHABLE
 
 
 def unfit(mail: Mail) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import sqlite3
+import sys
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
@@ -27,7 +28,10 @@ from veltrix.domain.circuit_breakers import Target, TargetState, enabled
 from veltrix.ports.errors import Fenced
 from veltrix.ports.notification.admin_actions import REPLAYED, AdminAction, AdminActionKind, Progress
 from veltrix.ports.notification.notices import (
+    EMAIL,
     FAILED,
+    SIGN_IN,
+    WRITTEN_TO_FILE,
     AttemptRow,
     Backlog,
     Bounce,
@@ -35,6 +39,7 @@ from veltrix.ports.notification.notices import (
     Notice,
     NoticeStatus,
     Wanted,
+    account_target,
 )
 from veltrix.ports.system import Clock
 
@@ -47,8 +52,18 @@ _ATTEMPTS: Final = """
 SELECT a.number, a.started_ms, a.ended_ms, a.outcome, a.code, a.detail, a.excerpt
 FROM attempts a JOIN notices n ON n.place = a.place WHERE n.id = ? ORDER BY a.number
 """
+_CHANNEL: Final = "substr(channel, 1, instr(channel || ':', ':') - 1)"
+_IS_UNSENT: Final = f"detail = '{WRITTEN_TO_FILE}'"
+_UNSENT: Final = f"""
+SELECT {_DELIVERY} FROM notices WHERE organizer = ? AND {_IS_UNSENT} AND place > ? AND place < ?
+ORDER BY place DESC LIMIT ?
+"""
+_REROUTE: Final = f"""
+UPDATE OR IGNORE notices SET channel = ? WHERE {TARGET} = ? AND organizer = ? AND kind <> '{SIGN_IN}' AND
+"""
 _BACKLOG: Final = f"""
-SELECT {TARGET}, min(channel), count(*), min(CASE WHEN {IS_HELD} THEN NULL ELSE created_ms END), min(due_ms)
+SELECT {TARGET}, min({_CHANNEL}), count(*),
+    min(CASE WHEN {IS_HELD} THEN NULL ELSE created_ms END), min(due_ms)
 FROM notices WHERE {WAITING} GROUP BY {TARGET} ORDER BY {TARGET}
 """
 _REPLAY: Final = """
@@ -134,6 +149,16 @@ class SqliteDeliveries(FileStore):
             rows = connection.execute(query, (seq,))
             return {NoticeStatus(status): count for status, count in rows}
 
+    async def unsent(self, organizer: str, after: int, before: int | None, limit: int) -> list[Delivery]:
+        with self._snapshots.now() as connection:
+            rows = connection.execute(_UNSENT, (organizer, after, before or sys.maxsize, limit)).fetchall()
+        return [_delivery(row) for row in rows]
+
+    async def unsent_count(self, partition: int, seq: int) -> int:
+        query = f"SELECT count(*) FROM notices WHERE partition = {partition:d} AND seq = ? AND {_IS_UNSENT}"
+        with self._snapshots.now() as connection:
+            return int(connection.execute(query, (seq,)).fetchone()[0])
+
     async def unknown_attempts(self) -> int:
         with self._snapshots.now() as connection:
             row = connection.execute("SELECT count(*) FROM attempts WHERE outcome = 'unknown'").fetchone()
@@ -171,6 +196,13 @@ class SqliteDeliveries(FileStore):
         async with self._writer.transaction() as connection:
             return connection.execute(query, (seq, at.seq, at.place)).rowcount == 1
 
+    async def reroute(self, organizer: str, *, own_account: bool) -> int:
+        account = account_target(organizer)
+        values = (account, EMAIL, organizer) if own_account else (EMAIL, account, organizer)
+        conditions = (WAITING, "status = 'attempting'")  # two, so that each uses its index
+        async with self._writer.transaction() as connection:
+            return sum(connection.execute(_REROUTE + condition, values).rowcount for condition in conditions)
+
     async def change_target(self, target: Target) -> bool:
         async with self._writer.transaction() as connection:
             known = connection.execute(
@@ -198,10 +230,12 @@ def _only_failed(wanted: Wanted) -> bool:
 def _condition(wanted: Wanted) -> tuple[str, list[Any]]:
     """The filter as an SQL condition and its values."""
     parts: list[tuple[str, Any]] = []
-    for column in ("organizer", "event", "registration", "channel", "kind"):
+    for column in ("organizer", "event", "registration", "kind"):
         value = getattr(wanted, column)
         if value is not None:
             parts.append((f"{column} = ?", value))
+    if wanted.channel is not None:
+        parts.append((f"{_CHANNEL} = ?", wanted.channel))
     if wanted.ids:
         parts.append(("id IN (SELECT value FROM json_each(?))", json_of(wanted.ids)))
     if wanted.statuses:

@@ -47,7 +47,7 @@ def notice_rows(notices: Iterable[Notice], unset: int | None = None) -> list[tup
             notice.kind,
             notice.registration,
             notice.recipient,
-            notice.channel,
+            notice.stored_channel,
             notice.key_id,
             notice.created_ms,
             notice.trace,
@@ -61,6 +61,4 @@ def notice_rows(notices: Iterable[Notice], unset: int | None = None) -> list[tup
 
 def notice_of(fields: Sequence[Any]) -> Notice:
     """The notice in a row of `NOTICE_COLUMNS`."""
-    notice = Notice(*fields)
-    notice.ordered = notice.ordered is not None
-    return notice
+    return Notice.from_row(fields)

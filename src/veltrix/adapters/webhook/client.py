@@ -20,13 +20,11 @@ from yarl import URL
 
 from veltrix.adapters.webhook.addresses import Allowed
 from veltrix.adapters.webhook.exchange import Answered, Exchange, Unanswered
-from veltrix.adapters.webhook.guard import AddrInfo, Forbidden, Guard, Names
+from veltrix.adapters.webhook.guard import HAPPY_EYEBALLS_S, AddrInfo, Forbidden, Guard, Names
 from veltrix.domain import limits
 from veltrix.ports.tls_errors import ca_remedy
 
 __all__ = ["Answered", "NotSent", "Unanswered", "WebhookClient"]
-
-_HAPPY_EYEBALLS_S = 0.25
 
 
 class NotSent(Exception):
@@ -185,7 +183,7 @@ class WebhookClient:
         connected = await aiohappyeyeballs.start_connection(
             infos,
             loop=loop,
-            happy_eyeballs_delay=_HAPPY_EYEBALLS_S,
+            happy_eyeballs_delay=HAPPY_EYEBALLS_S,
             socket_factory=self._guards[target.secure],
         )
         try:

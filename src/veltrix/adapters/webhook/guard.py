@@ -9,12 +9,16 @@ from __future__ import annotations
 import asyncio
 import errno
 import socket
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any
+from typing import Any, Final
+
+import aiohappyeyeballs
 
 from veltrix.adapters.webhook.addresses import Allowed
 from veltrix.domain import limits
+
+HAPPY_EYEBALLS_S: Final = 0.25
 
 AddrInfo = tuple[Any, Any, int, str, tuple[Any, ...]]
 Look = Callable[[str, int], Awaitable[list[AddrInfo]]]
@@ -106,6 +110,26 @@ class Names:
             self._threads,
             lambda: socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_ADDRCONFIG),
         )
+
+
+class GuardedSockets:
+    """Connects other clients to the addresses that webhooks may go to."""
+
+    def __init__(self, networks: Iterable[str] = (), *, names: Names | None = None) -> None:
+        self._allowed = Allowed(networks)
+        self._names = names or Names()
+
+    async def connect(self, host: str, port: int, encrypted: bool) -> socket.socket:
+        """Raises `Forbidden`, or another `OSError`."""
+        guard = Guard(self._allowed, listed_only=not encrypted)
+        infos = await self._names.look(host, port)
+        allowed = [info for info in infos if guard.refusal(info[4][0]) is None]
+        return await aiohappyeyeballs.start_connection(
+            allowed or infos[:1], happy_eyeballs_delay=HAPPY_EYEBALLS_S, socket_factory=guard
+        )
+
+    async def close(self) -> None:
+        await self._names.close()
 
 
 def _seen(task: asyncio.Task[list[AddrInfo]]) -> None:

@@ -10,20 +10,18 @@ from dataclasses import dataclass
 from typing import Final
 
 from veltrix.commands.settings import LiveSettings
-from veltrix.commands.submitter import RandomBytes
 from veltrix.console.access.attempt_limits import Attempts
 from veltrix.console.common.sessions import SignIns
 from veltrix.domain import limits
-from veltrix.domain.credentials import Signer
 from veltrix.messaging.direct_mail_rendering import DirectMail, render_mail
 from veltrix.messaging.direct_mails import DirectMailer
+from veltrix.messaging.mail_state import MailStates
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.ports.members import Member
+from veltrix.ports.notification.accounts import MailState
 from veltrix.ports.notification.notices import INVITATION, SIGN_IN
 from veltrix.ports.registration import NotificationPorts
-from veltrix.ports.system import Clock, Entropy
-from veltrix.records.brandings import BrandingStore
 from veltrix.web.problems import Problem
 from veltrix.web.rate_limits import RateLimiter, client_network
 from veltrix.web.requests import HttpRequest
@@ -54,24 +52,18 @@ class SignInMails:
 
     def __init__(
         self,
-        clock: Clock,
-        entropy: Entropy,
         settings: LiveSettings,
-        signer: Signer,
-        random_bytes: RandomBytes,
         code_guesses: RateLimiter,
-        brandings: BrandingStore,
+        mailer: DirectMailer | None,
         notification: NotificationPorts | None,
         sign_ins: SignIns,
         attempts: Attempts,
+        mail_states: MailStates,
     ) -> None:
-        self._clock = clock
-        self._entropy = entropy
+        self._mail_states = mail_states
         self._settings = settings
-        self._signer = signer
-        self._random_bytes = random_bytes
         self._code_guesses = code_guesses
-        self._brandings = brandings
+        self._mailer = mailer
         self._notification = notification
         self._sign_ins = sign_ins
         self._attempts = attempts
@@ -113,10 +105,20 @@ class SignInMails:
             await settings.forget_mails(member.organizer, [member.address])
 
     async def _send_link(self, email: str, language: str) -> None:
+        """The link for all teams of a mailbox goes only through the deployment's mail server. While that
+        does not work, each organizer's account sends a link for that team alone, as its owners can make."""
         try:
-            for member in (await self._sign_ins.of_mailbox(email))[:1]:
-                url = self._url(await self._sign_ins.link_to(member))
-                await self.tell(member, SIGN_IN, SignInMail(language, url))
+            members = await self._sign_ins.of_mailbox(email)
+            if not members:
+                return
+            url = self._url(await self._sign_ins.link_to(members[0]))
+            await self.tell(members[0], SIGN_IN, SignInMail(language, url))
+            if await self._mail_states.of_deployment() is MailState.WORKING:
+                return
+            for member in members:
+                if await self._mail_states.has_account(member.organizer):
+                    url = self._url(await self._sign_ins.link(member.id))
+                    await self.tell(member, INVITATION, SignInMail(language, url))
         except PortError as error:
             _log.warning("sign_in_not_mailed", error=str(error))
 
@@ -125,11 +127,10 @@ class SignInMails:
 
     async def tell(self, member: Member, kind: str, mail: DirectMail, once: str = "") -> None:
         """Mail a member, as a notice of this kind. The same mail goes out `once` under this name."""
-        if self._notification is None:
+        if self._mailer is None:
             return
         profile = self._sign_ins.profile(member)
         letter, request = render_mail(mail, profile.name), f"{once} {member.id}" if once else ""
-        letters = DirectMailer(
-            self._clock, self._entropy, self._signer, self._random_bytes, self._brandings, self._notification
+        await self._mailer.queue(
+            member.organizer, profile.email, letter, kind, "sgi", member.address, request
         )
-        await letters.queue(member.organizer, profile.email, letter, kind, "sgi", member.address, request)

@@ -25,6 +25,7 @@ from veltrix.console.common.pages import (
 )
 from veltrix.console.common.sessions import COOKIE, Profile
 from veltrix.domain import limits
+from veltrix.messaging.mail_state import ANYBODY
 from veltrix.ports.access import Access
 from veltrix.ports.members import Member, Role, SignIn
 from veltrix.ports.queries import Queries
@@ -185,6 +186,7 @@ class Welcome:
         console = self.console
         language = console.language(request)
         faults = {} if problem is None else faults_of(problem, language)
+        request.mail_state = await console.mail_states.of(ANYBODY)
         answer = console.render(
             request,
             "sign_in.html",

@@ -9,6 +9,7 @@ from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.ports.access import Scope
 from veltrix.ports.members import Role
+from veltrix.ports.notification.accounts import MailState
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
@@ -107,7 +108,9 @@ class TeamPages:
             titles={each["id"]: each["title"] for each in form["events"]},
             owner=owner,
             made=made,
-            mailed=made is not None and made["member"]["email"] and visitor.console.sends_mail,
+            mailed=made is not None
+            and made["member"]["email"]
+            and visitor.call.mail_state is MailState.WORKING,
             **form,
         )
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from datetime import date, datetime
 from functools import partial, wraps
@@ -37,8 +37,10 @@ from veltrix.formatting.formats import (
     language_of,
 )
 from veltrix.formatting.formatter import Formatter
+from veltrix.messaging.mail_state import MailStates
 from veltrix.ports.access import Scope
 from veltrix.ports.members import Member
+from veltrix.ports.notification.accounts import MailState
 from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore
 from veltrix.schemas.payment_methods import TextOut
@@ -80,6 +82,7 @@ _ASSETS: Final = {
     "door_store.js": _SCRIPT,
     "door_worker.js": _SCRIPT,
 }
+_MAILED: Final = ("sent", "message_sent", "link_mailed")
 _FIELDS_MAX: Final = 5_000
 _WANTED: Final = "veltrix_wanted"
 """Cookie with the page that somebody asked for before they signed in."""
@@ -215,6 +218,7 @@ def signed_in(
         visitor = Visitor(console, request, visit, console.router)
         visitor.check()
         request.branding = await console.brandings.find(visit.member.organizer)
+        request.mail_state = await console.mail_states.of(visit.member.organizer)
         request.still = partial(_still_open, console, request)
         return await method(self, visitor)
 
@@ -252,16 +256,14 @@ class ConsolePages:
         brandings: BrandingStore,
         sign_ins: SignIns,
         router: InProcessRouter,
-        *,
-        sends_mail: bool,
+        mail_states: MailStates,
     ) -> None:
         self.settings = settings
         self.clock = clock
         self.random_bytes = random_bytes
         self.brandings = brandings
         self.series_reader = series_reader
-        self.sends_mail = sends_mail
-        """Whether notification runs."""
+        self.mail_states = mail_states
         self.sign_ins = sign_ins
         self.router = router
         self.console = self
@@ -326,7 +328,7 @@ class ConsolePages:
                 "weekdays": texts(language, "formats")["weekdays"],
                 "language_names": language_names(),
                 "query": given,
-                "done": words["done"].get(given.get("done", ""), ""),
+                "done": _confirmation(words, given.get("done", ""), request.mail_state),
                 "path": request.scope["path"],
                 "money": lambda minor, currency="EUR": amount(minor, currency, language),
                 "round_money": lambda minor, currency: format_round_amount(minor, currency, language),
@@ -352,6 +354,7 @@ class ConsolePages:
                 "member": None,
                 "event": None,
                 "branding": request.branding,
+                "mail_state": request.mail_state.value,
                 **values,
             }
         )
@@ -366,6 +369,13 @@ class ConsolePages:
         """The member's language: from the URL or the browser."""
         asked = lenient_query(request.scope).get("lang", "")
         return language_of(asked, *parse_accept_language(request.headers.get(b"accept-language", b"")))
+
+
+def _confirmation(words: Mapping[str, Any], name: str, mail_state: MailState) -> str:
+    """The text that confirms a form. No mail is on its way while mail does not work."""
+    if name in _MAILED and mail_state is not MailState.WORKING:
+        return str(words["mail"]["not_sent"][mail_state.value])
+    return str(words["done"].get(name, ""))
 
 
 def _address(request: HttpRequest) -> str:

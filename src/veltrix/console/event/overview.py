@@ -26,10 +26,12 @@ from veltrix.domain.event import EventSpec
 from veltrix.formatting.formats import amount
 from veltrix.formatting.name_matching import fold_name
 from veltrix.jobs.stalls import WorkKind
+from veltrix.messaging.mail_accounts import MailStatusOut
 from veltrix.organizers.bulk.job_operations import StalledWorkList
 from veltrix.payments.online.webhook_monitor import organizers_with_refused_webhooks
 from veltrix.ports.access import Scope
 from veltrix.ports.documents import Documents
+from veltrix.ports.notification.accounts import MailState
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 from veltrix.web.url_repair import lenient_query
@@ -154,6 +156,7 @@ class OverviewPages:
             totals=totals,
             lately=sum(count for hour, count in ours.hours.items() if hour > now_ms // HOUR_MS - _DAY_H),
             tasks=[
+                *await _mail_tasks(visitor),
                 *[task async for task in _restore_tasks(visitor, event)],
                 *await _stalled_tasks(visitor, event),
                 *await self._webhook_tasks(visitor, event),
@@ -260,6 +263,17 @@ def _tasks(
         yield Task("transfers_ended", "/settings#payment", 1)
     if sale_of(event, now_ms).state == "planned":
         yield Task("planned", "/live")
+
+
+async def _mail_tasks(visitor: Visitor) -> list[Task]:
+    """Mail that does not work, or people who still wait because it did not."""
+    state, page = visitor.call.mail_state, "/console/mail-account"
+    if state is not MailState.WORKING:
+        return [Task(f"mail_{state}", page, 1)]
+    waiting = (
+        0 if visitor.member.events else (await visitor.api.read(MailStatusOut, "/v1/mail-status")).waiting
+    )
+    return [Task("mail_waiting", page, waiting)] if waiting else []
 
 
 async def _stalled_tasks(visitor: Visitor, event: Event) -> list[Task]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
@@ -20,7 +20,7 @@ from veltrix.notification.sender import NoMessage, PreparedMessage
 from veltrix.notification.stores import OptionalStores
 from veltrix.observability.logging import get_logger
 from veltrix.ports.notification.attachments import Attachment, Attachments
-from veltrix.ports.notification.channel import MailTransport
+from veltrix.ports.notification.channel import Attempt, Mail, MailTransport
 from veltrix.ports.notification.notices import Claimed, Notice, NoticeStatus
 from veltrix.ports.notification.settings import EVERY_CATEGORY, OF_PEOPLE
 
@@ -28,6 +28,8 @@ _log = get_logger("notification")
 _BOUNCED: Final = "the address does not exist: mail to it bounced"
 _NO_ADDRESS: Final = "the person gave no address"
 _SUPPRESSED: Final = "the address is suppressed"
+_Routes = dict[str, Callable[[Mail], Awaitable[Attempt]]]
+"""How the notices are sent that go through an organizer's account, by their ids."""
 
 
 @dataclass(slots=True)
@@ -48,45 +50,68 @@ class MailSender:
         self._hashes = AddressHashes.from_secret(self.renderer.signer.secret)
 
     async def prepare(self, claimed: Sequence[Claimed]) -> list[Callable[[], PreparedMessage | NoMessage]]:
+        """Mails in the wrong queue are put back, after moving them: an account was entered or removed."""
+        router = None if self.stores is None else self.stores.router
+        if router is None:
+            return await self._prepare(claimed, {})
+        notices = [claim.notice for claim in claimed]
+        routes, misplaced = _Routes(), dict[str, str]()
+        for notice, account in zip(notices, await router.accounts_for(notices), strict=True):
+            if notice.own_account != (account is not None):
+                misplaced[notice.id] = notice.organizer
+            elif account is not None:
+                routes[notice.id] = partial(router.servers.send, account)
+        moved = await router.reroute(dict.fromkeys(misplaced.values()))
+        put_back = partial(NoMessage, NoticeStatus.PENDING, "its mail account changed", 0 if moved else None)
+        placed = iter(
+            await self._prepare([claim for claim in claimed if claim.notice.id not in misplaced], routes)
+        )
+        return [put_back if notice.id in misplaced else next(placed) for notice in notices]
+
+    async def _prepare(
+        self, claimed: Sequence[Claimed], routes: _Routes
+    ) -> list[Callable[[], PreparedMessage | NoMessage]]:
         """Read the data of the mails, and which recipients must not get any."""
         if any(is_test_mail(each.notice) for each in claimed):
-            return await self._with_test_mails(claimed)
+            return await self._with_test_mails(claimed, routes)
         await self.renderer.custom_texts.prepare(each.notice.organizer for each in claimed)
         await self.renderer.messages.prepare(each.notice for each in claimed)
         await self.renderer.brandings.prepare(each.notice for each in claimed)
         loaded = await self.data_loader.load(claimed)
         if self.stores is None:  # then nothing is suppressed
-            return [partial(self._message, data, "") for data in loaded]
+            return [partial(self._message, data, "", routes) for data in loaded]
         hashes = [self._addresses(data) if isinstance(data, NoticeData) else [] for data in loaded]
         suppressed = await self._suppressed(self.stores, [each.notice for each in claimed], hashes)
         return [
             partial(NoMessage, NoticeStatus.SUPPRESSED, why)
             if why is not None
-            else partial(self._message, data, addresses[0] if addresses else "")
+            else partial(self._message, data, addresses[0] if addresses else "", routes)
             for data, addresses, why in zip(loaded, hashes, suppressed, strict=True)
         ]
 
     def holds_unknown(self, target: str) -> bool:
-        """As configured."""
-        return self.hold_unknown
+        """As configured, except for organizers' accounts, which no operator looks after."""
+        return self.hold_unknown and target == self.transport.name
 
     async def forget(self, notices: list[str]) -> None:
         """Have the transport delete them."""
         await self.transport.forget(notices)
 
     async def _with_test_mails(
-        self, claimed: Sequence[Claimed]
+        self, claimed: Sequence[Claimed], routes: _Routes
     ) -> list[Callable[[], PreparedMessage | NoMessage]]:
         """The same where some are test mails, which are written already."""
-        others = iter(await self.prepare([each for each in claimed if not is_test_mail(each.notice)]))
+        others = iter(
+            await self._prepare([each for each in claimed if not is_test_mail(each.notice)], routes)
+        )
         return [
-            partial(_unchanged, await self._test_mail(each.notice))
+            partial(_unchanged, await self._test_mail(each.notice, routes))
             if is_test_mail(each.notice)
             else next(others)
             for each in claimed
         ]
 
-    async def _test_mail(self, notice: Notice) -> PreparedMessage | NoMessage:
+    async def _test_mail(self, notice: Notice, routes: _Routes) -> PreparedMessage | NoMessage:
         mail = None
         if self.stores is not None:
             mail = await open_test_mail(
@@ -97,9 +122,11 @@ class MailSender:
             )
         if mail is None:
             return NoMessage(NoticeStatus.DEAD, "the order's mail cannot be opened")
-        return PreparedMessage(partial(self.transport.send, mail))
+        return PreparedMessage(partial(routes.get(notice.id, self.transport.send), mail))
 
-    def _message(self, data: NoticeData | NoMessage, address: str) -> PreparedMessage | NoMessage:
+    def _message(
+        self, data: NoticeData | NoMessage, address: str, routes: _Routes
+    ) -> PreparedMessage | NoMessage:
         if isinstance(data, NoMessage):
             return data
         notice = data.notice
@@ -124,7 +151,7 @@ class MailSender:
         except Exception as error:  # one person's data must not stop the others' mails
             _log.exception("rendering_failed", notice=notice.id, kind=notice.kind, event=notice.event)
             return NoMessage(NoticeStatus.DEAD, f"no mail can be written: {type(error).__name__}")
-        return PreparedMessage(partial(self.transport.send, mail), address)
+        return PreparedMessage(partial(routes.get(notice.id, self.transport.send), mail), address)
 
     def _addresses(self, data: NoticeData) -> list[str]:
         """The hash of the address, then those of its older spellings."""

@@ -184,25 +184,24 @@ class TemplatePreviews:
         checked = mailable_email(recipient)
         if checked is None:
             raise ValueError("invalid e-mail address")
-        mail = EmailMessage(policy=policy.SMTP)
-        if self.sender.reply_to is not None:
-            mail["Reply-To"] = self.sender.reply_to
+        mail, sender = EmailMessage(policy=policy.SMTP), self.sender.under(letter.branding)
         mail["To"] = checked
         mail["Date"] = date_header(created_ms // 1000)
-        mail["Message-ID"] = f"<{identity}@{self.sender.domain}>"
+        mail["Message-ID"] = f"<{identity}@{sender.domain}>"
         mail["Auto-Submitted"] = "auto-generated"
         mail.set_content(letter.text, cte="quoted-printable")
         mail.add_alternative(letter.html, subtype="html", cte="quoted-printable")
-        organizer, attendee = (self.sender.name, self.sender.address), (letter.name, checked)
+        organizer, attendee = (sender.name, sender.address), (letter.name, checked)
         for name, method, content in calendar_files(
-            letter.calendar, letter.language, organizer, attendee, self.sender.base_url, created_ms
+            letter.calendar, letter.language, organizer, attendee, sender.base_url, created_ms
         ):
             params = {"charset": "utf-8", "method": method}
             mail.add_attachment(content, "text", "calendar", filename=name, params=params)
         mail["Content-Language"] = letter.language
         # The library loses spaces between the encoded words of a long line.
-        sender = mailbox(self.sender.name, self.sender.address)
-        head = f"From: {sender}\r\nSubject: {unstructured(letter.subject)}\r\n"
+        head = f"From: {mailbox(sender.name, sender.address)}\r\nSubject: {unstructured(letter.subject)}\r\n"
+        if sender.reply_to is not None:
+            head += f"Reply-To: {sender.reply_to}\r\n"
         return head.encode() + mail.as_bytes()
 
     def _template(

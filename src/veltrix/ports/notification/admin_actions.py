@@ -170,6 +170,11 @@ class ActionExecutor(ActionProgress, Protocol):
         restored from an older state: all that exist were carried out, the next ones were not."""
         ...
 
+    async def reroute(self, organizer: str, *, own_account: bool) -> int:
+        """Set `own_account` of an organizer's open notices that may use an account; returns how many
+        changed."""
+        ...
+
     async def change_target(self, target: Target) -> bool:
         """Record a target and increase its version, if the stored version is `target.version` (0: not
         stored); else return False."""

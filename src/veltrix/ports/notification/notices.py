@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Final, Protocol
+from typing import Any, Final, Protocol
 
 from veltrix.domain.circuit_breakers import Target
 from veltrix.ports.notification.channel import Sent
@@ -27,6 +27,13 @@ WEBHOOK: Final = "webhook"
 """The channel to organizers' endpoints. Ask `Notice.to_endpoint` instead of comparing with it."""
 EMAIL: Final = "email"
 """The channel of mail."""
+WRITTEN_TO_FILE: Final = "not sent: only written to a file"
+"""Detail of a mail that the spool accepted. Indexes have this text."""
+TRANSPORT: Final = "email/transport"
+"""A row among the targets whose `why` is the `notification.channel` of a cluster's notification service."""
+SPOOL: Final = "spool"
+UNSENT: Final = "unsent"
+"""What people are shown instead of the status of a mail that was only written to a file."""
 
 
 SIGN_IN: Final = "sign_in"
@@ -69,7 +76,8 @@ class Notice:
     or an endpoint's id. Unique on (organizer, partition, seq, recipient, channel), so that nobody gets two.
     `notice_partitions.py` explains `partition`. After `expires_ms` it is not sent any more. `ordered`: it
     waits until earlier notices of its event to the same endpoint are over. `thread` joins the mails of
-    an order that has several registrations (`domain/notices.py`, `thread_of`).
+    an order that has several registrations (`domain/notices.py`, `thread_of`). `own_account`: it waits in
+    the queue of its organizer's mail account.
     """
 
     id: str
@@ -87,6 +95,32 @@ class Notice:
     expires_ms: int | None = None
     ordered: bool = False
     thread: str = ""
+    own_account: bool = False
+
+    @classmethod
+    def from_row(cls, fields: Sequence[Any]) -> Notice:
+        """The notice of a row that has `stored_channel` for its channel."""
+        notice = cls(*fields)
+        notice.ordered = bool(notice.ordered)
+        if ":" in notice.channel:
+            notice.channel, notice.own_account = EMAIL, True
+        return notice
+
+    @property
+    def stored_channel(self) -> str:
+        """Databases index their queues by this column."""
+        return account_target(self.organizer) if self.own_account else self.channel
+
+    @property
+    def may_use_account(self) -> bool:
+        """Organizers can read what goes through their account, and a `sign_in` link opens every team of
+        its recipient."""
+        return self.channel == EMAIL and self.kind != SIGN_IN
+
+    @property
+    def is_external(self) -> bool:
+        """Whether it goes to a server that an organizer chose."""
+        return self.own_account or self.channel == WEBHOOK
 
     @property
     def fact_partition(self) -> int | None:
@@ -105,8 +139,13 @@ class Notice:
 
     @property
     def target(self) -> str:
-        """What circuit breakers and rates apply to: the endpoint's id, or the channel's name for people."""
-        return self.recipient if self.channel == WEBHOOK else self.channel
+        """What circuit breakers and rates apply to: the endpoint's id, the account, or the channel."""
+        return self.recipient if self.channel == WEBHOOK else self.stored_channel
+
+
+def account_target(organizer: str) -> str:
+    """The name of an organizer's mail account as a target."""
+    return f"{EMAIL}:{organizer}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -327,10 +366,15 @@ class Delivery:
         return self.status is NoticeStatus.UNKNOWN and self.due_ms is None
 
     @property
+    def shown_status(self) -> str:
+        """Its status, or `unsent` if it was only written to a file."""
+        return UNSENT if self.detail == WRITTEN_TO_FILE else self.status.value
+
+    @property
     def told(self) -> str:
-        """Its status, or `together` if its reader got one mail about all dates that they booked."""
+        """`shown_status`, or `together` if its reader got one mail about all dates that they booked."""
         suppressed = self.status is NoticeStatus.SUPPRESSED
-        return "together" if suppressed and self.detail == BOOKED_TOGETHER else self.status.value
+        return "together" if suppressed and self.detail == BOOKED_TOGETHER else self.shown_status
 
 
 @dataclass(slots=True)
@@ -406,6 +450,15 @@ class Deliveries(Protocol):
 
     async def statuses(self, partition: int, seq: int) -> dict[NoticeStatus, int]:
         """How many notices of a fact or a message have each status; those without any are missing."""
+        ...
+
+    async def unsent(self, organizer: str, after: int, before: int | None, limit: int) -> list[Delivery]:
+        """An organizer's mails that were only written to files, newest first, with a `place` between `after`
+        and `before` (None: from the newest)."""
+        ...
+
+    async def unsent_count(self, partition: int, seq: int) -> int:
+        """How many of the accepted mails of a fact or a message were only written to files."""
         ...
 
     async def unknown_attempts(self) -> int:

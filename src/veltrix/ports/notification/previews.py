@@ -74,6 +74,7 @@ class Letter:
     language: str
     name: str = ""
     calendar: Sequence[CalendarEntry] = ()
+    branding: Branding = NO_BRANDING
 
 
 class Previews(Protocol):
@@ -131,5 +132,5 @@ class Previews(Protocol):
         ...
 
     def letter(self, letter: Letter, recipient: str, identity: str, created_ms: int) -> bytes:
-        """A mail of the deployment itself. Raises `ValueError` for an invalid e-mail address."""
+        """A complete mail. Raises `ValueError` for an invalid e-mail address."""
         ...

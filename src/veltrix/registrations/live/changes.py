@@ -309,7 +309,7 @@ class RegistrationSource:
                         delivery.notice.id,
                         delivery.notice.kind,
                         delivery.notice.channel,
-                        delivery.status.value,
+                        delivery.shown_status,
                         format_timestamp(delivery.notice.created_ms),
                     )
                     for delivery in deliveries

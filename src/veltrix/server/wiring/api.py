@@ -14,11 +14,13 @@ from veltrix.jobs.files import JobFileOperations
 from veltrix.journal.operations import JournalOperations
 from veltrix.messaging.bounces import BounceHandler
 from veltrix.messaging.fact_feed import FactFeedOperations
+from veltrix.messaging.mail_accounts import MailAccountOperations
 from veltrix.messaging.mail_templates import MailTemplateOperations
 from veltrix.messaging.messages import MessageOperations
 from veltrix.messaging.notices import NoticeOperations
 from veltrix.messaging.past_attendee_operations import PastAttendeeOperations
 from veltrix.messaging.suppressions import SuppressionOperations
+from veltrix.messaging.unsent_mails import UnsentMails
 from veltrix.messaging.webhook_operations import WebhookOperations
 from veltrix.organizers.api_keys import ApiKeyOperations
 from veltrix.organizers.audit_log import AuditLogOperations
@@ -95,6 +97,7 @@ def all_handlers(base: Foundation, features: Features, pages: Pages, probes: Pro
         *preference_pages(base, features, pages),
         *_personal_data(base, features),
         *_mail_templates(base),
+        *_mail_accounts(base, features),
         *address_pages(base, features, pages),
         *_messages(base, features),
         *_jobs(base, features),
@@ -411,6 +414,24 @@ def _mail_templates(base: Foundation) -> list[object]:
             base.stores.brandings,
             notification,
             notification.previews,
+        )
+    ]
+
+
+def _mail_accounts(base: Foundation, features: Features) -> list[object]:
+    notification, mailer = base.notification, features.mails.mailer
+    if notification is None or notification.mail_servers is None or mailer is None:
+        return []
+    return [
+        MailAccountOperations(
+            base.ports.clock,
+            base.settings,
+            base.stores.mail_accounts,
+            base.mail_states,
+            UnsentMails(base.ports, base.signer, base.event_cache, notification),
+            mailer,
+            notification,
+            notification.mail_servers,
         )
     ]
 

@@ -59,8 +59,10 @@ from veltrix.console.setup.settings import SettingsPages
 from veltrix.console.setup.share import SharePages
 from veltrix.console.tickets.page import TicketPages
 from veltrix.door.access import DoorAccess
+from veltrix.messaging.direct_mails import DirectMailer
 from veltrix.server.wiring.foundation import Foundation
 
+_Mailer = DirectMailer | None
 _PAGES: Final = (
     # people
     PeoplePages, AddPersonPages, PersonPages, PersonalDataPages, TicketEndingPages,
@@ -82,7 +84,7 @@ _PAGES: Final = (
 class Console:
     """The console's handlers. With an identity provider, members can sign in with their account there."""
 
-    def __init__(self, base: Foundation, sign_ins: SignIns, door: DoorAccess) -> None:
+    def __init__(self, base: Foundation, sign_ins: SignIns, door: DoorAccess, mailer: _Mailer) -> None:
         provider = base.identity_provider
         console = ConsolePages(
             base.ports.clock,
@@ -92,7 +94,7 @@ class Console:
             base.stores.brandings,
             sign_ins,
             base.router,
-            sends_mail=base.notification is not None,
+            base.mail_states,
         )
         devices = Devices(console, base.event_cache, door)
         helpers = HelperPages(
@@ -104,7 +106,7 @@ class Console:
             devices,
             Scanner(base.ports.queries, devices),
         )
-        mails = _sign_in_mails(base, sign_ins)
+        mails = _sign_in_mails(base, sign_ins, mailer)
         passkeys = Passkeys(
             base.ports.documents,
             base.ports.clock,
@@ -144,16 +146,13 @@ class Console:
         ]
 
 
-def _sign_in_mails(base: Foundation, sign_ins: SignIns) -> SignInMails:
+def _sign_in_mails(base: Foundation, sign_ins: SignIns, mailer: _Mailer) -> SignInMails:
     return SignInMails(
-        base.ports.clock,
-        base.ports.entropy,
         base.settings,
-        base.signer,
-        base.submitter.random_bytes,
         base.code_guesses,
-        base.stores.brandings,
+        mailer,
         base.notification,
         sign_ins,
         Attempts(base.ports.documents, base.ports.clock, base.ports.entropy, base.signer),
+        base.mail_states,
     )

@@ -458,7 +458,7 @@ class Features:
         self.door_access = DoorAccess(
             base.ports, base.settings, base.signer, base.event_cache, base.actors, door_tickets
         )
-        self.console = None if base.sign_ins is None else Console(base, base.sign_ins, self.door_access)
+        self.console = _console(base, self.door_access, self.mails)
         alerts = None if self.console is None else self.console.low_booking_alerts
         self.bank_refunds = BankRefundParts(base, self.mails, self.invoices)
         self.series = SeriesParts(
@@ -669,3 +669,7 @@ def _rebookings(
         legacy_job,
         base.submitter.mail_limit,
     )
+
+
+def _console(base: Foundation, door: DoorAccess, mails: MailParts) -> Console | None:
+    return None if base.sign_ins is None else Console(base, base.sign_ins, door, mails.mailer)

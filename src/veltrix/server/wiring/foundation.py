@@ -38,6 +38,7 @@ from veltrix.journal.conversion import FactConverter
 from veltrix.journal.journal import Journal
 from veltrix.journal.rebookings_legacy import LegacyRebookings
 from veltrix.messaging.deliverability import DeliverabilityChecker
+from veltrix.messaging.mail_state import MailStates
 from veltrix.observability.tracing import Tracer
 from veltrix.payments.bank.refund_accounts import RefundAccounts
 from veltrix.payments.bank.refund_file_records import RefundFileStore
@@ -59,6 +60,7 @@ from veltrix.records.audit_log import AuditLog
 from veltrix.records.brandings import BrandingStore
 from veltrix.records.idempotency import IdempotencyKeys
 from veltrix.records.locks import Locks
+from veltrix.records.mail_accounts import MailAccountStore
 from veltrix.records.notes import NoteStore
 from veltrix.records.refund_accounts import RefundAccountStore
 from veltrix.records.restores import RestoreStore
@@ -119,6 +121,7 @@ class Stores:
             ports.documents, ports.queries, signer, ports.entropy, self.restores, self.refund_files
         )
         self.brandings = BrandingStore(ports.documents, signer, ports.entropy, ports.clock)
+        self.mail_accounts = MailAccountStore(ports.documents, signer, ports.entropy, ports.clock)
         self.turns = Locks(ports.documents, signer, ports.entropy, ports.clock)
         self.stalls = Stalls(ports.documents, signer, ports.entropy, ports.clock)
         self.retries = Retries(self.stalls, ports.clock, ports.entropy)
@@ -217,7 +220,11 @@ class Foundation:
             self.journal_balance.rows_stored,
         )
         self.rows = RegistrationRows(self.ports.vault, self.signer, self.stores.notes)
-        self.mail_reach = DeliverabilityChecker(self.settings, self.signer, self.notification)
+        self.mail_states, self.mail_reach = self._build_mail_checks()
+
+    def _build_mail_checks(self) -> tuple[MailStates, DeliverabilityChecker]:
+        states = MailStates(self.ports.clock, self.settings, self.stores.mail_accounts, self.notification)
+        return states, DeliverabilityChecker(states, self.signer, self.notification)
 
     def _build_billing(self) -> Billing:
         return Billing(

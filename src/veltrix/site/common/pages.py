@@ -24,6 +24,8 @@ from veltrix.domain.languages import TAG_MAX_CHARS, best_tag, tag_of
 from veltrix.domain.outcomes import Outcome
 from veltrix.formatting.formats import language_of
 from veltrix.formatting.formatter import Formatter
+from veltrix.messaging.mail_state import MailStates
+from veltrix.ports.notification.accounts import MailState
 from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
@@ -111,9 +113,11 @@ class Pages:
         brandings: BrandingStore,
         decisions: DecisionOperations,
         registrations: RegistrationOperations,
+        mail_states: MailStates,
         *,
         sends_mail: bool = True,
     ) -> None:
+        self.mail_states = mail_states
         self._clock = clock
         self._settings = settings
         self._signer = signer
@@ -257,6 +261,7 @@ class Pages:
     async def load_branding(self, request: HttpRequest, organizer: str, event: str = "") -> None:
         """Load the organizer's branding for the event into `call.branding`, which the templates use."""
         request.branding = await self._brandings.find(organizer, event)
+        request.mail_state = await self.mail_states.of(organizer)
 
     def page(self, request: HttpRequest, template: str, **values: Any) -> HttpResponse:
         """Render a page in the reader's language."""
@@ -273,7 +278,7 @@ class Pages:
             branding=request.branding,
             framed=is_framed(request),
             light=forces_light_theme(request),
-            mail_leaves=self._settings.current.mail_leaves,
+            mail_leaves=request.mail_state is MailState.WORKING,
             **values,
         )
         headers = [

@@ -27,6 +27,7 @@ from veltrix.encoding.encryption import KeyedHashes
 from veltrix.formatting.formats import format_instant, format_time_span, language_of
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import DirectMailer
+from veltrix.messaging.mail_state import ANYBODY
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.ports.queries import Filter, Queries
@@ -134,19 +135,19 @@ class MyTicketsOperations:
     @html_page("GET", "/tickets", "myTicketsPage", Audience.EVERYBODY)
     async def page(self, request: HttpRequest) -> HttpResponse:
         """Show the form for the address, or the confirmation after it was submitted."""
-        return self._render(request, {}, sent=lenient_query(request.scope).get("done") == "sent")
+        return await self._render(request, {}, sent=lenient_query(request.scope).get("done") == "sent")
 
     @html_page("POST", "/tickets", "myTicketsForm", Audience.EVERYBODY)
     async def send_from_page(self, request: HttpRequest) -> HttpResponse:
         require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
         values = read_form(await request.body(self._settings.current.body_max_bytes))
         if RERENDER_FIELD in values:
-            return self._render(request, values)
+            return await self._render(request, values)
         try:
             email = values.get("email", "")[: limits.EMAIL_MAX_CHARS + 1]
             self._start_lookup(request, email, self._pages.language(request))
         except Problem as problem:
-            return self._render(request, values, problem)
+            return await self._render(request, values, problem)
         return self._pages.redirect(request, "/tickets", "&done=sent")
 
     @Operation(
@@ -333,7 +334,7 @@ class MyTicketsOperations:
         if await self._mail_limit.admit(Allowance.LINKS, email, f"{organizer} {period}"):
             await self._mailer.send(organizer, email, "", mail, once=f"my tickets {period}")
 
-    def _render(
+    async def _render(
         self,
         request: HttpRequest,
         values: dict[str, str],
@@ -341,6 +342,7 @@ class MyTicketsOperations:
         *,
         sent: bool = False,
     ) -> HttpResponse:
+        request.mail_state = await self._pages.mail_states.of(ANYBODY)
         return self._pages.render_form(
             request, "my_tickets.html", values, problem, redraws="/tickets", sent=sent
         )

@@ -47,7 +47,7 @@ WITHOUT_ATTENDEES_DATA = {
     ONLY_IDS: """
         another_date answers-deleted booking card_visit closed_month door_conflict event_settlement
         file-erasures invoice_check job-people job-report payment-answer payment_problem practice_payment
-        waiting_refund
+        mail_catch_up waiting_refund
         provider_comparison settled_payment
         refund-unsent stall turn
         coordinator.terms journal.journal_rows journal.journal_cursors journal.journal_states log.identity
@@ -57,7 +57,7 @@ WITHOUT_ATTENDEES_DATA = {
     OF_ORGANIZERS: """
         attempts audit branding door_device door_link draft identity identity-member image invoice_details
         invoice_prefix passkey passkey-answer payment_account preview print-design series short-address
-        website
+        mail_account website
         access.api_keys ledger.events members.members members.sign_ins members.sessions outreach.endpoints
         outreach.secrets outreach.templates vault.master_key
     """,

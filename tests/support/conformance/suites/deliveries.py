@@ -23,6 +23,8 @@ from veltrix.ports.notification.notice_partitions import ACTION_PARTITION, FOLLO
 from veltrix.ports.notification.notices import (
     HELD_UNKNOWN,
     LEASE_LOST,
+    SIGN_IN,
+    WRITTEN_TO_FILE,
     AttemptRow,
     Backlog,
     Bounce,
@@ -31,6 +33,7 @@ from veltrix.ports.notification.notices import (
     ConcurrencyLimits,
     NoticeStatus,
     Wanted,
+    account_target,
 )
 
 
@@ -435,6 +438,42 @@ async def test_the_backlog_is_told_by_target(deliveries: Subject[WholeNotices]):
     ]
     await deliveries.it.hold(0, 9)
     assert [each.oldest_created_ms for each in await deliveries.it.backlog()] == [None, None]
+
+
+async def test_an_account_has_a_queue_of_its_own(deliveries: Subject[WholeNotices]):
+    """Open mails move there and back, also while they are claimed; sign-in links and webhooks never do."""
+    store, organizer = deliveries.it, mail(1).organizer
+    account = account_target(organizer)
+    await plan(
+        store, mail(1), mail(2), replace(mail(3), kind=SIGN_IN), hook(4), replace(mail(5), own_account=True)
+    )
+    await store.claim(
+        2_000, 1, LEASE_MS, ConcurrencyLimits(ConcurrencyLimit(0), {account: ConcurrencyLimit(1)})
+    )
+    assert await store.reroute("other", own_account=True) == 0
+    assert await store.reroute(organizer, own_account=True) == 2
+    queues = [(backlog.target, backlog.channel, backlog.waiting) for backlog in await store.backlog()]
+    assert queues == [("email", "email", 1), (account, "email", 2), ("ep_1", "webhook", 1)]
+    mails = await store.search(Wanted(channel="email"), None, 10)
+    assert [delivery.notice.target for delivery in mails] == [account, "email", account, account]
+    assert {delivery.notice.channel for delivery in mails} == {"email"}
+    assert await store.reroute(organizer, own_account=False) == 3
+
+
+async def test_mails_that_were_only_written_to_files_are_found(deliveries: Subject[WholeNotices]):
+    """By organizer and page, and by fact."""
+    store, organizer = deliveries.it, mail(1).organizer
+    await plan(store, mail(1), mail(2), mail(3))
+    results = [
+        result(claimed, NoticeStatus.ACCEPTED, 1_000, None, Sent.ACCEPTED) for claimed in await claim(store)
+    ]
+    await store.finish([results[0], *(replace(later, detail=WRITTEN_TO_FILE) for later in results[1:])])
+    third, second = await store.unsent(organizer, 0, None, 10)
+    assert (third.notice.seq, second.notice.seq, third.told) == (3, 2, "unsent")
+    assert await store.unsent(organizer, second.place, None, 10) == [third]
+    assert await store.unsent(organizer, 0, third.place, 10) == [second]
+    assert await store.unsent("other", 0, None, 10) == []
+    assert [await store.unsent_count(0, seq) for seq in (1, 2)] == [0, 1]
 
 
 async def test_a_store_that_is_reopened_knows_it_all(lasting_deliveries: Subject[WholeNotices]):

@@ -1,7 +1,8 @@
 -- Notices: what notification has to send, to whom, and how that stands.
 --
 -- The destination of a webhook is its endpoint; every other channel is one destination. Indexes are on that
--- very expression (CASE channel ...), so queries must use the same.
+-- very expression (CASE channel ...), so queries must use the same. The channel of a mail that goes through its
+-- organizer's account is `email:ORGANIZER`.
 
 -- The last fact of each partition that notices were planned from.
 CREATE TABLE positions (
@@ -53,6 +54,9 @@ CREATE INDEX notices_failed ON notices (status)
     WHERE status IN ('refused', 'dead', 'expired', 'suppressed');
 CREATE INDEX notices_of_registration ON notices (registration);
 CREATE INDEX notices_of_thread ON notices (thread) WHERE thread <> '';
+CREATE INDEX notices_unsent ON notices (organizer) WHERE detail = 'not sent: only written to a file';
+CREATE INDEX notices_unsent_of_messages ON notices (seq)
+    WHERE partition = -3 AND detail = 'not sent: only written to a file';
 CREATE INDEX notices_of_messages ON notices (seq, status) WHERE partition = -3;
 
 -- Who the notices are for, up to the place in `listed`. Only an erasure asks, and completes the list before.

@@ -15,7 +15,7 @@ function busy() {
 function tell(notices) {
   const line = document.getElementById("mail");
   const last = notices.find((each) => each.channel === "email" && each.status !== "suppressed");
-  if (!line || !last) return;
+  if (!line || !last || last.status === "unsent") return;
   const failed = ["refused", "dead", "expired"].includes(last.status);
   document.getElementById("mail-returned").hidden = !failed;
   if (failed) {

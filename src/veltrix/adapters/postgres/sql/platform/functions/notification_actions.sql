@@ -21,7 +21,7 @@ BEGIN
             AND (f_event IS NULL OR event = f_event)
             AND (f_registration IS NULL OR registration = f_registration)
             AND (cardinality(f_statuses) = 0 OR status = ANY (f_statuses))
-            AND (f_channel IS NULL OR channel = f_channel)
+            AND (f_channel IS NULL OR split_part(channel, ':', 1) = f_channel)
             AND (f_target IS NULL
                 OR (CASE channel WHEN 'webhook' THEN recipient ELSE channel END) = f_target)
             AND (f_kind IS NULL OR kind = f_kind)

@@ -1,0 +1,83 @@
+"""Sends mail through organizers' own accounts."""
+
+from __future__ import annotations
+
+import re
+import socket
+import ssl
+from collections import OrderedDict
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import Final
+
+from veltrix.adapters.smtp.channel import SmtpChannel
+from veltrix.domain import limits
+from veltrix.ports.notification.accounts import AccountFault, MailAccount, MailSecurity
+from veltrix.ports.notification.channel import Attempt, Mail, Sent
+
+Connect = Callable[[str, int, bool], Awaitable[socket.socket]]
+"""Connects to a host and port, if that is allowed for an encrypted (True) or plain connection."""
+
+_FROM: Final = re.compile(rb"^(From: (?:(?:.|\r\n[ \t])*<)?)[^\s<>]+(?=>?\r$)", re.MULTILINE)
+_MESSAGE_ID: Final = re.compile(rb"^(Message-ID:\s+<[^@>]*@)[^>]*", re.MULTILINE)
+
+
+class AccountServers:
+    """Implements the port `MailServers`, with a pool of connections for each recently used account."""
+
+    def __init__(self, connect: Connect, tls_context: ssl.SSLContext | None = None) -> None:
+        self._connect = connect
+        self._tls_context = tls_context
+        self._channels: OrderedDict[MailAccount, SmtpChannel] = OrderedDict()
+
+    async def send(self, account: MailAccount, mail: Mail) -> Attempt:
+        channel = self._channels.get(account)
+        if channel is None:
+            channel = self._channels[account] = self._channel(account, limits.SEND_TIMEOUT_S)
+        self._channels.move_to_end(account)
+        if len(self._channels) > limits.MAIL_ACCOUNTS_CONNECTED_MAX:
+            await self._channels.popitem(last=False)[1].close()
+        return await channel.send(with_sender(mail, account.sender))
+
+    async def check(self, account: MailAccount, mail: Mail | None = None) -> AccountFault | None:
+        channel = self._channel(account, limits.MAIL_ACCOUNT_CHECK_S)
+        try:
+            fault = await channel.log_in()
+            if fault is not None or mail is None:
+                return fault
+            attempt = await channel.send(with_sender(mail, account.sender))
+        finally:
+            await channel.close()
+        if attempt.sent is Sent.ACCEPTED:
+            return None
+        if attempt.code is None and attempt.sent is not Sent.REFUSED:
+            return AccountFault.UNREACHABLE
+        return AccountFault.SENDER if attempt.unreached else AccountFault.MESSAGE
+
+    async def close(self) -> None:
+        while self._channels:
+            await self._channels.popitem()[1].close()
+
+    def _channel(self, account: MailAccount, timeout_s: float) -> SmtpChannel:
+        self._tls_context = self._tls_context or ssl.create_default_context()
+        is_encrypted = account.security is not MailSecurity.NONE
+        return SmtpChannel(
+            account.host,
+            account.port,
+            account.security,
+            username=account.username or None,
+            password=account.password,
+            connections=limits.MAIL_ACCOUNT_CONNECTIONS,
+            timeout_s=timeout_s,
+            tls_context=self._tls_context,
+            open_socket=partial(self._connect, account.host, account.port, is_encrypted),
+        )
+
+
+def with_sender(mail: Mail, sender: str) -> Mail:
+    """The mail from another address, under the same name. Mails are written before their way is known."""
+    head, _, body = mail.content.partition(b"\r\n\r\n")
+    address = sender.encode()
+    head = _FROM.sub(lambda match: match[1] + address, head + b"\r\n", 1)
+    head = _MESSAGE_ID.sub(lambda match: match[1] + address.rpartition(b"@")[2], head, 1)
+    return Mail(mail.notice, sender, mail.recipient, head + b"\r\n" + body)

@@ -1,0 +1,321 @@
+"""API operations on an organizer's own mail account, and on whether their mail works."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from ipaddress import ip_address
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import UNSET, Meta, UnsetType
+
+from veltrix.commands.settings import LiveSettings
+from veltrix.domain import limits
+from veltrix.domain.outcomes import Refusal
+from veltrix.formatting.email_addresses import mailable_email
+from veltrix.messaging.direct_mail_rendering import DirectMail
+from veltrix.messaging.direct_mails import DirectMailer
+from veltrix.messaging.mail_state import MailStates
+from veltrix.messaging.unsent_mails import UnsentMails
+from veltrix.ports.access import Scope
+from veltrix.ports.notification.accounts import (
+    AccountFault,
+    MailAccount,
+    MailSecurity,
+    MailServers,
+    MailState,
+)
+from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
+from veltrix.ports.notification.channel import Mail
+from veltrix.ports.notification.notices import account_target
+from veltrix.ports.registration import NotificationPorts
+from veltrix.ports.system import Clock
+from veltrix.records.mail_accounts import MailAccountStore
+from veltrix.schemas.registration_requests import check_email
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
+
+_Text = Annotated[str, Meta(max_length=limits.MAIL_ACCOUNT_FIELD_MAX_CHARS)]
+_Address = Annotated[str, Meta(max_length=limits.EMAIL_MAX_CHARS)]
+_HOST: Final = re.compile(r"[a-z0-9-]{1,63}(?:\.[a-z0-9-]{1,63})*")
+_PORTS: Final = {MailSecurity.STARTTLS: 587, MailSecurity.TLS: 465, MailSecurity.NONE: 25}
+_FIELDS: Final = {
+    AccountFault.UNKNOWN_HOST: "/host",
+    AccountFault.FORBIDDEN: "/host",
+    AccountFault.UNREACHABLE: "/host",
+    AccountFault.CERTIFICATE: "/host",
+    AccountFault.ENCRYPTION: "/security",
+    AccountFault.LOGIN: "/password",
+    AccountFault.SENDER: "/sender",
+    AccountFault.MESSAGE: "/to",
+}
+
+
+class MailAccountIn(msgspec.Struct, forbid_unknown_fields=True):
+    """Your account at a mail server (SMTP). `sender` is the address that your mails come from.
+
+    By default `username` is the sender, `security` is `tls` on port 465 and otherwise `starttls`, and `port`
+    the usual one. An empty `username` means no login. Without `password`, the stored one stays, unless host,
+    port, security or user name change.
+    """
+
+    host: _Text
+    sender: _Address
+    password: _Text = ""
+    username: _Text | UnsetType = UNSET
+    port: Annotated[int, Meta(ge=1, le=65_535)] | UnsetType = UNSET
+    security: MailSecurity | UnsetType = UNSET
+
+
+class MailAccountOut(msgspec.Struct):
+    """Your account at a mail server, without its password."""
+
+    host: str
+    port: int
+    security: MailSecurity
+    username: str
+    sender: str
+
+
+class MailTestIn(msgspec.Struct, forbid_unknown_fields=True):
+    """Where to send a test mail."""
+
+    to: _Address
+
+
+class MailStatusOut(msgspec.Struct):
+    """Whether your mail works. `not_set_up`: mails are only written to files. `failing`: they wait until the
+    mail server works again. `waiting` people have tickets for upcoming events, but their mails were only
+    written to files."""
+
+    state: MailState
+    waiting: int
+
+
+@dataclass(frozen=True)
+class AccountTestMail(DirectMail):
+    template = "account_test"
+
+
+_account_decoder: Final = msgspec.json.Decoder(MailAccountIn)
+_test_decoder: Final = msgspec.json.Decoder(MailTestIn)
+_ACCOUNT: Final = {200: BodySchema(MailAccountOut, meaning="The account")}
+_STATUS: Final = {200: BodySchema(MailStatusOut, meaning="The status")}
+_EXAMPLE: Final = {"host": "smtp.example.org", "sender": "tickets@example.org", "password": "secret"}
+
+
+class MailAccountOperations:
+    def __init__(
+        self,
+        clock: Clock,
+        settings: LiveSettings,
+        accounts: MailAccountStore,
+        states: MailStates,
+        unsent: UnsentMails,
+        mailer: DirectMailer,
+        notification: NotificationPorts,
+        servers: MailServers,
+    ) -> None:
+        self._clock = clock
+        self._settings = settings
+        self._accounts = accounts
+        self._states = states
+        self._unsent = unsent
+        self._mailer = mailer
+        self._notification = notification
+        self._servers = servers
+        self._checking: set[str] = set()
+
+    @Operation(
+        "GET",
+        "/v1/mail-status",
+        "getMailStatus",
+        "Read whether your mail works",
+        ORGANIZER,
+        scope=Scope.READ,
+        answers=_STATUS,
+    )
+    async def status(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        return await self._status(request)
+
+    @Operation(
+        "POST",
+        "/v1/mail-status/catch-ups",
+        "catchUpMail",
+        "Send their tickets to the people who are waiting",
+        ORGANIZER,
+        "Each gets one mail with their current tickets, instead of those that were only written to files.",
+        scope=Scope.WRITE,
+        replay="_status",
+        answers=_STATUS,
+        problems=("no_mail_account",),
+    )
+    async def catch_up(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        await request.discard_body(self._settings.current.body_max_bytes)
+        key = request.organizer_key
+        self._states.invalidate(key.organizer)
+        if await self._states.of(key.organizer) is MailState.NOT_SET_UP:
+            raise Problem("no_mail_account")
+        await self._unsent.send_tickets(key.organizer, key.id)
+        return await self._status(request)
+
+    @Operation(
+        "GET",
+        "/v1/mail-account",
+        "getMailAccount",
+        "Read your mail account",
+        ORGANIZER,
+        scope=Scope.READ,
+        answers=_ACCOUNT,
+        problems=("no_mail_account",),
+    )
+    async def read(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        return _response(await self._load(request.organizer_key.organizer))
+
+    @Operation(
+        "PUT",
+        "/v1/mail-account",
+        "saveMailAccount",
+        "Save your mail account",
+        ORGANIZER,
+        "Veltrix logs in to check it, and stores it encrypted. Your mails then go through it, also those that"
+        " wait. The server must be at an address that webhooks may go to.",
+        scope=Scope.ADMIN,
+        body=(BodySchema(MailAccountIn, example=_EXAMPLE),),
+        answers=_ACCOUNT,
+        problems=("too_many_requests",),
+    )
+    async def save(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        settings, organizer = self._settings.current, request.organizer_key.organizer
+        body = await request.json(_account_decoder, settings.body_max_bytes)
+        account = _parse_account(body, await self._accounts.find(organizer), settings.private_domains)
+        await self._check(organizer, account)
+        if not await self._accounts.save(organizer, account):
+            raise Problem(Refusal.VERSION_CONFLICT.value, status=409)
+        await self._resume(request)
+        return _response(account)
+
+    @Operation(
+        "DELETE",
+        "/v1/mail-account",
+        "removeMailAccount",
+        "Remove your mail account",
+        ORGANIZER,
+        "Your mails then go through the installation's mail server, if it has one.",
+        scope=Scope.ADMIN,
+        answers={204: None},
+        problems=("no_mail_account",),
+    )
+    async def remove(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        if not await self._accounts.remove(request.organizer_key.organizer) and not request.is_resumed:
+            raise Problem("no_mail_account")
+        await self._resume(request)
+        return HttpResponse(204)
+
+    @Operation(
+        "POST",
+        "/v1/mail-account/tests",
+        "testMailAccount",
+        "Send a test mail through your mail account",
+        ORGANIZER,
+        "Answers when the mail server has accepted it. Otherwise the problem's `errors` say what is wrong.",
+        scope=Scope.ADMIN,
+        body=(BodySchema(MailTestIn, example={"to": "ada@example.org"}),),
+        answers={204: None},
+        problems=("no_mail_account", "too_many_requests"),
+    )
+    async def test(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        settings, organizer = self._settings.current, request.organizer_key.organizer
+        body = await request.json(_test_decoder, settings.body_max_bytes)
+        if faults := list(check_email("/to", body.to, settings.private_domains)):
+            raise invalid_body(*faults)
+        account = await self._load(organizer)
+        mail = await self._mailer.compose(organizer, body.to, AccountTestMail(request.language))
+        await self._check(organizer, account, mail)
+        await self._resume(request)
+        return HttpResponse(204)
+
+    async def _status(self, request: HttpRequest) -> HttpResponse:
+        organizer = request.organizer_key.organizer
+        state, waiting = await self._states.of(organizer), await self._unsent.count_waiting(organizer)
+        return json_response(MailStatusOut(state, waiting))
+
+    async def _load(self, organizer: str) -> MailAccount:
+        account = await self._accounts.find(organizer)
+        if account is None:
+            raise Problem("no_mail_account")
+        return account
+
+    async def _check(self, organizer: str, account: MailAccount, mail: Mail | None = None) -> None:
+        """One at a time for each organizer, because a server can make it take long."""
+        if organizer in self._checking:
+            raise Problem("too_many_requests").retry_after(limits.MAIL_ACCOUNT_CHECK_S)
+        self._checking.add(organizer)
+        try:
+            fault = await self._servers.check(account, mail)
+        finally:
+            self._checking.remove(organizer)
+        if fault is not None:
+            raise invalid_body(FieldFault(_FIELDS[fault], fault.value))
+
+    async def _resume(self, request: HttpRequest) -> None:
+        """Have notification close the account's circuit breaker, and move waiting mails to their new way."""
+        key = request.organizer_key
+        target = account_target(key.organizer)
+        action = AdminAction(
+            AdminActionKind.ENABLE, key.organizer, self._clock.now_ms(), None, target, by=key.id
+        )
+        await self._notification.notification_settings.add_action(action)
+        self._states.invalidate(key.organizer)
+
+
+def _parse_account(
+    body: MailAccountIn, stored: MailAccount | None, private_domains: tuple[str, ...]
+) -> MailAccount:
+    """Raises `Problem`."""
+    security = body.security
+    if security is UNSET:
+        security = MailSecurity.TLS if body.port == _PORTS[MailSecurity.TLS] else MailSecurity.STARTTLS
+    port = _PORTS[security] if body.port is UNSET else body.port
+    host, sender = _parse_host(body.host), body.sender.strip()
+    username = sender if body.username is UNSET else body.username.strip()
+    password = body.password if username else ""
+    login = (host, port, security, username)
+    if not password and stored and login == (stored.host, stored.port, stored.security, stored.username):
+        password = stored.password
+    faults = list(check_email("/sender", sender, private_domains))
+    if not host:
+        faults.append(FieldFault("/host", AccountFault.UNKNOWN_HOST.value))
+    if username and not password:
+        faults.append(FieldFault("/password", "mail_password_again" if stored else "missing"))
+    if not (username + password).isprintable():
+        faults.append(FieldFault("/password", AccountFault.LOGIN.value))
+    if faults:
+        raise invalid_body(*faults)
+    return MailAccount(host, port, security, username, password, mailable_email(sender) or sender)
+
+
+def _parse_host(text: str) -> str:
+    """An IP address, or a host name in ASCII; empty if the text is neither."""
+    host = text.strip().lower().removesuffix(".")
+    try:
+        if ":" in host and "%" not in host:
+            return str(ip_address(host.strip("[]")))
+        host = host.encode("idna").decode()
+    except ValueError:
+        return ""
+    return host if _HOST.fullmatch(host) else ""
+
+
+def _response(account: MailAccount) -> HttpResponse:
+    return json_response(
+        MailAccountOut(account.host, account.port, account.security, account.username, account.sender)
+    )

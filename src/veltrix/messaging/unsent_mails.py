@@ -1,0 +1,118 @@
+"""Finds the people whose mails were only written to files, and sends them their tickets once mail works.
+
+The old mails are not sent: they may ask for a payment that has been made since.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from typing import Final
+
+import msgspec
+
+from veltrix.commands.event_cache import EventCache
+from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
+from veltrix.domain.event import EventStatus
+from veltrix.domain.notices import NoticeKind
+from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
+from veltrix.ports.notification.notices import Delivery, Wanted
+from veltrix.ports.registration import NotificationPorts, Ports
+from veltrix.records.store import RecordStore
+from veltrix.web.problems import Problem
+
+_ID: Final = "position"
+_ENDINGS: Final = frozenset(
+    {
+        NoticeKind.CANCELLED,
+        NoticeKind.EXPIRED,
+        NoticeKind.RELEASED,
+        NoticeKind.WITHDRAWN,
+        NoticeKind.HANDED_OVER,
+        NoticeKind.TICKET_WITHDRAWN,
+    }
+)
+
+
+class _Position(msgspec.Struct):
+    """Mails up to this `place` have been made up for."""
+
+    place: int
+
+
+class UnsentMails:
+    def __init__(
+        self, ports: Ports, signer: Signer, event_cache: EventCache, notification: NotificationPorts
+    ) -> None:
+        self._clock = ports.clock
+        self._event_cache = event_cache
+        self._notification = notification
+        self._positions = RecordStore(ports.documents, signer, ports.entropy, "mail_catch_up", _Position)
+
+    async def count_waiting(self, organizer: str) -> int:
+        """How many people wait for their tickets, by the newest `limits.UNSENT_MAILS_PAGE` mails."""
+        position = await self._positions.get(organizer, _ID)
+        async with aclosing(self._waiting(organizer, position.value.place if position else 0)) as pages:
+            return len(await anext(pages, []))
+
+    async def send_tickets(self, organizer: str, by: str) -> int:
+        """Queue a mail for everybody who waits; returns how many they are. Repeating it after an
+        interruption sends nobody a second one."""
+        position, now_ms = await self._positions.get(organizer, _ID), self._clock.now_ms()
+        after, newest, count = position.value.place if position else 0, 0, 0
+        async for page in self._waiting(organizer, after):
+            if page:
+                actions = [_action(delivery, now_ms, by) for delivery in page]
+                await self._notification.notification_settings.add_actions(actions)
+                newest, count = max(newest, page[0].place), count + len(page)
+        if newest:
+            await self._positions.put(organizer, _ID, position, _Position(newest), now_ms)
+        return count
+
+    async def _waiting(self, organizer: str, after: int) -> AsyncGenerator[list[Delivery], None]:
+        """The last unsent mail of each person and event, and of each booking, the newest first."""
+        seen, ended, before = set[tuple[str, str]](), set[tuple[str, str]](), None
+        deliveries, is_upcoming = self._notification.deliveries, dict[str, bool]()
+        while page := await deliveries.unsent(organizer, after, before, limits.UNSENT_MAILS_PAGE):
+            before, waiting = page[-1].place, []
+            for delivery in page:
+                notice = delivery.notice
+                if notice.kind in _ENDINGS:
+                    ended.add((notice.registration, notice.recipient))
+            for delivery in page:
+                notice = delivery.notice
+                key = (notice.event, notice.recipient if notice.event else notice.thread)
+                if not key[1] or key in seen or (notice.registration, notice.recipient) in ended:
+                    continue
+                seen.add(key)
+                if notice.event and notice.event not in is_upcoming:
+                    is_upcoming[notice.event] = await self._is_upcoming(notice.event)
+                is_recent = self._clock.now_ms() - notice.created_ms < limits.UNSENT_BOOKING_MAILS_MS
+                if is_upcoming.get(notice.event, is_recent):
+                    waiting.append(delivery)
+            yield waiting
+
+    async def _is_upcoming(self, event_id: str) -> bool:
+        try:
+            event = (await self._event_cache.find(event_id)).event
+        except Problem:  # deleted
+            return False
+        return event.status is not EventStatus.CANCELLED and event.spec.ends_ms() > self._clock.now_ms()
+
+
+def _action(delivery: Delivery, now_ms: int, by: str) -> AdminAction:
+    """A booking has no mail with its current tickets, so it gets its last mail."""
+    notice = delivery.notice
+    kind, wanted = AdminActionKind.REPLAY, Wanted(organizer=notice.organizer, ids=(notice.id,))
+    if notice.event:
+        kind, wanted = AdminActionKind.TICKETS, Wanted(event=notice.event)
+    return AdminAction(
+        kind,
+        notice.organizer,
+        now_ms,
+        wanted,
+        addresses=(notice.recipient,) if notice.event else (),
+        by=by,
+        request=f"catch up {notice.id}",
+    )

@@ -1,0 +1,220 @@
+"""Organizers' own mail accounts, and what is said about mails that were only written to files."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.console.browsing import Browser, link_in
+from tests.support.house import EVENT, a_house, person, quick, strong_key
+from tests.support.messaging.accounts import a_post_office, until
+from tests.support.messaging.office import NOW, WORDS
+from tests.support.notification.mail_server import MailServer, serving
+from veltrix.adapters.smtp.accounts import with_sender
+from veltrix.domain import limits
+from veltrix.domain.circuit_breakers import Target, TargetState
+from veltrix.notification.circuit_breaker import announce_transport
+from veltrix.ports.notification.accounts import MailAccount, MailSecurity
+from veltrix.ports.notification.channel import Mail
+
+ROOMY = {"pools": [{"key": "main", "capacity": 50}]}
+
+
+@pytest.fixture(autouse=True)
+def _quick_polls(monkeypatch):
+    monkeypatch.setattr(limits, "ACTION_POLL_S", 0.02)
+    monkeypatch.setattr(limits, "NOTICE_POLL_S", 0.05)
+
+
+def fault(response) -> tuple[str, str]:
+    assert response.status_code == 422, response.text
+    (error,) = response.json()["errors"]
+    return error["field"], error["fault"]
+
+
+async def other_organizers_event(house) -> str:
+    client = house.client(await house.new_key("write", organizer="other"))
+    headers = {"idempotency-key": strong_key()}
+    event = (await client.post("/v1/events", json=EVENT, headers=headers)).json()["id"]
+    await client.post(f"/v1/events/{event}/open", headers={"idempotency-key": strong_key()})
+    return event
+
+
+async def test_a_mail_in_a_file_is_never_called_sent(tmp_path):
+    """Not by messages, histories, invitations or the sign-in page; the console says so first."""
+    async with a_post_office(tmp_path) as office:
+        house, event = office.house, await office.house.open_event()
+        registration = (await house.register(event, person())).json()["registration"]["id"]
+        path = f"/v1/events/{event}/messages"
+        message = (await house.organizer.post(path, json={"texts": WORDS, "send": NOW})).json()["message"][
+            "id"
+        ]
+
+        async def deliveries():
+            return (await house.organizer.get(f"{path}/{message}")).json()["deliveries"]
+
+        async def is_written():
+            return (await deliveries())["unsent"] == 1
+
+        await until(is_written)
+        assert (await deliveries())["delivered"] == 0
+        history = (await house.organizer.get(f"/v1/registrations/{registration}/history")).json()["items"]
+        assert {entry["status"] for entry in history if entry["kind"] == "mail"} == {"unsent"}
+        assert await office.status() == {"state": "not_set_up", "waiting": 1}
+        browser = await office.sign_in()
+        overview = await browser.open(f"/console/events/{event}")
+        assert "Mail doesn’t work." in overview
+        assert "Mail is not set up" in overview.partition("Needs you")[2].partition("</li>")[0]
+        assert "Not sent" in await browser.open(f"/console/events/{event}/messages")
+        assert "No mail was sent" in await Browser(house.client()).open("/console/sign-in?done=link_mailed")
+        assert (await house.organizer.post("/v1/mail-status/catch-ups")).status_code == 409
+
+
+async def test_the_state_follows_the_notification_service():
+    """In a cluster it announces its transport, whatever this process is configured with."""
+    async with a_house(quick(mail_leaves=False)) as house:
+        states = house.service.base.mail_states
+        assert await states.of_deployment() == "not_set_up"
+        await announce_transport(house.notices, house.notices, "smtp")
+        assert await states.of_deployment() == "working"
+        await house.notices.change_target(Target("email", TargetState.OPEN))
+        assert await states.of("acme") == "failing"
+        await announce_transport(house.notices, house.notices, "spool")
+        assert await states.of_deployment() == "not_set_up"
+
+
+async def test_mails_go_through_the_account_and_those_who_waited_get_their_tickets_once(tmp_path):
+    """From its address, with replies to the contact. Whoever has cancelled gets nothing."""
+    async with a_post_office(tmp_path) as office:
+        house, event = office.house, await office.house.open_event()
+        await house.organizer.put("/v1/branding", json={"name": "Töpferei", "contact": "hi@example.org"})
+        await house.register(event, person("Ada"))
+        link = (await house.register(event, person("Bo"))).json()["link"]
+        await house.public.post(f"/v1/registrations/{link}/cancel", headers={"idempotency-key": strong_key()})
+        await until(lambda: len(office.files()) == 3)
+        saved = await office.save()
+        assert saved.json()["security"] == "starttls"
+        assert "secret" not in saved.text + (await house.organizer.get("/v1/mail-account")).text
+        assert b"secret" not in (await house.documents.document("acme", "mail_account", "account")).content
+        await house.register(event, person("Cy"))
+        await until(office.sent)
+        assert await office.status() == {"state": "working", "waiting": 1}
+        for _ in range(2):
+            assert (await house.organizer.post("/v1/mail-status/catch-ups")).json()["waiting"] == 0
+        await until(lambda: len(office.sent()) == 2)
+        tested = await house.organizer.post("/v1/mail-account/tests", json={"to": "me@example.org"})
+        assert tested.status_code == 204
+        assert [mail[1][0].partition("@")[0] for mail in office.server.accepted] == ["cy", "ada", "me"]
+        assert {mail[0] for mail in office.server.accepted} == {"box@pottery.example.org"}
+        headers = {(mail["from"], mail["reply-to"]) for mail in office.sent()}
+        assert headers == {("Töpferei <box@pottery.example.org>", "Töpferei <hi@example.org>")}
+        assert "sends no e-mails" not in (await house.public.get(f"/e/{event}")).text
+        assert len(office.files()) == 3
+
+
+async def test_what_is_wrong_with_an_account_is_said_at_its_field(tmp_path):
+    """And such an account is not stored."""
+    async with a_post_office(tmp_path) as office, serving(MailServer()) as plain:
+        for changes, field, words in (
+            ({"password": "wrong"}, "/password", "refused the user name or password"),
+            ({"host": "nowhere.test"}, "/host", "no server has this name"),
+            ({"host": "smtp://a b"}, "/host", "no server has this name"),
+            ({"host": "alias.test"}, "/host", "certificate"),
+            ({"security": "tls"}, "/security", "encryption"),
+            ({"port": plain.port}, "/security", "encryption"),
+        ):
+            found_field, text = fault(await office.save(**changes))
+            assert (found_field, words in text) == (field, True), (changes, text)
+        assert (await office.house.organizer.get("/v1/mail-account")).status_code == 409
+        await office.save()
+        office.server.answers["MAIL"] = "553 5.7.1 not yours"
+        tested = await office.house.organizer.post("/v1/mail-account/tests", json={"to": "me@example.org"})
+        assert fault(tested)[0] == "/sender"
+
+
+async def test_a_stored_password_goes_to_no_other_server(tmp_path):
+    """It stays only while host, port, encryption and user name do."""
+    async with a_post_office(tmp_path) as office:
+        await office.save()
+        assert (await office.save(password="", sender="new@example.org")).status_code == 200
+        connections = office.server.connections
+        for changes in ({"host": "alias.test"}, {"security": "none"}, {"username": "other"}):
+            assert fault(await office.save(password="", **changes))[0] == "/password"
+        async with serving(MailServer()) as other:
+            assert fault(await office.save(password="", port=other.port))[0] == "/password"
+        assert (office.server.connections, other.connections) == (connections, 0)
+
+
+async def test_only_addresses_of_webhooks_are_reached(tmp_path):
+    """Neither when an account is saved, nor by a stored one whose name leads there now."""
+    async with a_post_office(tmp_path, networks=()) as office:
+        house = office.house
+        for host in ("127.0.0.1", "alias.test"):
+            assert "may not connect" in fault(await office.save(host=host))[1]
+        stored = MailAccount(security=MailSecurity.STARTTLS, **office.account | {"host": "alias.test"})
+        await house.service.base.stores.mail_accounts.save("acme", stored)
+        await house.register(await house.open_event(), person())
+
+        async def is_put_back():
+            notices = (await house.organizer.get("/v1/notices", params={"channel": "email"})).json()["items"]
+            return notices and notices[0]["status"] == "pending" and "loopback" in notices[0]["detail"]
+
+        await until(is_put_back)
+        assert (office.server.connections, office.files()) == (0, [])
+
+
+async def test_a_hanging_account_delays_nobody_else(tmp_path):
+    """It has more mails than the deployment may have in flight, and they all arrive later."""
+    async with a_post_office(tmp_path) as office:
+        house, event = office.house, await office.house.open_event(**ROOMY)
+        await office.save()
+        office.server.hang = "MAIL"
+        for number in range(12):
+            await house.register(event, person(f"Ada{number}"))
+        await office.server.reached.wait()
+        await house.register(await other_organizers_event(house), person("Bo"))
+        await until(office.files)
+        assert not office.sent()
+        office.server.release.set()
+        await until(lambda: len(office.sent()) == 12)
+
+
+async def test_mails_wait_for_a_failing_account_and_follow_its_removal(tmp_path, monkeypatch):
+    """None is lost, and the deployment's own mail is not paused."""
+    monkeypatch.setattr(limits, "MAIL_RETRY_JITTER", 0.0)
+    monkeypatch.setattr("veltrix.notification.retry.delay_ms", lambda *_: 20)
+    async with a_post_office(tmp_path) as office:
+        house = office.house
+        await office.save()
+        office.server.answers["MAIL"] = "535 5.7.8 no"
+        await house.register(await house.open_event(), person())
+
+        async def is_failing():
+            return (await office.status())["state"] == "failing"
+
+        await until(is_failing)
+        assert [target.name for target in await house.notices.targets()] == ["email:acme"]
+        assert (await house.organizer.delete("/v1/mail-account")).status_code == 204
+        await until(office.files)
+
+
+async def test_an_account_carries_no_link_to_another_team(tmp_path):
+    """A member of two teams gets, through one team's account, a link for that team alone."""
+    async with a_post_office(tmp_path) as office:
+        await office.sign_in(), await office.sign_in(organizer="other")
+        await office.save()
+        browser = Browser(office.house.client())
+        await browser.open("/console/sign-in")
+        assert "on its way" in await browser.send({"email": "owner@example.org"})
+        await until(lambda: office.sent() and office.files())
+        (sent,), (written,) = office.sent(), office.files()
+        assert (await browser.open(link_in(written))).count('name="member"') == 2
+        assert (await browser.open(link_in(sent))).count('name="member"') == 1
+
+
+@pytest.mark.parametrize("name", ["{}", "Acme <{}>", '"a <b@c>" <{}>', "=?utf-8?b?w6Q=?=\r\n <{}>"])
+def test_only_the_senders_address_is_replaced(name):
+    """In every form of the header, and nowhere in the text."""
+    content = "To: a@b.org\r\nFrom: " + name + "\r\nMessage-ID: <n@{}>\r\n\r\nFrom: x@y.org\r\n"
+    mail = Mail("n", "bounces@old.org", "a@b.org", content.format("x@old.org", "old.org").encode())
+    expected = content.format("me@new.org", "new.org").encode()
+    assert with_sender(mail, "me@new.org") == Mail("n", "me@new.org", "a@b.org", expected)

@@ -1,0 +1,106 @@
+"""A console whose deployment only writes mails to files, and mail servers on loopback for its organizers."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import dataclass
+from email import message_from_bytes, policy
+from pathlib import Path
+from typing import Any
+
+from tests.support.console.browsing import a_console
+from tests.support.house import POLL_S, quick
+from tests.support.notification.mail_faults import NoPoster
+from tests.support.notification.mail_server import MailServer, certificate, serving
+from veltrix.adapters.smtp import AccountServers
+from veltrix.adapters.spool import Spool
+from veltrix.adapters.webhook.guard import GuardedSockets, Names
+from veltrix.notification.config import NotificationConfig
+from veltrix.notification.mail_routing import MailRouter
+from veltrix.notification.service import NotificationService
+from veltrix.notification.stores import OptionalStores
+
+
+class Resolver:
+    """Knows `alias.test` and 127.0.0.1, both at `address`."""
+
+    address = "127.0.0.1"
+
+    async def __call__(self, host: str, port: int):
+        if host not in ("127.0.0.1", "alias.test"):
+            raise socket.gaierror(socket.EAI_NONAME, "unknown")
+        return [(socket.AF_INET, socket.SOCK_STREAM, 6, "", (self.address, port))]
+
+
+@dataclass
+class PostOffice:
+    house: Any
+    sign_in: Any
+    server: MailServer
+    spool: Path
+    resolver: Resolver
+
+    @property
+    def account(self) -> dict[str, Any]:
+        login = {"username": "tickets", "password": "secret"}
+        return {"host": "127.0.0.1", "port": self.server.port, "sender": "box@pottery.example.org", **login}
+
+    async def save(self, **changes: Any):
+        return await self.house.organizer.put("/v1/mail-account", json=self.account | changes)
+
+    async def status(self) -> dict[str, Any]:
+        self.house.service.base.mail_states.invalidate("acme")
+        return (await self.house.organizer.get("/v1/mail-status")).json()
+
+    def sent(self) -> list[Any]:
+        return [message_from_bytes(mail[2], policy=policy.default) for mail in self.server.accepted]
+
+    def files(self) -> list[Any]:
+        return [
+            message_from_bytes(path.read_bytes(), policy=policy.default) for path in self.spool.glob("*.eml")
+        ]
+
+
+async def until(condition) -> None:
+    """Wait until a function or coroutine function returns something true."""
+    async with asyncio.timeout(20):
+        while not (await result if asyncio.iscoroutine(result := condition()) else result):  # noqa: ASYNC110 - polls
+            await asyncio.sleep(5 * POLL_S)
+
+
+@asynccontextmanager
+async def a_post_office(directory: Path, networks: tuple[str, ...] = ("127.0.0.1/32",)):
+    """With notification running, and a server that needs STARTTLS and a login."""
+    for_server, for_client = certificate(directory)
+    resolver, spool = Resolver(), Spool(directory / "spool")
+    sockets = GuardedSockets(networks, names=Names(resolver))
+    servers = AccountServers(sockets.connect, for_client)
+    async with AsyncExitStack() as stack:
+        for part in (spool, sockets, servers):
+            stack.push_async_callback(part.close)
+        console = a_console(quick(mail_leaves=False), mail_servers=servers)
+        house, _, sign_in = await stack.enter_async_context(console)
+        stores = house.service.base.stores
+        router = MailRouter(stores.mail_accounts, servers, house.notices)
+        service = NotificationService(
+            notices=house.notices,
+            queries=house.ledger,
+            feed=house.feed,
+            vault=house.vault,
+            mail=[spool],
+            clock=house.clock,
+            entropy=house.entropy,
+            settings=NotificationConfig(
+                "http://house", "Acme <acme@example.org>", house.signer, 1, in_flight=2
+            ),
+            stores=OptionalStores(
+                house.notification_settings, house.notices, house.notices, NoPoster(), b"t" * 32, router
+            ),
+            brandings=stores.brandings,
+        )
+        await service.start()
+        stack.push_async_callback(service.stop)
+        server = await stack.enter_async_context(serving(MailServer(), tls=for_server, login=True))
+        yield PostOffice(house, sign_in, server, directory / "spool", resolver)
