@@ -4,8 +4,8 @@
 SHELL := /bin/sh
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help setup engines clients release-tools tools package release demo run test check bench bench-cluster bench-notify bench-simulate rehearse simulate mutants stories released released-rules pictures provisioning format lock clean \
-	lint lint-format lint-code lint-types lint-imports \
+.PHONY: help setup engines clients release-tools tools package release demo run test check bench bench-cluster bench-notify bench-simulate rehearse simulate mutants stories released released-rules pictures provisioning format format-pages lock clean \
+	lint lint-format lint-code lint-pages lint-types lint-imports \
 	test-fast test-system test-full test-rules test-unit test-conformance test-api test-clients test-cluster test-monitoring test-outages test-e2e
 
 BIN := .venv/bin
@@ -14,6 +14,12 @@ DEV := .venv/.installed-dev
 SOURCES := $(wildcard src benchmarks tests)
 # Tests need no annotations.
 TYPED := $(wildcard src benchmarks)
+UNFORMATTED := $(shell cat scripts/unformatted.txt)
+page_files = $(filter-out $(UNFORMATTED),$(wildcard $(foreach folder,kit site/* console/*,src/veltrix/$(folder)/$(1))))
+TEMPLATES := $(call page_files,templates/*.html)
+SCRIPTS := $(call page_files,assets/*.js)
+STYLES := $(call page_files,styles/*.css) $(call page_files,assets/*.css)
+DENO := DENO_NO_UPDATE_CHECK=1 $(BIN)/deno --quiet
 # Many tests wait for engines and processes, so three at once keep two cores busy. A file stays in one process, and
 # files whose tests may take long come first (tests/conftest.py).
 ALONGSIDE = -n $(or $(JOBS),3) --dist loadfile --no-loadscope-reorder
@@ -70,13 +76,18 @@ run: $(RUNTIME) ## start the platform with its default settings
 check: lint test-rules ## before every commit: format, lint, types, import rules, project rules
 
 # One target a tool, so that `make -k check` shows what all of them find.
-lint: lint-format lint-code lint-types lint-imports
+lint: lint-format lint-code lint-pages lint-types lint-imports
 
 lint-format: $(DEV)
 	$(BIN)/ruff format --check $(SOURCES)
 
 lint-code: $(DEV)
 	$(BIN)/ruff check $(SOURCES)
+
+lint-pages: $(DEV)
+	@$(BIN)/djlint --check --lint $(TEMPLATES)
+	@$(DENO) fmt --check $(SCRIPTS) $(STYLES)
+	@$(DENO) lint $(SCRIPTS)
 
 lint-types: $(DEV)
 	$(BIN)/mypy $(TYPED)
@@ -159,9 +170,13 @@ released-rules: $(DEV) ## record the decisions of rules versions that tests/rele
 pictures: $(DEV) ## take the pictures in the README again, with Chromium (after changes of the pages)
 	@$(BIN)/python -m tests.support.filling.pictures
 
-format: $(DEV) ## format the code
+format: format-pages ## format the code
 	$(BIN)/ruff check --fix-only --quiet $(SOURCES)
 	$(BIN)/ruff format $(SOURCES)
+
+format-pages: $(DEV)
+	@$(BIN)/djlint --reformat --quiet --warn $(TEMPLATES)
+	@$(DENO) fmt $(SCRIPTS) $(STYLES)
 
 lock: ## resolve the dependencies again (UPGRADE=1: to the newest versions)
 	@sh scripts/lock.sh $(if $(UPGRADE),--upgrade)

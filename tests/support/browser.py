@@ -33,18 +33,27 @@ OPTIONS = (
     "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIOmniboxFullPopup,PreloadTopChromeWebUI,"
     "InitialWebUI,WebUIReloadButton",
 )
-KEYS = {"Tab": (9, ""), "Enter": (13, "\r"), " ": (32, " "), "ArrowLeft": (37, "")}
+KEYS = {
+    "Tab": (9, ""),
+    "Escape": (27, ""),
+    "ArrowDown": (40, ""),
+    "Enter": (13, "\r"),
+    " ": (32, " "),
+    "ArrowLeft": (37, ""),
+}
 """Code and text of the keys that `press` knows."""
 _NAMED = """(kinds, name, group) => {
   const text = (each) => each?.textContent.trim().split("\\n")[0];
-  const groups = [...document.querySelectorAll("fieldset, form, section")];
-  const place = group ? groups.find((each) => text(each.querySelector("legend, h2")) === group) : document;
+  const top = document.querySelector(":popover-open, dialog[open]") ?? document;
+  const groups = [...top.querySelectorAll("fieldset, form, section")];
+  const place = group ? groups.find((each) => text(each.querySelector("legend, h2")) === group) : top;
   const found = [...(place?.querySelectorAll(kinds) ?? [])].find((each) => each.checkVisibility()
     && [each.ariaLabel, text(each), ...[...(each.labels ?? [])].map(text)].includes(name));
   if (!found) throw new Error(`no "${name}" to see in "${group}" of ${location}`);
   return found;
 }"""
-"""Finds an element by what people read on it or next to it, in the part of the page with this heading."""
+"""Finds an element by what people read on it or next to it, in the part of the page with this heading. An
+open menu or dialog hides the rest."""
 _OFF_SCREEN = """(() => {
   const closed = [...document.querySelectorAll("details:not([open])")];
   const hidden = [...document.querySelectorAll("main [hidden]")];
@@ -212,6 +221,23 @@ class Browser:
     async def follow(self, name: str, group: str = "") -> None:
         """Click a link or button that leads to another page, and wait until that is loaded."""
         await self.leave(self._click(name, group, "a, button, summary"))
+
+    async def open_dialog(self, name: str, group: str = "") -> None:
+        """Click a link or button whose answer appears in a dialog, and wait for that."""
+        await self.click(name, group)
+        await self.until("!document.querySelector('[aria-busy]')")
+        assert await self.run("!!document.querySelector('dialog[open]')"), name
+
+    async def until(self, condition: str) -> None:
+        """Wait until an expression is true on the page."""
+        await self.run(
+            f"new Promise((done) => {{ const check = () => ({condition}) ? done() : setTimeout(check, 20);"
+            " check(); })"
+        )
+
+    async def allow_scripts(self, allowed: bool) -> None:
+        """Switch the pages' JavaScript on or off. `run` works either way, but timers do not."""
+        await asyncio.to_thread(self._ask, "Emulation.setScriptExecutionDisabled", {"value": not allowed})
 
     @staticmethod
     def _click(name: str, group: str, kinds: str = "a, button, summary, [type=checkbox]") -> str:

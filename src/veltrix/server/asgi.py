@@ -12,6 +12,7 @@ from starlette.types import Receive, Scope, Send
 from veltrix.commands.service_state import ServiceState
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import RandomBytes
+from veltrix.kit.dialogs import DIALOG_HEADER, expose_redirect
 from veltrix.observability.logging import bind, get_logger
 from veltrix.observability.tracing import ENTROPY_BYTES, Tracer, parse
 from veltrix.ports.errors import PortError
@@ -103,6 +104,8 @@ class App:
                 return
             if self._public_path.path and isinstance(response, HttpResponse):
                 response = self._public_path.add_prefix(response)
+            if DIALOG_HEADER in call.headers and isinstance(response, HttpResponse):
+                response = expose_redirect(response)
             await response.send(call, send)
             ended_s = now()
             self._meters.answered(endpoint.path, method, response.status, ended_s - began_s)

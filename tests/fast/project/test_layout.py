@@ -44,8 +44,16 @@ def test_no_modules_import_each_other():
 def test_templates_and_assets_have_unique_names(package, folder):
     """They are found by file name in all subpackages, so one would hide another of the same name."""
     names = Counter(path.name for path in (SOURCE / package).glob(f"*/{folder}/*"))
+    names.update(path.name for path in (SOURCE / "kit" / folder).iterdir())
     assert names
     assert [name for name, count in names.items() if count > 1] == []
+
+
+def test_only_old_page_files_are_unformatted():
+    """A template that uses the kit is formatted and linted, and a deleted file leaves the list."""
+    listed = [ROOT / name for name in (ROOT / "scripts/unformatted.txt").read_text(encoding="utf-8").split()]
+    uses_kit = re.compile(r'extends "(layout|dialog)\.html"|\bkit\.\w+\(').search
+    assert [path.name for path in listed if not path.exists() or uses_kit(path.read_text("utf-8"))] == []
 
 
 @pytest.mark.parametrize("suite", ["fast", "system"])

@@ -24,6 +24,10 @@ from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.registration import ConsolePorts
 from veltrix.site.common.pages import FORM_MEDIA_TYPES
 
+_QUESTION = re.compile(
+    r'<h1 id="dialog-title"[^>]*>\s*([^<]+?)\s*</h1>.*?<p>\s*([^<]+?)\s*</p>.*name="sure"', re.DOTALL
+)
+
 
 class Browser:
     """A browser that is signed in as a member."""
@@ -54,9 +58,7 @@ class Browser:
             url, content=urlencode(data), headers={"content-type": FORM_MEDIA_TYPES[0]}, follow_redirects=True
         )
         self.asked = ""
-        if question := re.search(
-            r"<h2>([^<]+)</h2>\n<p>([^<]+)</p>\n<form[^>]*>\n.*name=\"sure\"", self.page.text
-        ):
+        if question := _QUESTION.search(self.page.text):
             text = await self.send(data | {"sure": self.hidden()["sure"]}, url)
             self.asked = unescape(f"{question[1]} {question[2]} {self.asked}").strip()
             return text

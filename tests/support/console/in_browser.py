@@ -11,8 +11,9 @@ from veltrix.ports.members import Role
 
 WIDER = """[...document.querySelectorAll("*")].filter((each) => each.scrollWidth > each.clientWidth
   && (each === document.documentElement || getComputedStyle(each).overflowX === "auto")
-  && !each.matches("textarea")).map((each) => each.outerHTML.slice(0, 200))"""
-"""What scrolls sideways: the page, or a part of it."""
+  && !each.matches("textarea, .tabs, .who nav, .scroll, .stubs"))
+  .map((each) => each.outerHTML.slice(0, 200))"""
+"""What scrolls sideways: the page, or a part that is not meant to."""
 
 
 @asynccontextmanager

@@ -13,6 +13,7 @@ from veltrix.formatting.sanitizing import sanitize_line
 from veltrix.ports.members import Session
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
+from veltrix.web.url_repair import lenient_query
 
 _BROWSERS: Final = (  # many name others too, to get their pages
     ("Edg", "Edge"), ("OPR/", "Opera"), ("SamsungBrowser/", "Samsung Internet"), ("Firefox/", "Firefox"),
@@ -67,6 +68,16 @@ class AccountPages:
     async def passkey_options(self, visitor: Visitor) -> HttpResponse:
         """What the browser needs to make a passkey."""
         return HttpResponse(200, (await self._passkeys.options_to_add(visitor.member)).encode())
+
+    @console_page("GET", "/account/passkey/name", "passkeyName", ANY_ROLE)
+    @signed_in
+    async def passkey_name(self, visitor: Visitor) -> HttpResponse:
+        """The dialog that adds a passkey, or renames the one in the query."""
+        wanted = lenient_query(visitor.call.scope).get("passkey")
+        passkeys = {passkey.id: passkey for passkey in await self._passkeys.of(visitor.member)}
+        if wanted and wanted not in passkeys:
+            raise Problem("not_found")
+        return visitor.page("passkey.html", passkey=passkeys[wanted] if wanted else None)
 
     @console_page("POST", "/account/passkey", "passkeyForm", ANY_ROLE)
     @signed_in

@@ -42,8 +42,9 @@ class AuditPages:
         return visitor.page(
             "changes.html",
             problem,
-            found=page.items,
-            chosen=chosen,
+            changes=page.items,
+            fields=chosen,
             events={event.id: event for event in events.items},
+            usual_zone=events.items[0].time_zone if events.items else "UTC",
             more=urlencode(chosen | {"cursor": page.next_cursor}) if page.next_cursor else "",
         )

@@ -5,11 +5,19 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Any, Final
 
+from veltrix.console.access.member_operations import MemberOut, MemberPage, SignInLink
+from veltrix.console.common.confirmation import ask, confirmed
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
+from veltrix.domain.event import Text
 from veltrix.domain.identifiers import EVENT, is_id
+from veltrix.door.access import DoorLinkList
+from veltrix.organizers.api_keys import ApiKeyPage, NewApiKey
 from veltrix.ports.access import Scope
 from veltrix.ports.members import Role
 from veltrix.ports.notification.accounts import MailState
+from veltrix.schemas.events import EventOut, EventPage
+from veltrix.schemas.payment_methods import TextOut
+from veltrix.series.schemas import SeriesPage
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
@@ -26,13 +34,27 @@ class TeamPages:
     @console_page("GET", "/team", "team", Scope.READ)
     @signed_in
     async def team(self, visitor: Visitor) -> HttpResponse:
-        """The organizer's members."""
-        return await self._team(visitor)
+        """The organizer's members, and for owners the check-in links."""
+        members = await visitor.api.read(MemberPage, "/v1/members")
+        is_owner = visitor.api.may(Scope.ADMIN)
+        doors = (await visitor.api.read(DoorLinkList, "/v1/doors")).items if is_owner else []
+        events = {event: await _find_event(visitor, event) for event in {door.event for door in doors}}
+        return visitor.page(
+            "team.html",
+            members=members.items,
+            doors=[(door, events[door.event]) for door in doors],
+            is_owner=is_owner,
+        )
+
+    @console_page("GET", "/team/new", "newMember", Scope.ADMIN)
+    @signed_in
+    async def new_member(self, visitor: Visitor) -> HttpResponse:
+        return await _access_form(visitor, "invite.html", {"role": Role.MANAGER.value})
 
     @console_page("POST", "/team", "teamForm", Scope.ADMIN)
     @signed_in
     async def invite(self, visitor: Visitor) -> HttpResponse:
-        """Invite somebody, or end a link for helpers."""
+        """Invite somebody, or revoke a check-in link."""
         fields = await visitor.form()
         if fields.get("door"):
             event, _, door = fields["door"].partition("/")
@@ -40,42 +62,55 @@ class TeamPages:
             return visitor.go("/console/team", "saved")
         body = {name: fields.get(name, "").strip() for name in ("name", "email", "role")}
         try:
-            made = await visitor.api.post("/v1/members", body | {"events": _events_in(fields)})
+            link = await visitor.api.call(
+                SignInLink, "POST", "/v1/members", body | {"events": _events_in(fields)}
+            )
         except Problem as problem:
             if problem.code == "forbidden":
                 raise
-            return await self._team(visitor, problem, fields)
-        return await self._team(visitor, made=made)
+            return await _access_form(visitor, "invite.html", fields, problem)
+        mailed = bool(link.member.email) and visitor.call.mail_state is MailState.WORKING
+        return visitor.page("sign_in_link.html", link=link, mailed=mailed)
 
     @console_page("GET", "/team/{member}", "member", Scope.ADMIN)
     @signed_in
     async def member(self, visitor: Visitor) -> HttpResponse:
         """A member's role and events."""
-        return await self._member(visitor)
+        member = await visitor.api.read(MemberOut, f"/v1/members/{visitor.call.params['member']}")
+        return await _access_form(visitor, "member.html", _fields_of(member), shown=member)
 
     @console_page("POST", "/team/{member}", "memberForm", Scope.ADMIN)
     @signed_in
     async def change(self, visitor: Visitor) -> HttpResponse:
-        """Change or remove a member, or make a link for them."""
+        """Change or remove a member, or create a sign-in link for them."""
         fields, path = await visitor.form(), f"/v1/members/{visitor.call.params['member']}"
+        member, action = await visitor.api.read(MemberOut, path), fields.get("action")
+        if action == "remove" and not confirmed(fields):
+            return ask(visitor, None, fields, "remove_member", 0, who=member.name or member.email)
         try:
-            if fields.get("action") == "link":
-                return await self._member(visitor, made=await visitor.api.post(f"{path}/links"))
-            if fields.get("action") == "remove":
+            if action == "link":
+                link = await visitor.api.call(SignInLink, "POST", f"{path}/links")
+                return visitor.page("sign_in_link.html", link=link, mailed=False)
+            if action == "remove":
                 await visitor.api.ask("DELETE", path)
                 return visitor.go("/console/team", "member_removed")
             await visitor.api.patch(path, {"role": fields.get("role", ""), "events": _events_in(fields)})
         except Problem as problem:
             if problem.code in ("forbidden", "unknown_member"):
                 raise
-            return await self._member(visitor, problem, fields)
+            typed = _fields_of(member) if action else fields
+            return await _access_form(visitor, "member.html", typed, problem, shown=member)
         return visitor.go("/console/team", "saved")
 
     @console_page("GET", "/keys", "keys", Scope.ADMIN)
     @signed_in
     async def keys(self, visitor: Visitor) -> HttpResponse:
-        """The organizer's API keys."""
-        return await self._keys(visitor)
+        return visitor.page("keys.html", keys=(await visitor.api.read(ApiKeyPage, "/v1/keys")).items)
+
+    @console_page("GET", "/keys/new", "newKey", Scope.ADMIN)
+    @signed_in
+    async def new_key(self, visitor: Visitor) -> HttpResponse:
+        return _key_form(visitor, {})
 
     @console_page("POST", "/keys", "keysForm", Scope.ADMIN)
     @signed_in
@@ -83,88 +118,80 @@ class TeamPages:
         """Create or revoke a key."""
         fields = await visitor.form()
         if fields.get("action") == "revoke":
+            if not confirmed(fields):
+                return ask(visitor, None, fields, "revoke_key", 0)
             await visitor.api.ask("DELETE", f"/v1/keys/{fields.get('key', '')}")
             return visitor.go("/console/keys", "key_revoked")
-        scopes = [each.value for each in Scope if fields.get(each.value)]
+        body = {
+            "scopes": [scope.value for scope in Scope if fields.get(scope.value)],
+            "label": fields.get("label", ""),
+        }
         try:
-            made = await visitor.api.post("/v1/keys", {"scopes": scopes, "label": fields.get("label", "")})
+            return visitor.page(
+                "new_key.html", created=await visitor.api.call(NewApiKey, "POST", "/v1/keys", body)
+            )
         except Problem as problem:
             if problem.code == "forbidden":
                 raise
-            return await self._keys(visitor, problem, fields)
-        return await self._keys(visitor, made=made)
-
-    async def _team(
-        self, visitor: Visitor, problem: Problem | None = None, fields: Fields | None = None, made: Any = None
-    ) -> HttpResponse:
-        members = (await visitor.api.get("/v1/members"))["items"]
-        owner = visitor.api.may(Scope.ADMIN)
-        form = await _form(visitor, problem, fields or {"role": Role.MANAGER.value})
-        return visitor.page(
-            "team.html",
-            problem,
-            members=members,
-            doors=(await visitor.api.get("/v1/doors"))["items"] if owner else [],
-            titles={each["id"]: each["title"] for each in form["events"]},
-            owner=owner,
-            made=made,
-            mailed=made is not None
-            and made["member"]["email"]
-            and visitor.call.mail_state is MailState.WORKING,
-            **form,
-        )
-
-    async def _member(
-        self, visitor: Visitor, problem: Problem | None = None, fields: Fields | None = None, made: Any = None
-    ) -> HttpResponse:
-        shown = await visitor.api.get(f"/v1/members/{visitor.call.params['member']}")
-        present = {"role": shown["role"]} | {_CHOSEN + event: "1" for event in shown["events"]}
-        form = await _form(visitor, problem, fields or present)
-        return visitor.page("member.html", problem, shown=shown, made=made, **form)
-
-    async def _keys(
-        self, visitor: Visitor, problem: Problem | None = None, fields: Fields | None = None, made: Any = None
-    ) -> HttpResponse:
-        keys = (await visitor.api.get("/v1/keys"))["items"]
-        faults = _faults(visitor, problem)
-        return visitor.page(
-            "keys.html", problem, keys=keys, scopes=list(Scope), fields=fields or {}, faults=faults, made=made
-        )
+            return _key_form(visitor, fields, problem)
 
 
-async def _form(visitor: Visitor, problem: Problem | None, fields: Fields) -> dict[str, Any]:
-    """What the fields for role and events need."""
-    events: list[Any] = []
-    cursor = ""
-    while visitor.api.may(Scope.ADMIN):
-        page = await visitor.api.get("/v1/events", limit=200, cursor=cursor, series="none")
-        events += page["items"]
-        cursor = page["next_cursor"]
-        if not cursor:
-            break
-    events = [each for each in events if each["status"] != "cancelled" or fields.get(_CHOSEN + each["id"])]
-    events.sort(key=lambda each: each["start_time"], reverse=True)
-    if visitor.api.may(Scope.ADMIN):
-        events = [*(await visitor.api.get("/v1/series"))["items"], *events]
-    listed = {each["id"] for each in events}
-    events += [await _unlisted(visitor, each) for each in _events_in(fields) if each not in listed]
-    return {
-        "events": events,
-        "single": bool(_events_in(fields)),
-        "fields": fields,
-        "faults": _faults(visitor, problem),
-        "roles": list(Role),
-    }
+def _key_form(visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
+    faults = _faults(visitor, problem)
+    return visitor.page(
+        "new_key.html", problem, created=None, scopes=list(Scope), fields=fields, faults=faults
+    )
 
 
-async def _unlisted(visitor: Visitor, event: str) -> dict[str, Any]:
-    """A member's date of a series, or what was deleted. Without its box, they would get all events."""
-    if is_id(EVENT, event):
+async def _access_form(
+    visitor: Visitor, template: str, fields: Fields, problem: Problem | None = None, **values: Any
+) -> HttpResponse:
+    """A dialog with the fields for a member's role and events."""
+    choices, faults = await _event_choices(visitor, _events_in(fields)), _faults(visitor, problem)
+    return visitor.page(
+        template, problem, choices=choices, roles=list(Role), fields=fields, faults=faults, **values
+    )
+
+
+async def _event_choices(visitor: Visitor, chosen: list[str]) -> dict[str, str]:
+    """The names of series and events by id. Every chosen one is among them, even an occurrence or a deleted
+    event: without its checkbox, the member would get all events."""
+
+    def translated(title: TextOut) -> str:
+        return Text(title.default, title.values).best(visitor.language)
+
+    events: list[EventOut] = []
+    cursor: str | None = ""
+    while cursor is not None:
+        page = await visitor.api.read(EventPage, "/v1/events", limit=200, cursor=cursor, series="none")
+        events += [event for event in page.items if event.status != "cancelled"]
+        cursor = page.next_cursor or None
+    events.sort(key=lambda event: event.start_time, reverse=True)
+    all_series = (await visitor.api.read(SeriesPage, "/v1/series")).items
+    choices = {series.id: translated(series.title) for series in all_series}
+    choices |= {event.id: translated(event.title) for event in events}
+    for event_id in chosen:
+        if event_id in choices:
+            continue
+        if event := await _find_event(visitor, event_id):
+            starts = visitor.fmt.when(event.start_time, event.time_zone)
+            choices[event_id] = f"{translated(event.title)}, {starts}"
+        else:
+            choices[event_id] = visitor.text["team"]["gone_event"]
+    return choices
+
+
+async def _find_event(visitor: Visitor, event_id: str) -> EventOut | None:
+    if is_id(EVENT, event_id):
         with suppress(Problem):
-            found: dict[str, Any] = await visitor.api.get(f"/v1/events/{event}")
-            if found["organizer"] == visitor.member.organizer:
-                return found
-    return {"id": event, "title": None}
+            event = await visitor.api.read(EventOut, f"/v1/events/{event_id}")
+            if event.organizer == visitor.member.organizer:
+                return event
+    return None
+
+
+def _fields_of(member: MemberOut) -> Fields:
+    return {"role": member.role.value} | {_CHOSEN + event: "1" for event in member.events}
 
 
 def _events_in(fields: Fields) -> list[str]:

@@ -54,7 +54,6 @@ def ask(  # noqa: PLR0913 - each is a part of the page that some question has
         sent=[(field, value) for field, value in fields.items() if field not in _OWN],
         sure=f"{fields.get('sure', '')} {name}".strip(),
         harmless=name in _HARMLESS,
-        done="",  # of what was done before
         choice=choice,
         later=later,
         note=note,

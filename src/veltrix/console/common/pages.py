@@ -19,6 +19,7 @@ from veltrix.commands.submitter import RandomBytes
 from veltrix.console.common.api import MemberApi
 from veltrix.console.common.cookies import cookies_of
 from veltrix.console.common.failed_refunds import why_failed
+from veltrix.console.common.navigation import Navigation
 from veltrix.console.common.sale_status import sale_of
 from veltrix.console.common.sessions import COOKIE, SESSION_S, SignIns, Visit
 from veltrix.domain import limits
@@ -37,6 +38,7 @@ from veltrix.formatting.formats import (
     language_of,
 )
 from veltrix.formatting.formatter import Formatter
+from veltrix.kit.page_files import PageFiles
 from veltrix.messaging.mail_state import MailStates
 from veltrix.ports.access import Scope
 from veltrix.ports.members import Member
@@ -49,39 +51,12 @@ from veltrix.texts import language_names, texts
 from veltrix.web.authorization import Audience
 from veltrix.web.headers import parse_accept_language
 from veltrix.web.operations import Operation, html_page
-from veltrix.web.page_files import PageFiles
 from veltrix.web.problems import MoneyParam, Problem, ProblemBody, invalid_body, translate_faults
 from veltrix.web.requests import HttpRequest, HttpResponse, Sendable, require_media_type
 from veltrix.web.routing import InProcessRouter
 from veltrix.web.url_repair import lenient_query
 
 HTML: Final = b"text/html; charset=utf-8"
-_CSS: Final = b"text/css; charset=utf-8"
-_SCRIPT: Final = b"text/javascript; charset=utf-8"
-_ASSETS: Final = {
-    "console.css": _CSS,
-    "console.js": _SCRIPT,
-    "messages.js": _SCRIPT,
-    "print.js": _SCRIPT,
-    "new_event.js": _SCRIPT,
-    "settings.js": _SCRIPT,
-    "website.js": _SCRIPT,
-    "passkeys.js": _SCRIPT,
-    "camera.js": _SCRIPT,
-    "qr.js": _SCRIPT,
-    "door.css": _CSS,
-    "door_closed.js": _SCRIPT,
-    "door.js": _SCRIPT,
-    "door_camera.js": _SCRIPT,
-    "door_elements.js": _SCRIPT,
-    "door_list.js": _SCRIPT,
-    "door_sale.js": _SCRIPT,
-    "door_sound.js": _SCRIPT,
-    "names.js": _SCRIPT,
-    "money.js": _SCRIPT,
-    "door_store.js": _SCRIPT,
-    "door_worker.js": _SCRIPT,
-}
 _MAILED: Final = ("sent", "message_sent", "link_mailed")
 _FIELDS_MAX: Final = 5_000
 _WANTED: Final = "veltrix_wanted"
@@ -110,6 +85,7 @@ class Visitor:
         self.language = console.language(request)
         self.text = texts(self.language, "console")
         self.fmt = Formatter(self.language, console.clock.now_ms())
+        self.navigation = Navigation(visit.member, request.scope["path"], self.fmt)
 
     def check(self) -> None:
         """Raise `Problem` if the member may not open this page, because of their role or their events."""
@@ -126,12 +102,15 @@ class Visitor:
             raise Problem("forbidden", params={"scope": scope.value})
 
     def page(self, template: str, problem: Problem | None = None, **values: Any) -> HttpResponse:
-        """Render a page, with a problem if there was one."""
+        """Render a page, with a problem if there was one. Its header is `header` if given, else that of
+        `event`, else that of the path."""
         answer = self.console.render(
             self.call,
             template,
             member=self.member,
             profile=self.console.sign_ins.profile(self.member),
+            navigation=self.navigation,
+            standing_notice=None if problem else self.navigation.standing_notice(self.call.mail_state),
             csrf=self.visit.csrf,
             may_write=self.api.may(Scope.WRITE),
             problem=None if problem is None else self._explained(problem),
@@ -267,7 +246,7 @@ class ConsolePages:
         self.sign_ins = sign_ins
         self.router = router
         self.console = self
-        self._files = PageFiles("veltrix.console", "/console/assets", _ASSETS)
+        self._files = PageFiles("veltrix.console", "/console/assets")
 
     @property
     def environment(self) -> Environment:
@@ -319,10 +298,12 @@ class ConsolePages:
         language = self.language(request)
         words = texts(language, "console")
         given, now_ms = lenient_query(request.scope), self.clock.now_ms()
-        text = self._files.environment.get_template(template).render(
+        html = self._files.render(
+            template,
+            language,
             {
                 "t": words,
-                "lang": language,
+                "formats": texts(language, "formats"),
                 "fmt": Formatter(language, now_ms),
                 "colon": texts(language, "formats")["colon"],
                 "weekdays": texts(language, "formats")["weekdays"],
@@ -353,17 +334,19 @@ class ConsolePages:
                 "problem": None,
                 "member": None,
                 "event": None,
+                "navigation": None,
+                "standing_notice": None,
                 "branding": request.branding,
                 "mail_state": request.mail_state.value,
                 **values,
-            }
+            },
         )
         headers = [
             *SECURITY_HEADERS,
             (b"content-language", language.encode()),
             (b"vary", b"Accept-Language, Cookie"),
         ]
-        return HttpResponse(200, text.encode(), headers, HTML)
+        return HttpResponse(200, html, headers, HTML)
 
     def language(self, request: HttpRequest) -> str:
         """The member's language: from the URL or the browser."""

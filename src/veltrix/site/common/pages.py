@@ -24,6 +24,7 @@ from veltrix.domain.languages import TAG_MAX_CHARS, best_tag, tag_of
 from veltrix.domain.outcomes import Outcome
 from veltrix.formatting.formats import language_of
 from veltrix.formatting.formatter import Formatter
+from veltrix.kit.page_files import PageFiles
 from veltrix.messaging.mail_state import MailStates
 from veltrix.ports.notification.accounts import MailState
 from veltrix.ports.system import Clock
@@ -36,7 +37,6 @@ from veltrix.texts import LANGUAGES, language_names, texts
 from veltrix.web.authorization import Audience
 from veltrix.web.headers import is_strong_key, locale_for, parse_accept_language
 from veltrix.web.operations import Operation, html_page
-from veltrix.web.page_files import PageFiles
 from veltrix.web.problem_responses import problem_response
 from veltrix.web.problems import Problem, translate_faults
 from veltrix.web.requests import Headers, HttpRequest, HttpResponse, require_media_type
@@ -46,21 +46,6 @@ _HTML: Final = b"text/html; charset=utf-8"
 FORM_MEDIA_TYPES: Final = ("application/x-www-form-urlencoded",)
 RERENDER_FIELD: Final = "redraw"
 """The name of the buttons that only render a form again: in another language, or with more seats."""
-_ASSETS: Final = {
-    "app.css": b"text/css; charset=utf-8",
-    "event.js": b"text/javascript; charset=utf-8",
-    "line.js": b"text/javascript; charset=utf-8",
-    "embed.js": b"text/javascript; charset=utf-8",
-    "frame.js": b"text/javascript; charset=utf-8",
-    "address.js": b"text/javascript; charset=utf-8",
-    "address_mail.js": b"text/javascript; charset=utf-8",
-    "docs.js": b"text/javascript; charset=utf-8",
-    "registration.js": b"text/javascript; charset=utf-8",
-    "tickets.js": b"text/javascript; charset=utf-8",
-    "ticket_worker.js": b"text/javascript; charset=utf-8",
-    "pay.js": b"text/javascript; charset=utf-8",
-    "icon.svg": b"image/svg+xml",
-}
 _BUNDLES: Final = {
     "event.js": (
         "fill.js",
@@ -125,7 +110,7 @@ class Pages:
         self._brandings = brandings
         self._decisions = decisions
         self._registrations = registrations
-        self._files = PageFiles("veltrix.site", "/assets", _ASSETS, _BUNDLES)
+        self._files = PageFiles("veltrix.site", "/assets", _BUNDLES)
         self._environment = self._files.environment
         self._environment.filters["marked"] = render_inline_code
         self._environment.globals["countries"] = country_options
@@ -266,27 +251,26 @@ class Pages:
     def page(self, request: HttpRequest, template: str, **values: Any) -> HttpResponse:
         """Render a page in the reader's language."""
         language = self.language(request)
-        html = self._environment.get_template(template).render(
-            t=texts(language, "pages"),
-            lang=language,
-            formats=texts(language, "formats"),
-            fmt=self.formatter(request),
-            languages=offered_languages(request),
-            other_languages=[
+        shared = {
+            "t": texts(language, "pages"),
+            "formats": texts(language, "formats"),
+            "fmt": self.formatter(request),
+            "languages": offered_languages(request),
+            "other_languages": [
                 (tag, language_names()[tag]) for tag in offered_languages(request) if tag != language
             ],
-            branding=request.branding,
-            framed=is_framed(request),
-            light=forces_light_theme(request),
-            mail_leaves=request.mail_state is MailState.WORKING,
-            **values,
-        )
+            "branding": request.branding,
+            "framed": is_framed(request),
+            "light": forces_light_theme(request),
+            "mail_leaves": request.mail_state is MailState.WORKING,
+        }
+        html = self._files.render(template, language, shared | values)
         headers = [
             *security_headers(request),
             (b"content-language", language.encode()),
             (b"vary", b"Accept-Language"),
         ]
-        return HttpResponse(200, html.encode(), headers, _HTML)
+        return HttpResponse(200, html, headers, _HTML)
 
     def formatter(self, request: HttpRequest) -> Formatter:
         """Writes dates, deadlines and money in the page's language."""

@@ -34,7 +34,7 @@ async def test_the_first_owner_gets_the_events_that_exist():
         house.organizer = house.client(await house.new_key("write", organizer="zoo"))
         browser = Browser(house.client())
         page = await browser.open(f"/console/sign-in/{await sign_ins.link('')}")
-        assert re.findall(r'name="existing" value="([^"]*)" (checked)?', page) == [
+        assert re.findall(r'name="existing" value="([^"]*)" ?(checked)?', page) == [
             ("acme", "checked"),
             ("zoo", ""),
         ]

@@ -121,7 +121,8 @@ async def test_somebody_is_invited_by_mail_for_a_single_event():
             GRACE | {"role": "owner", f"event.{theirs}": "1"}
         )
         assert "grace@example.org" in await owner.send(GRACE | {f"event.{theirs}": "1"})
-        assert "Already in your team" in await owner.send(GRACE)
+        await owner.open("/console/team/new")
+        assert "Already in your team" in await owner.send(GRACE, "/console/team")
         ((recipient, mail),) = mails(house)
         assert (recipient, mail["subject"]) == ("grace@example.org", "Invitation to the team of acme")
         grace = Browser(house.client())

@@ -71,7 +71,7 @@ async def test_changes_at_the_door_have_a_name():
         answer = await phone.post(f"/door/{event}/scans", json={"scans": [scan]})
         assert answer.json()["results"][0]["result"] == "in", answer.text
         owner = await browser()
-        assert "<td>Tom</td>" in await owner.open("/console/changes")
+        assert ">Tom</td>" in await owner.open("/console/changes")
 
 
 async def test_offline_doors_report_whom_they_should_not_have_admitted():

@@ -35,12 +35,15 @@ async def test_a_passkey_is_added_named_used_and_removed(tmp_path):
             await tab.open(f"{url}/console/sign-in/{await sign_ins.link(member.id)}")
             await tab.follow("Sign in")
             await tab.open(f"{url}/console/account")
+            await tab.open_dialog(ACCOUNT["add_passkey"])
             await tab.fill({ACCOUNT["passkey_name"]: "Laptop"})
-            await tab.follow(ACCOUNT["add_passkey"])
+            await tab.follow("Save")
             assert await tab.violations() == []
-            await tab.run("document.querySelector('form.row [name=name]').value = 'Old <laptop>'")
-            await tab.follow(ACCOUNT["rename"])
-            assert await tab.run("document.querySelector('form.row [name=name]').value") == "Old <laptop>"
+            await tab.click("More: Laptop")
+            await tab.open_dialog(ACCOUNT["rename"])
+            await tab.fill({ACCOUNT["passkey_name"]: "Old <laptop>"})
+            await tab.follow("Save")
+            assert "Old <laptop>" in await tab.run("document.querySelector('main').innerText")
             await tab.follow("Sign out")
             credential = await tab.run(CAPTURED)
             forged = json.loads(credential)
@@ -54,6 +57,7 @@ async def test_a_passkey_is_added_named_used_and_removed(tmp_path):
             await tab.follow(texts("en", "console")["sign_in"]["passkey"])
             assert await tab.run("location.pathname") == "/console"
             await tab.open(f"{url}/console/account")
+            await tab.click("More: Old <laptop>")
             await tab.follow(ACCOUNT["remove"])
             assert (await send(house, await asked_again(tab, url))).status_code == 400
             assert tab.errors == []

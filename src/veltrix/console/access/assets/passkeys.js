@@ -1,17 +1,22 @@
-// Passkeys: asks the browser for one, and sends its answer in the form. Without support the forms stay hidden.
-"use strict";
+// Passkeys: asks the browser for one, and sends its answer in the form. Without support a hidden form stays so.
 
 const bytes = (text) =>
-  Uint8Array.from(atob(text.replaceAll("-", "+").replaceAll("_", "/")), (each) => each.charCodeAt(0));
+  Uint8Array.from(
+    atob(text.replaceAll("-", "+").replaceAll("_", "/")),
+    (character) => character.charCodeAt(0),
+  );
 const text = (buffer) =>
-  btoa(String.fromCharCode(...new Uint8Array(buffer))).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
+  btoa(String.fromCharCode(...new Uint8Array(buffer))).replaceAll("+", "-").replaceAll("/", "_").replaceAll(
+    "=",
+    "",
+  );
 
 /** Options as the browser wants them: with bytes instead of texts. */
 function prepared(options) {
   options.challenge = bytes(options.challenge);
   if (options.user) options.user.id = bytes(options.user.id);
-  for (const each of [...(options.excludeCredentials ?? []), ...(options.allowCredentials ?? [])]) {
-    each.id = bytes(each.id);
+  for (const known of [...(options.excludeCredentials ?? []), ...(options.allowCredentials ?? [])]) {
+    known.id = bytes(known.id);
   }
   return options;
 }
@@ -19,15 +24,21 @@ function prepared(options) {
 /** The browser's answer as JSON. */
 function answer(credential) {
   const response = {};
-  for (const name of ["clientDataJSON", "attestationObject", "authenticatorData", "signature", "userHandle"]) {
+  for (
+    const name of ["clientDataJSON", "attestationObject", "authenticatorData", "signature", "userHandle"]
+  ) {
     if (credential.response[name]) response[name] = text(credential.response[name]);
   }
-  return JSON.stringify({ id: credential.id, rawId: text(credential.rawId), type: credential.type, response });
+  return JSON.stringify({
+    id: credential.id,
+    rawId: text(credential.rawId),
+    type: credential.type,
+    response,
+  });
 }
 
 for (const form of document.querySelectorAll("form[data-passkey]")) {
-  if (!window.PublicKeyCredential) continue;
-  form.hidden = false;
+  if (window.PublicKeyCredential) form.hidden = false;
   form.addEventListener("submit", async (event) => {
     event.preventDefault();
     const failed = form.querySelector("[role=alert]");

@@ -1,4 +1,4 @@
-"""Loads the Jinja templates and serves the static assets of a package that has HTML pages."""
+"""Renders the templates and serves the assets of a package that has HTML pages, with those of the kit."""
 
 from __future__ import annotations
 
@@ -8,17 +8,27 @@ from collections.abc import Mapping, Sequence
 from functools import cache
 from importlib.resources import files
 from importlib.resources.abc import Traversable
+from pathlib import PurePath
 from types import CodeType
-from typing import Final
+from typing import Any, Final
 
 from jinja2 import BytecodeCache, ChoiceLoader, Environment, PackageLoader, StrictUndefined
 from jinja2.bccache import Bucket
 
+from veltrix.kit.markup import ICONS, attributes, initials
+from veltrix.texts import texts
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, HttpResponse
 from veltrix.web.url_repair import lenient_query
 
 _SCRIPT_COMMENTS_AND_INDENTS: Final = re.compile(rb"^\s*//.*\n|^\s+", re.MULTILINE)
+_STYLE_COMMENTS_AND_INDENTS: Final = re.compile(rb"/\*.*?\*/\s*|(?<=[{};])\s+", re.DOTALL)
+_KIT: Final = "veltrix.kit"
+_MEDIA_TYPES: Final = {
+    ".css": b"text/css; charset=utf-8",
+    ".js": b"text/javascript; charset=utf-8",
+    ".svg": b"image/svg+xml",
+}
 
 
 class _MemoryBytecodeCache(BytecodeCache):
@@ -62,45 +72,60 @@ def _asset_files(package: str) -> Mapping[str, Traversable]:
         file.name: file
         for subpackage in _subpackages_with(package, "assets")
         for file in (files(subpackage) / "assets").iterdir()
+        if PurePath(file.name).suffix in _MEDIA_TYPES
+    }
+
+
+def _script(*parts: Traversable) -> bytes:
+    return b"".join(_SCRIPT_COMMENTS_AND_INDENTS.sub(b"", part.read_bytes()) for part in parts)
+
+
+@cache
+def _kit_assets() -> Mapping[str, bytes]:
+    styles = {file.name: file for file in (files(_KIT) / "styles").iterdir() if file.name.endswith(".css")}
+    stylesheet = b"".join(styles[name].read_bytes() for name in sorted(styles))
+    return {
+        "kit.css": _STYLE_COMMENTS_AND_INDENTS.sub(b"", stylesheet),
+        "kit.js": _script(files(_KIT) / "assets" / "kit.js"),
     }
 
 
 class PageFiles:
     """The `templates` and `assets` folders of a package's subpackages. Files are found by name alone, so a
-    name must be unique in the package.
+    name must be unique in the package and the kit.
 
-    `types` has the media type of each asset; assets are served below `path`. Templates get an asset's URL
-    from the function `asset`. `joined` defines bundles: scripts that share one scope and are concatenated, so
-    that browsers need one request for them.
+    Assets are served below `path`; templates get their URLs from the function `asset`. `bundles` are scripts
+    that share one scope and are concatenated, so that browsers need one request for them.
     """
 
-    def __init__(
-        self,
-        package: str,
-        path: str,
-        types: Mapping[str, bytes],
-        joined: Mapping[str, Sequence[str]] | None = None,
-    ) -> None:
-        self.environment = template_environment(*_subpackages_with(package, "templates"))
-        assets = _asset_files(package)
-        self._types = types
-        bundles = joined or {}
+    def __init__(self, package: str, path: str, bundles: Mapping[str, Sequence[str]] | None = None) -> None:
+        sources, bundles = _asset_files(package), bundles or {}
+        bundled = {part for parts in bundles.values() for part in parts}
         self._assets = {
-            name: b"".join(
-                _SCRIPT_COMMENTS_AND_INDENTS.sub(b"", assets[part].read_bytes()) for part in bundles[name]
-            )
-            if name in bundles
-            else assets[name].read_bytes()
-            for name in types
+            **{name: file.read_bytes() for name, file in sources.items() if name not in bundled},
+            **{name: _script(*(sources[part] for part in parts)) for name, parts in bundles.items()},
+            **_kit_assets(),
         }
         self._content_hashes = {
             name: hashlib.sha256(content).hexdigest()[:12] for name, content in self._assets.items()
         }
-        self.environment.globals["asset"] = lambda name: f"{path}/{name}?v={self._content_hashes[name]}"
+        self.environment = template_environment(*_subpackages_with(package, "templates"), _KIT)
+        self.environment.filters["initials"] = initials
+        self.environment.globals.update(
+            asset=lambda name: f"{path}/{name}?v={self._content_hashes[name]}",
+            attributes=attributes,
+            icons=ICONS,
+        )
+
+    def render(self, template: str, language: str, values: Mapping[str, Any]) -> bytes:
+        """Render a template. Besides `values`, it gets `lang` and the macros `kit`, which see them too."""
+        context = {"lang": language, "kit_texts": texts(language, "kit"), **values}
+        kit = self.environment.get_template("kit.html").make_module(context)
+        return self.environment.get_template(template).render(context, kit=kit).encode()
 
     def file(self, name: str) -> HttpResponse:
         """The response for a static file that has a fixed URL of its own."""
-        return HttpResponse(200, self._assets[name], [], self._types[name], private=False)
+        return HttpResponse(200, self._assets[name], [], _MEDIA_TYPES[PurePath(name).suffix], private=False)
 
     def asset(self, request: HttpRequest) -> HttpResponse:
         """The response for the asset named in the path. Its URL has a content hash, so browsers may cache it
@@ -111,4 +136,6 @@ class PageFiles:
         is_current = lenient_query(request.scope).get("v") == self._content_hashes[name]
         cache_control = b"public, max-age=31536000, immutable" if is_current else b"no-cache"
         headers = [(b"cache-control", cache_control), (b"x-content-type-options", b"nosniff")]
-        return HttpResponse(200, self._assets[name], headers, self._types[name], private=False)
+        return HttpResponse(
+            200, self._assets[name], headers, _MEDIA_TYPES[PurePath(name).suffix], private=False
+        )

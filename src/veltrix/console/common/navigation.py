@@ -1,0 +1,179 @@
+"""The console's header: which sections, tabs and actions a member sees, and where they are."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+import msgspec
+
+from veltrix.console.common.api import SCOPES
+from veltrix.console.common.sale_status import Event, sale_of
+from veltrix.domain.event import Text
+from veltrix.formatting.formatter import Formatter
+from veltrix.kit.parts import Badge, Link, Notice, Tone
+from veltrix.ports.access import Scope
+from veltrix.ports.members import Member, Role
+from veltrix.ports.notification.accounts import MailState
+from veltrix.schemas.events import EventOut
+from veltrix.texts import texts
+
+_EVENT_PAGES: Final = ("", "events", "series")
+_FINANCE_PAGES: Final = ("finances",)
+_TEAM_PAGES: Final = ("team", "keys", "changes")
+_TAB_OF_PAGE: Final = {
+    "actions": "people",
+    "add": "people",
+    "files": "people",
+    "jobs": "people",
+    "lists": "people",
+    "print": "people",
+    "privacy": "people",
+    "live": "",
+    "reports": "",
+    "invoice-numbers": "payments",
+    "branding": "settings",
+    "programme": "settings",
+}
+"""The tab of an event's pages whose path does not begin with that of a tab."""
+_TONES: Final[Mapping[str, Tone]] = {"open": "good", "planned": "warn", "cancelled": "bad"}
+_FINISHED: Final = ("ended", "cancelled")
+
+
+@dataclass(frozen=True, slots=True)
+class Header:
+    """The same on all tabs of an event, a series or a section.
+
+    On phones, `buttons` and `main_action` move into the menu, and `back` replaces the bar of sections.
+    """
+
+    title: str
+    tabs: Sequence[Link] = ()
+    status: Badge | None = None
+    subtitle: str = ""
+    back: Link | None = None
+    buttons: Sequence[Link] = ()
+    main_action: Link | None = None
+    menu: Sequence[Link] = ()
+
+
+class Navigation:
+    """The links of one member on the page at `path`."""
+
+    def __init__(self, member: Member, path: str, fmt: Formatter) -> None:
+        self._member = member
+        self._fmt = fmt
+        self._text = texts(fmt.language, "console")
+        self._may_write = Scope.WRITE in SCOPES[member.role]
+        # /console/{section}/{id}/{page}
+        self._section, _, self._page = (*path.split("/")[2:], "", "", "")[:3]
+
+    @property
+    def all_events(self) -> Link:
+        return Link(self._text["nav"]["all_events"], "/console")
+
+    def sections(self) -> list[Link]:
+        words, section = self._text["nav"], self._section
+        links = [Link(words["events"], "/console", current=section in _EVENT_PAGES)]
+        if self._member.role is Role.DOOR:
+            return links
+        links.append(Link(words["finances"], "/console/finances", current=section in _FINANCE_PAGES))
+        if not self._member.events:
+            tabs = self._organization_tabs()
+            links.append(Link(words["team"], "/console/team", current=section in _TEAM_PAGES))
+            links.append(Link(words["organizer"], tabs[0].href, current=any(tab.current for tab in tabs)))
+        return links
+
+    def header(self, event: EventOut | Event | None) -> Header | None:
+        """The header of the event, or else of the path's section, if that has tabs."""
+        if event is not None:
+            return self._event_header(msgspec.to_builtins(event) if isinstance(event, EventOut) else event)
+        if self._section in _TEAM_PAGES:
+            return Header(self._text["nav"]["team"], self._team_tabs())
+        tabs = self._organization_tabs()
+        return Header(self._text["nav"]["organizer"], tabs) if any(tab.current for tab in tabs) else None
+
+    def status(self, event: EventOut | Event) -> Badge:
+        """The state of an event's sale."""
+        plain = msgspec.to_builtins(event) if isinstance(event, EventOut) else event
+        sale = sale_of(plain, self._fmt.now_ms)
+        opens = self._fmt.when(sale.opens_ms, plain["time_zone"], short=True) if sale.opens_ms else ""
+        return Badge(self._text["status"][sale.state].format(time=opens), _TONES.get(sale.state, "plain"))
+
+    def standing_notice(self, mail_state: MailState) -> Notice | None:
+        """What every page says until it is solved."""
+        if mail_state is MailState.WORKING or self._section == "mail-account":
+            return None
+        words = self._text["mail"]
+        way_out = Link(words["way_out"][mail_state], "/console/mail-account")
+        may_open = not self._member.events and self._member.role is not Role.DOOR
+        return Notice(words["broken"], words["consequence"][mail_state], "bad", way_out if may_open else None)
+
+    def _section_tab(self, label: str, section: str) -> Link:
+        return Link(label, f"/console/{section}", current=self._section == section)
+
+    def _organization_tabs(self) -> list[Link]:
+        return [self._section_tab(tab["name"], tab["path"]) for tab in self._text["organizer_tabs"]]
+
+    def _team_tabs(self) -> list[Link]:
+        tabs = [] if self._member.events else [self._section_tab(self._text["nav"]["members"], "team")]
+        if self._member.role is Role.OWNER:
+            tabs.append(self._section_tab(self._text["api_keys"]["title"], "keys"))
+        if self._may_write:
+            tabs.append(self._section_tab(self._text["audit"]["title"], "changes"))
+        return tabs
+
+    def _event_header(self, event: Event) -> Header:
+        base = f"/console/events/{event['id']}"
+        days = self._fmt.days(event["start_time"], event["end_time"], event["time_zone"])
+        return Header(
+            self._translated(event["title"]),
+            list(self._event_tabs(base)),
+            self.status(event),
+            f"{days} · {self._translated(event['venue'])}" if event["venue"] else days,
+            self.all_events,
+            list(self._event_buttons(event, base)),
+            self._main_action(event, base),
+            list(self._event_menu(event, base)),
+        )
+
+    def _event_tabs(self, base: str) -> Iterator[Link]:
+        current = _TAB_OF_PAGE.get(self._page, self._page)
+        for tab in self._text["tabs"]:
+            name = tab["path"].removeprefix("/")
+            if self._may_write or (self._member.role is Role.DOOR) == (name == "door"):
+                yield Link(tab["name"], base + tab["path"], current=name == current)
+
+    def _event_buttons(self, event: Event, base: str) -> Iterator[Link]:
+        is_staff = self._member.role is not Role.DOOR
+        if is_staff:
+            yield Link(self._text["share"]["title"], f"{base}/share", "link", dialog=True)
+        if event["status"] != "draft":
+            yield Link(self._text["nav"]["view_page"], event["url"], "external")
+        elif is_staff:
+            yield Link(self._text["new_event"]["preview"], f"{base}/opening", "external")
+
+    def _main_action(self, event: Event, base: str) -> Link | None:
+        label = {"draft": "open", "closed": "reopen"}.get(event["status"])
+        if label is None or not self._may_write:
+            return None
+        return Link(self._text["event"][label], base, "check", dialog=True, action="open")
+
+    def _event_menu(self, event: Event, base: str) -> Iterator[Link]:
+        if self._member.role is Role.DOOR:
+            return
+        if event["series"]:
+            yield Link(self._text["series"]["of_series"], f"/console/series/{event['series']}", "calendar")
+        if self._may_write and not self._member.events:
+            yield Link(self._text["nav"]["duplicate"], f"{base}/copy", "copy", dialog=True)
+            sells_passes = event["categories"][0].get("card")
+            if not (event["series"] or sells_passes or event["status"] in _FINISHED):
+                yield Link(self._text["series"]["repeat"], f"{base}/repeat", "calendar", dialog=True)
+        yield Link(self._text["files"]["title"], f"{base}/files", "download", dialog=True)
+        if self._may_write and event["status"] in _FINISHED:
+            action = "restore" if event["archived"] else "archive"
+            yield Link(self._text["event"][action], base, "document", action=action)
+
+    def _translated(self, text: Mapping[str, Any]) -> str:
+        return Text(text["default"], text["values"]).best(self._fmt.language)

@@ -1,0 +1,1 @@
+"""What all pages are made of: macros, layouts, one stylesheet and one script."""

@@ -1,0 +1,37 @@
+"""Values that handlers pass to the kit's macros."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Literal
+
+Tone = Literal["good", "warn", "bad", "plain"]
+
+
+@dataclass(frozen=True, slots=True)
+class Link:
+    """A tab, button or menu item. With `action`, it posts a form with this value in the field `action`."""
+
+    label: str
+    href: str
+    icon: str = ""
+    current: bool = False
+    dialog: bool = False
+    action: str = ""
+    danger: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Badge:
+    label: str
+    tone: Tone = "warn"
+
+
+@dataclass(frozen=True, slots=True)
+class Notice:
+    """Something is wrong, and `link` is the way out."""
+
+    title: str
+    text: str = ""
+    tone: Tone = "warn"
+    link: Link | None = None

@@ -1,0 +1,53 @@
+"""The kit's macros, and the server's part of dialogs."""
+
+import re
+
+from jinja2 import ChoiceLoader, DictLoader
+
+from tests.support.console.browsing import a_console
+from veltrix.kit.page_files import PageFiles
+
+EVERY_MACRO = """
+{{ kit.field("a", text, hint=text, optional=true) }} {{ kit.textarea("b", text) }}
+{{ kit.select("c", text, [(1, text), (2, "two")]) }} {{ kit.stepper("d", text, max=4) }}
+{{ kit.drop("e", text, text) }}
+{% call kit.group("f", text, text, "pick") %}
+  {% call kit.radio("f", 1, text, text) %}{{ kit.checkbox("g", text, or_empty=true) }}{% endcall %}
+{% endcall %}
+{{ kit.summary_row(text, text, "/") }} {{ kit.figure(text, text) }} {{ kit.bar(1, 0, text) }}
+{{ kit.fact(text, month=text, day=3) }} {{ kit.empty(text, "people", text) }} {{ kit.toast(text) }}
+{{ kit.notice(text, title=text) }} {{ kit.copy_button(text) }} {{ kit.pagination("?a", "?b") }}
+{% call kit.menu("m", text, "plain") %}
+{{ kit.menu_item(text, "/", "copy", text, post={"id": text}) }}{% endcall %}
+{{ kit.avatar(text) }} {{ kit.row_title(text, "/", text) }} {{ kit.button(text, icon="plus", data_id=text) }}
+"""
+
+
+def render(source, **values):
+    files = PageFiles("veltrix.site", "/assets")
+    files.environment.loader = ChoiceLoader([DictLoader({"page.html": source}), files.environment.loader])
+    return files.render("page.html", "en", values).decode()
+
+
+def test_macros_escape_what_they_are_given():
+    """Once, in content and in attributes."""
+    text = '"><script>'
+    html = render(EVERY_MACRO, text=text, fields=dict.fromkeys("abd", text), faults={"a": text, "f": text})
+    assert "&#34;&gt;&lt;script&gt;" in html
+    assert ("<script" in html, "&amp;" in html, "&lt;s" in html.replace("&lt;script", "")) == (False,) * 3
+
+
+def test_a_field_is_connected_to_its_hint_and_error():
+    """Screen readers say both, and the typed value stays."""
+    html = render('{{ kit.field("n", "Name", hint="Hint") }}', values={"n": "Ada"}, errors={"n": "Wrong"})
+    (described,) = re.findall(r'aria-invalid="true" aria-describedby="([^"]+)"', html)
+    assert [re.findall(rf'id="{name}">(\w+)<', html) for name in described.split()] == [["Wrong"], ["Hint"]]
+    assert 'value="Ada"' in html
+
+
+async def test_the_script_of_dialogs_gets_a_redirect_as_a_header():
+    """Browsers get it as usual."""
+    async with a_console() as (house, _, _browser):
+        for headers, status in (({}, 303), ({"veltrix-dialog": "1"}, 204)):
+            response = await house.client(**headers).get("/console/team/new")
+            assert (response.status_code, response.headers["location"]) == (status, "/console/sign-in")

@@ -1,0 +1,110 @@
+"""Dialogs and menus in a browser, on the pages of the team."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.browser import browser
+from tests.support.console.in_browser import a_site, look
+
+DIALOG = "document.querySelector('dialog[open]')?.innerText ?? ''"
+FOCUSED = (
+    "document.activeElement.name || document.activeElement.innerText || document.activeElement.ariaLabel"
+)
+MAIN = "document.querySelector('main').innerText"
+NAME = "document.querySelector('[name=name]').value"
+GRACE = {"Name": "Grace Hopper", "E-mail address": "grace@example.org"}
+
+
+@pytest.fixture
+async def team(tmp_path):
+    """A tab in which an owner has opened the team's page, and the site's address."""
+    with browser(tmp_path) as tab:
+        async with a_site() as (_, url, link):
+            await tab.look(width=1280, dark=False, language="en")
+            await tab.open(link)
+            await tab.follow("Sign in")
+            await tab.open(f"{url}/console/team")
+            yield tab, url
+
+
+@pytest.mark.parametrize(("width", "dark"), [(1280, False), (320, True)])
+async def test_a_dialog_shows_errors_results_and_questions_above_its_page(team, width, dark):
+    """The focus goes to the error and returns to the opener, and a redirect ends in a toast."""
+    tab, _ = team
+    await tab.look(width=width, dark=dark, language="en")
+    await tab.open_dialog("Invite member")
+    await look(tab)
+    await tab.press("Escape")
+    await tab.until("!document.querySelector('dialog')")
+    assert await tab.run(FOCUSED) == "Invite member"
+
+    await tab.open_dialog("Invite member")
+    await tab.fill(GRACE | {"E-mail address": "grace@example"})
+    await tab.open_dialog("Invite")
+    assert (await tab.run(FOCUSED), await tab.run(NAME)) == ("email", "Grace Hopper")
+    assert await tab.violations() == []
+    tab.errors.clear()  # the browser reports the status 4xx
+    await tab.fill(GRACE)
+    await tab.run(
+        "{ const form = document.querySelector('dialog form'); form.requestSubmit(); form.requestSubmit(); }"
+    )
+    await tab.until("!document.querySelector('[aria-busy]')")
+    assert "can sign in with this link" in await tab.run(DIALOG)
+    await tab.follow("Close")
+
+    await tab.run("document.querySelector('[popovertarget=member-2]').focus()")
+    await tab.press("Enter")
+    await tab.press("ArrowDown")
+    assert await tab.run(FOCUSED) == "Change"
+    await look(tab)
+    await tab.open_dialog("Remove from team")
+    assert "Remove Grace Hopper from the team?" in await tab.run(DIALOG)
+    await tab.click("Go back")
+    await tab.until("!document.querySelector('dialog')")
+    assert await tab.run(FOCUSED) == "More: Grace Hopper"
+    await tab.click("Grace Hopper")  # the row
+    await tab.until("document.querySelector('dialog[open]')")
+    await tab.follow("Save")
+    assert await tab.run("document.querySelector('.toast').innerText") == "Saved."
+    assert await tab.run("location.pathname + location.search") == "/console/team"
+    await look(tab)
+
+
+async def test_a_dialog_loses_nothing_without_a_network_or_a_session(team):
+    """What was typed is sent once both are back."""
+    tab, url = team
+    await tab.open_dialog("Invite member")
+    await tab.fill(GRACE)
+    await tab.offline(True)
+    await tab.open_dialog("Invite")
+    assert "Check your connection" in await tab.run(DIALOG)
+    assert await tab.run(NAME) == "Grace Hopper"
+    await tab.offline(False)
+    await tab.run(f"fetch('{url}/console/sign-out', {{ method: 'POST', body: new URLSearchParams() }})")
+    await tab.open_dialog("Invite")
+    assert "You are signed out" in await tab.run(DIALOG)
+    assert await tab.run(NAME) == "Grace Hopper"
+    await tab.click("Close")
+    await tab.until("!document.querySelector('dialog')")
+    await tab.follow("Invite member")
+    assert await tab.run("location.pathname") == "/console/sign-in"
+
+
+async def test_without_scripts_a_dialog_is_a_page(team):
+    """It has a way back, and menus still open."""
+    tab, url = team
+    await tab.open(f"{url}/console/team/new")
+    await look(tab)
+    await tab.allow_scripts(False)
+    await tab.open(f"{url}/console/team")
+    await tab.follow("Invite member")
+    assert await tab.run("location.pathname") == "/console/team/new"
+    await tab.fill(GRACE)
+    await tab.follow("Invite")
+    await tab.follow("Close")
+    await tab.run("document.querySelector('[popovertarget=member-2]').click()")
+    await tab.follow("Remove from team")
+    await tab.follow("Remove")
+    assert "The member was removed" in await tab.run(MAIN)
+    assert "Grace" not in await tab.run(MAIN)
