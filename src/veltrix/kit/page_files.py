@@ -87,6 +87,7 @@ def _kit_assets() -> Mapping[str, bytes]:
     return {
         "kit.css": _STYLE_COMMENTS_AND_INDENTS.sub(b"", stylesheet),
         "kit.js": _script(files(_KIT) / "assets" / "kit.js"),
+        "icon.svg": (files(_KIT) / "assets" / "icon.svg").read_bytes(),
     }
 
 

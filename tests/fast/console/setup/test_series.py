@@ -32,7 +32,7 @@ def ticked(browser):
 
 def new_in(page):
     """What the open page says is new about a date: before and now, by field."""
-    rows = re.findall(r'<th scope="row">(.*?)</th><td>(.*?)</td><td>(.*?)</td>', page)
+    rows = re.findall(r'<th scope="row">(.*?)</th>\s*<td>(.*?)</td>\s*<td>(.*?)</td>', page)
     return {name: (before, now) for name, before, now in rows}
 
 
