@@ -273,10 +273,10 @@ class Discount:
 
 @dataclass(frozen=True, slots=True)
 class AccessCode:
-    """A code that people enter. Only its keyed hash is stored; `uses` None is unlimited.
+    """A code that people enter. Rules know it by its keyed hash; `uses` None is unlimited.
 
     It is valid for `categories`, or for all if there are none, within `valid`. If it `locks`, these can only
-    be had with such a code.
+    be had with such a code. `encrypted` is its text for the organizer; codes from before rules 11 have none.
     """
 
     hash: str
@@ -286,6 +286,7 @@ class AccessCode:
     discount: Discount | None = field(default=None, metadata=ADDED_LATER)
     locks: bool = field(default=True, metadata=ADDED_LATER)
     valid: Window | None = field(default=None, metadata=ADDED_LATER)
+    encrypted: bytes | None = field(default=None, metadata=ADDED_LATER)
 
     def opens(self, categories: Iterable[str]) -> bool:
         """Whether it is valid for all of these categories. A code without categories is valid for all."""
@@ -484,6 +485,9 @@ class EventSpec:
     def is_date(self) -> bool:
         """Whether it is a date of a series. The event that sells its cards is none."""
         return self.series is not None and not self.sells_cards
+
+    def without_code_texts(self) -> EventSpec:
+        return replace(self, access_codes=tuple(replace(code, encrypted=None) for code in self.access_codes))
 
     def access_code(self, hashed: str | None) -> AccessCode | None:
         """The access code with that hash, if there is one."""

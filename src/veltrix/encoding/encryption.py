@@ -14,7 +14,7 @@ from typing import Final
 
 import msgspec
 from cryptography.exceptions import InvalidTag
-from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM, AESSIV
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.hmac import HMAC
 
@@ -169,16 +169,18 @@ def _fold(text: str) -> str:
 
 
 class KeyedHashes:
-    """The hashes of one event under its key: for people, access codes and requests.
+    """The hashes of one event under its key: for people, access codes and requests. It also encrypts the
+    texts of access codes.
 
     Creating an HMAC takes four times as long as using it, so one is prepared for each purpose and copied.
     """
 
-    __slots__ = ("_code", "_person", "_request", "_single_use")
+    __slots__ = ("_code", "_code_key", "_person", "_request", "_single_use")
 
     def __init__(self, key: bytes) -> None:
         self._person = _prefixed_hmac(key, b"p\0")
         self._code = _prefixed_hmac(key, b"a\0")
+        self._code_key = _prefixed_hmac(key, b"e\0").finalize()
         self._request = _prefixed_hmac(key, b"f\0")
         self._single_use = _prefixed_hmac(key, b"s\0")
 
@@ -195,6 +197,17 @@ class KeyedHashes:
         typed = (*code_spellings(code), _fold(code.strip()))  # the last is release 0.1's
         spellings = dict.fromkeys((*typed, *code_variants(typed[0])))
         return [_hash(self._code, spelling.encode()) for spelling in spellings]
+
+    def encrypt_code(self, code: str) -> bytes:
+        """Deterministic (AES-SIV), so that sending a code again does not change the event."""
+        return AESSIV(self._code_key).encrypt(code.encode(), None)
+
+    def decrypt_code(self, encrypted: bytes) -> str:
+        """Raises `DecryptionError`."""
+        try:
+            return AESSIV(self._code_key).decrypt(encrypted, None).decode()
+        except InvalidTag:
+            raise DecryptionError("an access code does not open") from None
 
     def single_use_code(self, content: bytes) -> str:
         """The hash that a single-use code is made of."""

@@ -27,8 +27,8 @@ def copy_request_body(
 ) -> dict[str, Any]:
     """The request body that creates a copy of `event`, which is the API's response to its organizer.
 
-    `codes` are the plain texts of its access codes, by id. Only hashes are stored, so codes without a text
-    are left out.
+    `codes` are other texts for its access codes, by id. An old code whose text is not stored is left out
+    unless it gets one.
     """
     body = {name: event[name] for name in EventIn.__struct_fields__ if name in event}
     batches = [
@@ -37,7 +37,7 @@ def copy_request_body(
     access_codes = [
         {name: code[name] for name in _ACCESS_CODE_FIELDS} | {"code": text}
         for code in event["access_codes"]
-        if (text := codes.get(code["id"], "").strip())
+        if (text := codes.get(code["id"], "").strip() or code.get("code"))
     ]
     reset_fields: dict[str, Any] = {"archived": False, "full_refund_until": None, "metadata": {}}
     return body | reset_fields | {"code_batches": batches, "access_codes": access_codes}

@@ -328,7 +328,10 @@ class EventOperations:
             part.strip().removeprefix(b"W/") for part in if_none_match.split(b",")
         ]:
             return HttpResponse(304, headers=headers, private=False)
-        response = json_response(self._event_out(view, full=is_organizer), headers=headers)
+        hashes = None
+        if is_organizer and any(code.encrypted for code in view.event.spec.access_codes):
+            hashes = (await self._event_cache.find(view.event.id)).hashes
+        response = json_response(self._event_out(view, full=is_organizer, hashes=hashes), headers=headers)
         response.private = False
         return response
 
@@ -470,9 +473,9 @@ class EventOperations:
         envelope = self._submitter.envelope(identity, cached_event, command, fingerprint_content((route,)))
         return await self._submitter.submit(request, identity, envelope, cached_event.partition)
 
-    def _event_out(self, view: EventView, *, full: bool) -> Any:
-        url = self._links.event_page(view.event.id)
-        return event_out(view.event, url, None if view.code_uses is None else dict(view.code_uses), full=full)
+    def _event_out(self, view: EventView, *, full: bool, hashes: KeyedHashes | None = None) -> Any:
+        uses = None if view.code_uses is None else dict(view.code_uses)
+        return event_out(view.event, self._links.event_page(view.event.id), uses, full=full, hashes=hashes)
 
     async def _with_full_refund(self, event: Event, spec: EventSpec) -> EventSpec:
         """Add a period for full refunds if a paid event that has registrations changes its start or venue."""

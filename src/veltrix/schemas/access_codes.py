@@ -1,19 +1,21 @@
 """The API bodies of access codes and batches of single-use codes, and their conversion from and to
-`EventSpec`. An access code unlocks categories or gives a discount; only its keyed hash is stored. Parsers
+`EventSpec`. An access code unlocks categories or gives a discount; its text is stored only encrypted. Parsers
 append validation errors to `faults`."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from typing import Annotated, Final
 
 import msgspec
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.codes import codes_used
 from veltrix.domain.event import AccessCode, CodeBatch, Discount, DiscountKind, EventSpec, Window
 from veltrix.encoding.encryption import KeyedHashes
+from veltrix.formatting.sanitizing import sanitize_line
 from veltrix.schemas.registration_requests import parse_instant
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.problems import FieldFault
@@ -74,7 +76,10 @@ class DiscountOut(msgspec.Struct):
 
 
 class AccessCodeOut(msgspec.Struct):
-    """An access code. Its text is not stored. `used` is null if it is not known yet."""
+    """An access code. `used` is null if it is not known yet.
+
+    `code` is its text. Only reading a single event returns it, and not for codes from before release 0.8.
+    """
 
     id: str
     label: str
@@ -85,6 +90,7 @@ class AccessCodeOut(msgspec.Struct):
     locks: bool = True
     opens_at: str | None = None
     closes_at: str | None = None
+    code: str | UnsetType = UNSET
 
 
 class CodeBatchOut(msgspec.Struct):
@@ -126,16 +132,19 @@ def parse_access_codes(
     bodies: list[AccessCodeIn], hashes: KeyedHashes, existing: Sequence[AccessCode], faults: list[FieldFault]
 ) -> Iterable[AccessCode]:
     """The codes in a request. `existing` are the event's existing codes, which a body keeps by `id`."""
-    by_id = {code.hash[:CODE_ID_CHARS]: code.hash for code in existing}
+    by_id = {code.hash[:CODE_ID_CHARS]: code for code in existing}
     for index, body in enumerate(bodies):
+        pointer, encrypted = f"/access_codes/{index}", None
         if body.code is not None and body.code.strip():
-            hashed: str | None = hashes.access_code(body.code)
+            hashed = hashes.access_code(body.code)
+            if text := sanitize_line(body.code):
+                encrypted = hashes.encrypt_code(text)
+        elif known := by_id.get(body.id or ""):
+            hashed, encrypted = known.hash, known.encrypted
         else:
-            hashed = by_id.get(body.id or "")
-        if hashed is None:
-            faults.append(FieldFault(f"/access_codes/{index}", "unknown_code"))
-        else:
-            yield _parse_code_terms(f"/access_codes/{index}", body, hashed, body.uses, faults)
+            faults.append(FieldFault(pointer, "unknown_code"))
+            continue
+        yield replace(_parse_code_terms(pointer, body, hashed, body.uses, faults), encrypted=encrypted)
 
 
 def parse_code_batches(bodies: list[CodeBatchIn], faults: list[FieldFault]) -> Iterable[CodeBatch]:
@@ -145,8 +154,10 @@ def parse_code_batches(bodies: list[CodeBatchIn], faults: list[FieldFault]) -> I
         )
 
 
-def access_codes_out(spec: EventSpec, uses: dict[str, int] | None) -> list[AccessCodeOut]:
-    """The event's codes, for its organizer."""
+def access_codes_out(
+    spec: EventSpec, uses: dict[str, int] | None, hashes: KeyedHashes | None
+) -> list[AccessCodeOut]:
+    """The event's codes, for its organizer; with `hashes`, also their texts."""
     return [
         AccessCodeOut(
             code.hash[:CODE_ID_CHARS],
@@ -158,6 +169,7 @@ def access_codes_out(spec: EventSpec, uses: dict[str, int] | None) -> list[Acces
             code.locks,
             format_opens_at(code.valid),
             format_closes_at(code.valid),
+            hashes.decrypt_code(code.encrypted) if hashes and code.encrypted else UNSET,
         )
         for code in spec.access_codes
     ]

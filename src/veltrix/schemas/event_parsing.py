@@ -5,9 +5,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from dataclasses import replace
 
 from veltrix.domain import limits
 from veltrix.domain.event import (
+    AccessCode,
     CardTerms,
     Category,
     CheckInList,
@@ -56,9 +58,6 @@ def parse_event_spec(
     codes = tuple(
         parse_access_codes(body.access_codes, hashes, current.access_codes if current else (), faults)
     )
-    keeps_legacy_codes = (
-        current is not None and not current.codes_by_category and codes == current.access_codes
-    )
     payment, batches = body.payment or None, body.code_batches or []
     spec = EventSpec(
         slug=body.slug,
@@ -84,7 +83,7 @@ def parse_event_spec(
         form=_parse_form(body.form, faults, current),
         access_codes=codes,
         reminders=None if body.reminders is None else tuple(body.reminders),
-        codes_by_category=(bool(codes or batches) and not keeps_legacy_codes)
+        codes_by_category=(bool(codes or batches) and not _keeps_legacy_codes(current, codes))
         or any(category.needs_code for category in body.categories),
         code_batches=tuple(parse_code_batches(batches, faults)),
         payment=parse_payment_terms(payment, _parse_instructions(body, faults), faults),
@@ -103,6 +102,12 @@ def parse_event_spec(
     )
     faults += check_texts("/metadata", body.metadata or {})
     return spec, faults
+
+
+def _keeps_legacy_codes(current: EventSpec | None, codes: tuple[AccessCode, ...]) -> bool:
+    if current is None or current.codes_by_category:
+        return False
+    return replace(current, access_codes=codes).without_code_texts() == current.without_code_texts()
 
 
 def _parse_windows(body: EventIn, faults: list[FieldFault]) -> tuple[Window, ...]:

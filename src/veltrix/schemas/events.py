@@ -23,6 +23,7 @@ from veltrix.domain.event import (
     Text,
     WaitlistMode,
 )
+from veltrix.encoding.encryption import KeyedHashes
 from veltrix.formatting.formats import format_iso_local
 from veltrix.ports.queries import EventView
 from veltrix.schemas.access_codes import (
@@ -407,8 +408,16 @@ def _text_out(text: Text) -> TextOut:
     return TextOut(text.default, dict(text.values))
 
 
-def event_out(event: Event, url: str, codes: dict[str, int] | None = None, *, full: bool = False) -> EventOut:
-    """An event as JSON. `full` adds what only its organizer sees: codes, hidden categories and metadata."""
+def event_out(
+    event: Event,
+    url: str,
+    codes: dict[str, int] | None = None,
+    *,
+    full: bool = False,
+    hashes: KeyedHashes | None = None,
+) -> EventOut:
+    """An event as JSON. `full` adds what only its organizer sees: codes, hidden categories and metadata.
+    `hashes` add the texts of the codes."""
     spec = event.spec
     body = EventOut(
         id=event.id,
@@ -453,7 +462,7 @@ def event_out(event: Event, url: str, codes: dict[str, int] | None = None, *, fu
         url=url,
     )
     if full:
-        body.access_codes = access_codes_out(spec, codes)
+        body.access_codes = access_codes_out(spec, codes, hashes)
         body.code_batches = code_batches_out(spec, codes)
         body.metadata = dict(spec.metadata)
     return body

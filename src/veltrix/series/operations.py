@@ -144,8 +144,9 @@ class SeriesOperations:
         )
         _validate_course(calendar, spec.time_zone, only_together=body.only_together)
         await self._require_upgrade(calendar)
+        model = event_out(event, "", full=True, hashes=(await self._event_cache.find(event.id)).hashes)
         series = Series(
-            template=copy_request_body(msgspec.to_builtins(event_out(event, "", full=True)), body.codes),
+            template=copy_request_body(msgspec.to_builtins(model), body.codes),
             model=calendar.starts,
             calendar=calendar,
             dates=[Occurrence(0, calendar.starts, event.id)],

@@ -50,9 +50,9 @@ class SeriesSettings(msgspec.Struct, forbid_unknown_fields=True):
 class SeriesIn(msgspec.Struct, forbid_unknown_fields=True):
     """A new series. All dates are like `event`, which is the first one.
 
-    `codes` has the texts of its access codes, by their ids, because they are not stored. Codes without a text
-    are left out. Default of `open`: whether the event takes registrations. The other fields are as in a
-    change.
+    The dates get its access codes. `codes` has other texts for them, by their ids; a code from before release
+    0.8 is left out unless it gets one. Default of `open`: whether the event takes registrations. The other
+    fields are as in a change.
     """
 
     event: Annotated[str, Meta(max_length=64)]

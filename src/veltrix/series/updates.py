@@ -219,7 +219,7 @@ class SeriesUpdates:
             old_values = changed_fields(series, occurrence, view, entry.hashes)
             if what is What.OPEN:
                 old_values = {name: old for name, old in old_values.items() if name in _OPENING_FIELDS}
-            old_values.pop("access_codes", None)  # only their hashes are stored, so they cannot be copied
+            old_values.pop("access_codes", None)  # their ids differ from date to date
         now_ms, opens = self._clock.now_ms(), what is What.OPEN
         affected = []
         for candidate in upcoming_occurrences(series, now_ms) if opens else series.dates:

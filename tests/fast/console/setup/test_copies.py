@@ -35,7 +35,10 @@ async def test_a_copy_asks_for_what_must_change():
         assert ada.page.url.query == b"done=copied", ada.page.text
         new = (await house.organizer.get(f"/v1/events/{ada.page.url.path.split('/')[3]}")).json()
         assert (new["slug"], new["status"], new["starts_at"]) == ("again", "draft", "2031-04-10T20:00")
-        assert [each["label"] for each in new["access_codes"]] == ["Friends"]
+        assert [(code["label"], code["code"]) for code in new["access_codes"]] == [
+            ("Friends", "NEW"),
+            ("", "x"),
+        ]
         assert new["windows"][0]["opens_at"] == "2031-01-31T08:00:00.000Z"
         assert new["check_in_lists"][0]["opens_at"] == "2031-04-10T16:00:00.000Z", (
             "summer time begins between"

@@ -1,4 +1,4 @@
-"""Translates commands about money for rules 10 and earlier, where `RecordPayment` did everything.
+"""Translates commands for rules 10 and earlier, where `RecordPayment` did everything about money.
 
 The current rules accept the old form too, because it may be appended just before they are adopted, or by a
 job that an earlier release began.
@@ -14,7 +14,9 @@ from msgspec import UNSET
 from veltrix.domain.account import MoneySource, RefundStatus
 from veltrix.domain.commands import (
     BeginRefund,
+    ChangeEvent,
     Command,
+    CreateEvent,
     EndRefund,
     ExtendHold,
     IssueInvoice,
@@ -42,6 +44,8 @@ _ADDED_FIELDS: Final[dict[type, tuple[str, ...]]] = {
 
 def needs_translation(command: Command) -> bool:
     """Whether old rules cannot read the command as it is."""
+    if isinstance(command, CreateEvent | ChangeEvent):
+        return any(code.encrypted for code in command.spec.access_codes)
     for name in _ADDED_FIELDS.get(type(command), ()):
         if getattr(command, name) is not UNSET:
             return True
@@ -53,6 +57,8 @@ def for_old_rules(command: Command) -> Command:
 
     They deduct an online refund when it begins, and a refund by bank file when it has been sent.
     """
+    if isinstance(command, CreateEvent | ChangeEvent):
+        return replace(command, spec=command.spec.without_code_texts())
     if not isinstance(command, _TRANSLATED):
         return replace(command, **dict.fromkeys(_ADDED_FIELDS.get(type(command), ()), UNSET))  # type: ignore[arg-type] # the table names its fields
     nothing = QuestionPayment(command.registration, "", answered=True)

@@ -75,7 +75,7 @@ _FIRST_QUESTION_KINDS: Final = (QuestionKind.TEXT, QuestionKind.CHOICE, Question
 def oldest_rules_for(command: Command) -> int:
     """The oldest rules version that can decide the command as it is."""
     if isinstance(command, CreateEvent | ChangeEvent):
-        return _oldest_rules_for_event(command.spec)
+        return JOURNAL_RULES if needs_translation(command) else _oldest_rules_for_event(command.spec)
     oldest = JOURNAL_RULES if needs_translation(command) else 1
     for name, version in _FIELD_VERSIONS.get(type(command), {}).items():
         if version > oldest and getattr(command, name) is not UNSET:
