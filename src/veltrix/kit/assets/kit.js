@@ -292,6 +292,14 @@ on("click", "[data-step]", (button) => {
 
 // Buttons
 
+// Shows a rare field, which has the class `without-script`.
+on("click", "[data-reveal]", (button) => {
+  const part = document.getElementById(button.dataset.reveal);
+  part.classList.remove("without-script");
+  part.querySelector("input")?.focus();
+  button.hidden = true;
+});
+
 on("click", "[data-print]", () => print());
 
 on("click", "[data-copy]", async (button) => {

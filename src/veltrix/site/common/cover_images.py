@@ -1,4 +1,4 @@
-"""Generates the default cover image of an event that has no picture: dashed circles on a gradient in the
+"""Generates the cover image of an event that has no picture: one of several motifs on a gradient in the
 organizer's colour. The event id is the seed, so an event always gets the same image."""
 
 from __future__ import annotations
@@ -12,48 +12,90 @@ from veltrix.domain import limits
 
 WIDTH: Final = 960
 HEIGHT: Final = 600
-DEFAULT_COVER_COLOUR: Final = "#3b3fb6"
+_PALETTE: Final = ("#3b3fb6", "#0f766e", "#c2410c", "#a21caf", "#0369a1", "#be123c", "#6d28d9")
 """For organizers who have not chosen a colour."""
-_ARCS: Final = 8
 _LIGHTNESS_MAX: Final = 0.52  # white text stays readable on the picture
 _DARKENING_FACTOR: Final = 0.62
-_HUE_SHIFT_MAX: Final = 0.09  # largest hue shift across the gradient, as a fraction of the colour wheel
+_HUE_SHIFTS: Final = (-0.12, -0.08, -0.05, 0.04)  # across the gradient, as fractions of the colour wheel
 
 
 @lru_cache(maxsize=limits.PAGES_CACHED)
 def cover_svg(event: str, colour: str = "") -> str:
     """The cover image as SVG, to inline in a page or to use as a file."""
-    seed = blake2b(event.encode(), digest_size=3 * _ARCS + 3).digest()
-    hue, lightness, saturation = rgb_to_hls(
-        *(int(part, 16) / 255 for part in _rgb_parts(colour or DEFAULT_COVER_COLOUR))
-    )
+    seed = blake2b(event.encode(), digest_size=32).digest()
+    colour = colour or _PALETTE[seed[31] % len(_PALETTE)]
+    hue, lightness, saturation = rgb_to_hls(*(part / 255 for part in bytes.fromhex(colour[1:7])))
     lightness = min(lightness, _LIGHTNESS_MAX)
-    end_hue = hue + _HUE_SHIFT_MAX * (seed[0] / 127.5 - 1)
+    end_hue = hue + _HUE_SHIFTS[seed[30] % len(_HUE_SHIFTS)]
     colours = _hex(hue, lightness, saturation), _hex(end_hue, lightness * _DARKENING_FACTOR, saturation)
-    centre = f"{WIDTH // 4 + 2 * seed[1]} {HEIGHT // 4 + seed[2]}"
+    gradient = f"c{seed[:4].hex()}"  # a page may show several covers
+    motifs = _rings, _waves, _hills, _discs, _rays
     return (
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {HEIGHT}" class="cover" '
         'preserveAspectRatio="xMidYMid slice" aria-hidden="true">'
-        f'<linearGradient id="cover" x2="1" y2="1"><stop stop-color="{colours[0]}"/>'
+        f'<linearGradient id="{gradient}" x2="1" y2="1"><stop stop-color="{colours[0]}"/>'
         f'<stop offset="1" stop-color="{colours[1]}"/></linearGradient>'
-        f'<path fill="url(#cover)" d="M0 0h{WIDTH}v{HEIGHT}H0z"/>'
-        f'<g fill="none" stroke="#fff" transform="translate({centre})">'
-        + "".join(_arc(number, *seed[3 * number : 3 * number + 3]) for number in range(1, _ARCS + 1))
-        + "</g></svg>"
+        f'<path fill="url(#{gradient})" d="M0 0h{WIDTH}v{HEIGHT}H0z"/>'
+        f"{motifs[seed[29] % len(motifs)](seed)}</svg>"
     )
 
 
-def _arc(number: int, width: int, dash: int, gap: int) -> str:
-    """A dashed circle. Outer circles are fainter."""
-    opacity = f".{34 - 3 * number:02}"
+def _rings(seed: bytes) -> str:
+    rings = "".join(
+        f'<circle r="{58 * ring}" stroke-opacity=".{34 - 3 * ring:02}" stroke-width="{12 + width // 12}" '
+        f'stroke-dasharray="{60 + dash + 8 * ring} {40 + gap // 2}"/>'
+        for ring, (width, dash, gap) in enumerate(_triples(seed, 8), 1)
+    )
+    centre = f"{WIDTH // 4 + 2 * seed[0]} {HEIGHT // 4 + seed[1]}"
+    return f'<g fill="none" stroke="#fff" transform="translate({centre})">{rings}</g>'
+
+
+def _sun(seed: bytes) -> str:
+    centre = f'cx="{220 + 2 * seed[0]}" cy="{250 + seed[1] // 8}"'
     return (
-        f'<circle r="{58 * number}" stroke-opacity="{opacity}" stroke-width="{12 + width // 12}" '
-        f'stroke-dasharray="{60 + dash + 8 * number} {40 + gap // 2}"/>'
+        f'<g fill="#fff"><circle {centre} r="190" opacity=".1"/><circle {centre} r="140" opacity=".14"/>'
+        f'<circle {centre} r="95" opacity=".85"/></g>'
     )
 
 
-def _rgb_parts(colour: str) -> tuple[str, str, str]:
-    return colour[1:3], colour[3:5], colour[5:7]
+def _waves(seed: bytes) -> str:
+    waves = "".join(
+        f'<path d="M-{shift} {310 + 55 * row}q80-{30 + height // 12} 160 0{"t160 0" * 7}V600H0z"/>'
+        for row, (shift, height, _) in enumerate(_triples(seed, 5))
+    )
+    return f'{_sun(seed)}<g fill="#0b1030" fill-opacity=".3">{waves}</g>'
+
+
+def _hills(seed: bytes) -> str:
+    ridges = []
+    for row in range(4):
+        heights = (
+            290 + 70 * row + (-1) ** (peak + row) * (20 + seed[2 + 6 * row + peak] // 6) for peak in range(6)
+        )
+        points = " ".join(f"{220 * peak - 35 * row} {height}" for peak, height in enumerate(heights))
+        ridges.append(f'<path d="M{points}V600H0z"/>')
+    return f'{_sun(seed)}<g fill="#0b1030" fill-opacity=".36">{"".join(ridges)}</g>'
+
+
+def _discs(seed: bytes) -> str:
+    discs = "".join(
+        f'<circle cx="{120 * column + x // 3}" cy="{60 + 2 * y}" r="{60 + size * 2 // 3}"/>'
+        for column, (x, y, size) in enumerate(_triples(seed, 8))
+    )
+    return f'<g fill="#fff" fill-opacity=".13">{discs}</g>'
+
+
+def _rays(seed: bytes) -> str:
+    rays = "".join(
+        f'<path d="M{160 + 2 * seed[0]} 720 {290 * ray - 620} 0h{110 + width // 2}z" '
+        f'opacity=".{8 + light // 14:02}"/>'
+        for ray, (width, light, _) in enumerate(_triples(seed, 8))
+    )
+    return f'<g fill="#fff">{rays}</g>'
+
+
+def _triples(seed: bytes, count: int) -> list[bytes]:
+    return [seed[2 + 3 * index : 5 + 3 * index] for index in range(count)]
 
 
 def _hex(hue: float, lightness: float, saturation: float) -> str:

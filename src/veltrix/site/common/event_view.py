@@ -29,9 +29,9 @@ from veltrix.domain.event import (
 from veltrix.domain.money.pricing import AppliedCode
 from veltrix.domain.money.refunds import Course, promised_now, promised_until
 from veltrix.domain.registration import PaymentMethod
-from veltrix.formatting.formats import format_event_time, format_instant, format_local_datetime, format_price
+from veltrix.formatting.formats import format_event_time, format_local_datetime, format_percent
+from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.markdown import markdown_to_html
-from veltrix.formatting.refund_terms import refund_terms
 from veltrix.ports.queries import PoolView
 from veltrix.site.common.ticket_types import (
     ON_SALE,
@@ -39,9 +39,12 @@ from veltrix.site.common.ticket_types import (
     CategoryView,
     CategoryViewBuilder,
     has_strict_waitlist,
+    moment_text,
     seats_in_scarcest_pool,
 )
 from veltrix.texts import texts
+
+_FULL_PERCENT: Final = 100
 
 
 class QuestionView(NamedTuple):
@@ -151,7 +154,7 @@ def event_view(
         closed = closed or text["not_open_closed" if opens_ms is None else f"not_open_{event.status.value}"]
         tickets = [category._replace(note="", live=False) for category in tickets]
     elif opens_ms > now_ms:
-        opens = text["opens"].format(time=format_instant(opens_ms, spec.time_zone, language))
+        opens = text["opens"].format(time=moment_text(spec, opens_ms, Formatter(language, now_ms)))
         closed = "" if on_sale else opens
     elif not on_sale and any(category.offer is CategoryAvailability.LOCKED for category in tickets):
         closed = text["closed_without_code"]
@@ -212,11 +215,22 @@ def cancellation_policy_text(
     if course is not None:
         ends_ms = course.returns_ms
         promised = promised_until(promised_now(spec, spec.starts_ms() - course.starts_ms), ends_ms)
-    refund_text = refund_terms(promised, now_ms, spec.time_zone, language)
-    if ends_ms is None or (refund_text and now_ms < ends_ms):
-        return refund_text
-    template: str = texts(language, "pages")["returning_until" if now_ms < ends_ms else "returning_over"]
-    return template.format(time=format_instant(ends_ms, spec.time_zone, language))
+    text, fmt = texts(language, "pages"), Formatter(language, now_ms, read_later=True)
+    if ends_ms is not None and now_ms >= ends_ms:
+        return str(text["returning_over"])
+    steps = [
+        text["policy_full" if step.percent == _FULL_PERCENT else "policy_part"].format(
+            percent=format_percent(100 * step.percent, language),
+            deadline=fmt.deadline(step.until_ms, spec.time_zone),
+        )
+        for step in promised
+        if now_ms < step.until_ms
+    ]
+    if promised:
+        return " ".join(steps or [text["policy_none"]])
+    if ends_ms is None:
+        return ""
+    return str(text["returning_until"].format(deadline=fmt.deadline(ends_ms, spec.time_zone)))
 
 
 def bank_transfer_is_late(spec: EventSpec, now_ms: int) -> bool:
@@ -231,21 +245,18 @@ def _payment_options(spec: EventSpec, language: str, now_ms: int, *, waits: bool
     if terms is None:
         return []
     if terms.online is not None:
-        online_hint = text["pay_online_hint"].format(minutes=terms.online.minutes)
         options.append(
-            PaymentOption(
-                PaymentMethod.ONLINE.value, text["pay_online"], online_hint, text["pay_online_only"]
-            )
+            PaymentOption(PaymentMethod.ONLINE.value, text["pay_by_card"], "", text["pay_online_only"])
         )
     if terms.transfer is not None and terms.transfer.offered(now_ms, spec.starts_ms()):
-        days, until, late = terms.transfer.days, "", ""
-        if now_ms + days * limits.DAY_MS > spec.ends_ms():  # no seat is held beyond the event's end
-            until = format_instant(spec.ends_ms(), spec.time_zone, language)
-        if bank_transfer_is_late(spec, now_ms):
-            late = " " + text["pay_transfer_late"]
+        deadline = text["pay_within_days"].format(days=terms.transfer.days)
+        if now_ms + terms.transfer.days * limits.DAY_MS > spec.ends_ms():  # no seat is held beyond the end
+            deadline = Formatter(language, now_ms, read_later=True).deadline(
+                spec.ends_ms(), spec.time_zone, "by"
+            )
+        late = " " + text["pay_transfer_late"] if bank_transfer_is_late(spec, now_ms) else ""
         hint, only = (
-            text[f"pay_transfer_{kind}{'_until' if until else ''}"].format(days=days, time=until) + late
-            for kind in ("hint", "only")
+            text[f"pay_transfer_{kind}"].format(deadline=deadline) + late for kind in ("hint", "only")
         )
         options.append(PaymentOption(PaymentMethod.TRANSFER.value, text["pay_transfer"], hint, only))
     if terms.at_door:
@@ -340,15 +351,16 @@ def terms_fingerprint(spec: EventSpec) -> str:
 
 
 def describe_changes(
-    seen: str, terms: str, spec: EventSpec, chosen: Collection[str], language: str
+    seen: str, terms: str, spec: EventSpec, chosen: Collection[str], fmt: Formatter
 ) -> list[str]:
     """One sentence for each change between the fingerprints `seen` and `terms` (the current one). Only the
     `chosen` ticket categories are compared. `spec` has its texts in the reader's language."""
+    language = fmt.language
     words = texts(language, "pages")
     venue = spec.venue.best(language) if spec.venue else words["no_place"]
     current_texts = {
         "title": spec.title.best(language),
-        "when": format_event_time(spec, language),
+        "when": fmt.when(spec.starts_ms(), spec.time_zone, spec.ends_ms()),
         "where": venue,
     }
     seen_terms = {match[1]: match for match in _TERM_PATTERN.finditer(seen[:_FINGERPRINT_MAX_CHARS])}
@@ -364,12 +376,12 @@ def describe_changes(
             continue
         title, price = (
             category.title.best(language),
-            format_price(category.price_minor, category.currency, language),
+            fmt.price(category.price_minor, category.currency),
         )
         if old[2] != new[2]:
             sentences.append(words["changed_ticket"].format(ticket=title))
         if old[4] in MINOR_DIGITS and old.groups()[2:] != new.groups()[2:]:
-            old_price = format_price(int(old[3]), old[4], language)
+            old_price = fmt.price(int(old[3]), old[4])
             sentences.append(words["changed_price"].format(ticket=title, price=price, before=old_price))
     return sentences
 

@@ -254,6 +254,7 @@ class Pages:
         shared = {
             "t": texts(language, "pages"),
             "formats": texts(language, "formats"),
+            "invoice_texts": texts(language, "invoices"),
             "fmt": self.formatter(request),
             "languages": offered_languages(request),
             "other_languages": [

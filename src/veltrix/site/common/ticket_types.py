@@ -15,14 +15,8 @@ from typing import Final, NamedTuple
 from veltrix.domain.codes import locked_categories
 from veltrix.domain.event import Category, Discount, EventSpec, EventStatus, WaitlistMode, Window
 from veltrix.domain.money.pricing import AppliedCode, first_step, price_steps, price_with, steps_on_sale
-from veltrix.formatting.formats import (
-    amount,
-    format_amount_input,
-    format_count,
-    format_percents,
-    format_price,
-    format_relative_day,
-)
+from veltrix.formatting.formats import format_amount_input, format_percents
+from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.number_parsing import amount_rules
 from veltrix.ports.queries import EventView, PoolView
 from veltrix.site.common.event_summary import may_attend_remotely
@@ -112,6 +106,7 @@ class CategoryViewBuilder:
         self._language = language
         self._text: Mapping[str, str] = texts(language, "pages")
         self._now_ms = now_ms
+        self._fmt = Formatter(language, now_ms, read_later=True)
         self._free_by_pool = {pool.key: pool.free for pool in pools}
         self._waiting = waiting
         self._applied_code = applied
@@ -138,9 +133,11 @@ class CategoryViewBuilder:
         free = seats_in_scarcest_pool(self._free_by_pool, category.pools)
         note = text[f"offer_{availability.value}"]
         if availability is CategoryAvailability.FREE:
-            note = note.format(free=format_count(free, language))
+            note = note.format(free=self._fmt.count(free))
         elif availability is CategoryAvailability.LATER:
-            note = note.format(time=self._format_day((category.window or Window()).opens_ms or 0))
+            note = note.format(
+                time=moment_text(self._spec, (category.window or Window()).opens_ms or 0, self._fmt)
+            )
         elif availability is CategoryAvailability.NEXT:
             predecessor = self._spec.category(category.after or "")
             note = note.format(ticket="" if predecessor is None else predecessor.title.best(language))
@@ -153,7 +150,7 @@ class CategoryViewBuilder:
             self._price_text(category, price_minor),
             price_minor,
             full_minor,
-            amount(full_minor, currency, language)
+            self._fmt.money(full_minor, currency)
             if price_minor != full_minor and category.minimum_minor is None
             else "",
             text["price_tax"].format(tax=format_percents(category.tax_rates_bp, language))
@@ -182,18 +179,18 @@ class CategoryViewBuilder:
     def _price_text(self, category: Category, price_minor: int) -> str:
         minimum_minor, currency = category.minimum_minor, category.currency
         if minimum_minor is None:
-            return format_price(price_minor, currency, self._language)
+            return self._fmt.price(price_minor, currency)
         if not minimum_minor:
             return self._text["price_chosen"]
-        return self._text["price_from"].format(least=amount(minimum_minor, currency, self._language))
+        return self._text["price_from"].format(least=self._fmt.money(minimum_minor, currency))
 
     def _price_choice(self, category: Category) -> PriceChoice | None:
         """The price input; None if the price is fixed."""
         minimum_minor, currency = category.minimum_minor, category.currency
         if minimum_minor is None:
             return None
-        suggested = amount(category.price_minor, currency, self._language)
-        minimum = amount(minimum_minor, currency, self._language)
+        suggested = self._fmt.money(category.price_minor, currency)
+        minimum = self._fmt.money(minimum_minor, currency)
         hint = self._text["price_choice" if minimum_minor else "price_any"].format(
             usual=suggested, least=minimum
         )
@@ -256,19 +253,12 @@ class CategoryViewBuilder:
         is_full = category.addon_to is None and self._waiting >= waitlist.size
         return CategoryAvailability.FULL if is_full else CategoryAvailability.WAITLIST
 
-    def _format_day(self, ms: int, *, ends: bool = False) -> str:
-        zone, remote = self._spec.time_zone, may_attend_remotely(self._spec.venue)
-        return format_relative_day(ms, self._now_ms, zone, self._language, ends=ends, dated=remote)
-
     def _sales_period_text(self, category: Category) -> str:
-        """The text that says until when the category is sold and, if another one follows, how many tickets it
-        has."""
-        closes_ms = None if category.window is None else category.window.closes_ms
+        """Until when the category is sold or, without a deadline, how many tickets this price step has."""
+        if category.window is not None and category.window.closes_ms:
+            return self._fmt.deadline(category.window.closes_ms, self._spec.time_zone)
         count = self._own_capacity(category) if category.key in self._predecessor_keys else 0
-        key = "until_day_or_sold" if closes_ms and count else "until_day" if closes_ms else "until_sold"
-        if not closes_ms and not count:
-            return ""
-        return self._text[key].format(day=self._format_day(closes_ms or 0, ends=True), count=count)
+        return self._text["until_sold"].format(count=count) if count else ""
 
     def _own_capacity(self, category: Category) -> int:
         """The smallest capacity among the pools that only this category uses; 0 if there is no such pool."""
@@ -279,6 +269,12 @@ class CategoryViewBuilder:
             pool.capacity for pool in self._spec.pools if pool.key in {*category.pools} - shared_pools
         ]
         return min(capacities, default=0)
+
+
+def moment_text(spec: EventSpec, at_ms: int, fmt: Formatter) -> str:
+    """A day and time, with the zone if readers may be in another one."""
+    zone = f" {fmt.zone(at_ms, spec.time_zone)}" if may_attend_remotely(spec.venue) else ""
+    return fmt.when(at_ms, spec.time_zone) + zone
 
 
 def has_strict_waitlist(spec: EventSpec) -> bool:

@@ -513,7 +513,7 @@ class EventPages:
             return []
         chosen = {value for name, value in values.items() if re.fullmatch(r"s[0-9]+\.category", name)}
         translated_spec = self._pages.translated(request, event).spec
-        return describe_changes(seen, terms, translated_spec, chosen, self._pages.language(request))
+        return describe_changes(seen, terms, translated_spec, chosen, self._pages.formatter(request))
 
 
 def _selection_context(

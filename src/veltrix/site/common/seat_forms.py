@@ -1,0 +1,68 @@
+"""What an order form shows for each ticket."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from veltrix.site.common.event_view import EventPageView
+from veltrix.site.common.forms import addon_field, addons_chosen
+from veltrix.site.common.ticket_types import ON_SALE, CategoryView, PriceChoice
+
+
+class SeatForm(NamedTuple):
+    """One ticket in the form. `offered`: the add-ons that can be chosen here; the others of its `addons` were
+    chosen before.
+
+    `asks`: it has something to choose or answer. `named`: an attendee field has a value or an error.
+    `later`: the attendee will answer the questions later.
+    """
+
+    category: str
+    title: str
+    addons: tuple[CategoryView, ...] = ()
+    offered: tuple[str, ...] = ()
+    choice: PriceChoice | None = None
+    asks: bool = False
+    named: bool = False
+    later: bool = False
+
+    @property
+    def chosen(self) -> tuple[str, ...]:
+        return self.category, *(addon.key for addon in self.addons)
+
+    def hidden_fields(self, index: int) -> dict[str, str]:
+        fixed = (addon for addon in self.addons if addon.key not in self.offered)
+        return {f"s{index}.category": self.category} | {
+            addon_field(index, addon.key, addon.group): addon.key for addon in fixed
+        }
+
+
+def seat_form(
+    values: Mapping[str, str],
+    index: int,
+    errors: Mapping[str, str],
+    category: str,
+    page_view: EventPageView,
+    *,
+    offers_addons: bool = False,
+) -> SeatForm:
+    """The fields of one ticket of this category."""
+    ticket = next((candidate for candidate in page_view.orderable if candidate.key == category), None)
+    if ticket is None:
+        return SeatForm("", "")
+    fitting = [addon for addon in page_view.addons if addon.fits(category) and addon.offer in ON_SALE]
+    chosen = addons_chosen(values, index, fitting)
+    offered = tuple(addon.key for addon in fitting if offers_addons)
+    attendee_fields = f"s{index}.attendee", f"s{index}.email"
+    return SeatForm(
+        category,
+        ticket.title,
+        tuple(addon for addon in fitting if addon.key in chosen),
+        offered,
+        ticket.choice,
+        asks=bool(ticket.choice or offered or page_view.names)
+        or any(question.is_asked((category, *chosen)) for question in page_view.seat_questions),
+        named=any(values.get(name) or name in errors for name in attendee_fields),
+        later=bool(values.get(f"s{index}.later")),
+    )
