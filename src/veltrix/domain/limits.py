@@ -597,6 +597,7 @@ SERIES_LOOK_S: Final = 60.0  # how often to look for series that need something
 SERIES_TEND_MS: Final = 6 * 3_600_000  # when to look again at a series that lacks nothing
 SERIES_AGAIN_MS: Final = 10 * 60_000  # when to look again at a series that makes dates, or may have to warn
 SERIES_CHUNK: Final = 50  # dates that a job makes together
+SERIES_PEOPLE_ROWS_MAX: Final = 2_000  # registrations that one page of a series' people reads
 SERIES_PER_ORGANIZER_MAX: Final = 1_000
 SERIES_IN_FEED_MAX: Final = (
     100  # the next dates of a series in a calendar feed, which is read again each hour

@@ -165,6 +165,10 @@ class OccurrenceGenerator:
                 await self._store.delete(organizer, record.id)
                 return
         series = with_planned_occurrences(msgspec.structs.replace(record.value, unannounced=[]), now_ms)
+        if not series.slug:
+            title = template_title(series.template)
+            slug = await self._store.slugs.generate(organizer, record.id, title["values"][title["default"]])
+            series = msgspec.structs.replace(series, slug=slug)
         pending = pending_occurrences(series, now_ms)
         prune = prune or any(  # the event from which the series was created may be an exception
             occurrence.event and is_excluded(datetime.fromisoformat(occurrence.at), series.calendar.without)

@@ -245,6 +245,7 @@ class SeriesOperations:
                 changeable_until=body.changeable_until,
                 warn=body.warn,
                 only_together=body.only_together,
+                slug=series.slug if body.slug is None else body.slug,
             )
             return series if after == series else _with_change(after, ChangeKind.SERIES_CHANGED, once)
 
@@ -252,6 +253,9 @@ class SeriesOperations:
             await self._require_upgrade(
                 changed((await self._store.find(organizer, series_id)).value).calendar
             )
+        if patch.get("slug") is not None:
+            slug = changed((await self._store.find(organizer, series_id)).value).slug
+            await self._store.slugs.choose(organizer, series_id, slug)
         record = await self._store.update(organizer, series_id, changed, self._lease_end_ms())
         await self._generator.reconcile(record, prune=True)
         return self._response(await self._store.find(organizer, series_id))

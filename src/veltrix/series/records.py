@@ -26,6 +26,7 @@ from veltrix.ports.registration import Ports
 from veltrix.records.cache import RecordCache
 from veltrix.records.store import Record, RecordStore
 from veltrix.series.recurrence import Recurrence
+from veltrix.series.slugs import SeriesSlugs
 from veltrix.web.problems import Problem
 
 KIND: Final = "series"
@@ -95,7 +96,7 @@ class Series(msgspec.Struct):
     low-occupancy warning was sent. `card` is the event that sells passes; it was last synced with
     `card_model`, and `card_changes` counts the syncs. `only_together`: the series is a course, which the
     public books only as a whole. `unannounced` are the changes whose webhooks are not queued yet, each with
-    what tells it from others.
+    what tells it from others. `slug` is the last part of its readable address.
     """
 
     template: dict[str, Any]
@@ -112,6 +113,7 @@ class Series(msgspec.Struct):
     card_model: PassSaleSettings | None = None
     card_changes: int = 0
     unannounced: list[tuple[ChangeKind, str]] = []
+    slug: str = ""
 
     @property
     def zone(self) -> str:
@@ -152,6 +154,7 @@ class SeriesStore:
         self.records: RecordStore[Series] = RecordStore(ports.documents, signer, ports.entropy, KIND, Series)
         self._cache = RecordCache(self.records, ports.clock, _NO_SERIES, unread=_UNREAD)
         self._ports = ports
+        self.slugs = SeriesSlugs(ports, signer)
 
     async def find(self, organizer: str, series_id: str) -> Record[Series]:
         """An organizer's series. Raises `Problem` unknown_series."""
@@ -173,6 +176,7 @@ class SeriesStore:
         return await self.get_cached(organizer, series_id) is not None
 
     async def delete(self, organizer: str, series_id: str) -> None:
+        await self.slugs.release(organizer, series_id)
         await self.records.remove(organizer, series_id)
         self._cache.invalidate(organizer, series_id)
 

@@ -35,7 +35,8 @@ class SeriesSettings(msgspec.Struct, forbid_unknown_fields=True):
     or times on which nothing takes place. Without an end, there are dates for the next four months. If it is
     `open`, new dates take registrations at once. Until `changeable_until` hours before the start, people can
     change to another date; null is never. `only_together`: the public books all dates or none, as for a
-    course, and gives them back together.
+    course, and gives them back together. Its page is also at `/series/{organizer}/{slug}`,
+    and at earlier slugs.
     """
 
     rule: _Rule = ""
@@ -45,6 +46,7 @@ class SeriesSettings(msgspec.Struct, forbid_unknown_fields=True):
     changeable_until: _Hours | None = None
     warn: Warn | None = None
     only_together: bool = False
+    slug: Annotated[str, Meta(max_length=limits.SLUG_MAX_CHARS)] | None = None
 
 
 class SeriesIn(msgspec.Struct, forbid_unknown_fields=True):
@@ -77,6 +79,7 @@ class SeriesOut(msgspec.Struct):
     """
 
     id: str
+    slug: str | None
     title: TextOut
     time_zone: str
     starts_at: str
@@ -139,6 +142,7 @@ def series_out(record: Record[Series], base_url: str, now_ms: int) -> SeriesOut:
     page_url = f"{base_url}/e/{document.organizer}/{record.id}"
     return SeriesOut(
         id=record.id,
+        slug=series.slug or None,
         title=msgspec.convert(template_title(series.template), TextOut),
         time_zone=series.zone,
         starts_at=series.calendar.starts,
@@ -157,6 +161,11 @@ def series_out(record: Record[Series], base_url: str, now_ms: int) -> SeriesOut:
         calendar_url=f"{page_url}/calendar.ics",
         created_at=format_timestamp(document.created_ms),
     )
+
+
+def recurrence_of(series: SeriesOut) -> Recurrence:
+    """The recurrence as the API writes it."""
+    return Recurrence(series.starts_at, series.rule, tuple(series.dates), tuple(series.without))
 
 
 def new_recurrence(starts: str, zone: str, body: SeriesIn) -> Recurrence:

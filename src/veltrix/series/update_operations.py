@@ -50,6 +50,8 @@ class LaterDatesIn(msgspec.Struct, forbid_unknown_fields=True):
 
     `also` are dates changed by hand that change too. `refund`: what people paid for cancelled dates is given
     back, as far as it can be.
+
+    With `merge`, all dates changed by hand change too, except those that differ in a field that is new.
     """
 
     event: _Id
@@ -57,6 +59,7 @@ class LaterDatesIn(msgspec.Struct, forbid_unknown_fields=True):
     also: Annotated[list[_Id], Meta(max_length=limits.SERIES_DATES_MAX)] = []
     refund: bool = False
     patch: dict[str, Any] | None = None
+    merge: bool = False
 
 
 _decoder = msgspec.json.Decoder(LaterDatesIn)
@@ -158,6 +161,7 @@ class SeriesUpdateOperations:
             job_key,
             refund=body.refund,
             first=first,
+            merge=body.merge,
         )
         job = await self._jobs.records.get(key.organizer, job_id)
         if job is None:

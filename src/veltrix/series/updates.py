@@ -9,6 +9,7 @@ gets one mail about all their occurrences.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from collections.abc import Set as AbstractSet
 from dataclasses import fields as fields_of
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -281,6 +282,7 @@ class SeriesUpdates:
         *,
         refund: bool,
         first: FirstOccurrenceUpdate | None = None,
+        merge: bool = False,
     ) -> str:
         """Start the job and return its id. With `first`, the mails also cover the edit of that occurrence."""
         names, affected = await self.find_affected(organizer, series_id, event, what)
@@ -290,6 +292,8 @@ class SeriesUpdates:
         elif what is What.CHANGE and not names:
             raise invalid_body(FieldFault("/event", "like_others"))
         skips_edited = what is not What.CANCEL
+        if merge:
+            also = [*also, *await self._edited_elsewhere(organizer, series_id, affected, names.keys())]
         numbers = [
             item.date.number
             for item in affected
@@ -305,6 +309,18 @@ class SeriesUpdates:
             series_api_key(organizer, series_id), self.job_kind, params, total=len(numbers), once=once
         )
         return job.id
+
+    async def _edited_elsewhere(
+        self, organizer: str, series_id: str, affected: Sequence[AffectedOccurrence], names: AbstractSet[str]
+    ) -> list[str]:
+        """The events of the occurrences that were edited manually, but not in these fields."""
+        series, events = (await self._store.find(organizer, series_id)).value, []
+        for item in affected:
+            if item.by_hand:
+                hashes = (await self._event_cache.latest(item.date.event)).hashes
+                if names.isdisjoint(changed_fields(series, item.date, item.view, hashes)):
+                    events.append(item.date.event)
+        return events
 
     async def step(self, context: _Context) -> int | None:
         """Update the series itself, then its occurrences in batches; finally notify the attendees."""

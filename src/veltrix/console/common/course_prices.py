@@ -9,7 +9,6 @@ from typing import Any
 from veltrix.console.common.events import best
 from veltrix.console.common.pages import Visitor
 from veltrix.domain import limits
-from veltrix.formatting.formats import amount
 
 
 async def course_prices(visitor: Visitor, event: dict[str, Any]) -> list[str]:
@@ -47,6 +46,6 @@ def prices_for(visitor: Visitor, dates: Sequence[dict[str, Any]]) -> list[str]:
             if each["key"] == ticket["key"]
         ]
         if ticket["addon_to"] is None and any(prices):
-            total = amount(sum(prices), ticket["price"]["currency"], visitor.language)
+            total = visitor.fmt.money(sum(prices), ticket["price"]["currency"])
             found.append(words.format(ticket=best(ticket["title"], visitor), sum=total, count=len(prices)))
     return found

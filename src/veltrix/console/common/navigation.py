@@ -10,6 +10,7 @@ import msgspec
 
 from veltrix.console.common.api import SCOPES
 from veltrix.console.common.sale_status import Event, sale_of
+from veltrix.console.common.whole_series import WholeSeries
 from veltrix.domain.event import Text
 from veltrix.formatting.formatter import Formatter
 from veltrix.kit.parts import Badge, Link, Notice, Tone
@@ -17,6 +18,7 @@ from veltrix.ports.access import Scope
 from veltrix.ports.members import Member, Role
 from veltrix.ports.notification.accounts import MailState
 from veltrix.schemas.events import EventOut
+from veltrix.series.slugs import series_path
 from veltrix.texts import texts
 
 _EVENT_PAGES: Final = ("", "events", "series")
@@ -56,6 +58,7 @@ class Header:
     buttons: Sequence[Link] = ()
     main_action: Link | None = None
     menu: Sequence[Link] = ()
+    parent: Link | None = None
 
 
 class Navigation:
@@ -72,6 +75,11 @@ class Navigation:
     @property
     def all_events(self) -> Link:
         return Link(self._text["nav"]["all_events"], "/console")
+
+    @property
+    def edits_event(self) -> bool:
+        """Whether what is saved on this page can be applied to later occurrences."""
+        return self._page in ("", "tickets", "settings", "programme")
 
     def sections(self) -> list[Link]:
         words, section = self._text["nav"], self._section
@@ -94,6 +102,50 @@ class Navigation:
         tabs = self._organization_tabs()
         return Header(self._text["nav"]["organizer"], tabs) if any(tab.current for tab in tabs) else None
 
+    def series_header(self, whole: WholeSeries) -> Header:
+        series, words, model = whole.series, self._text["series"], whole.model
+        statuses = {date.status for date in whole.upcoming}
+        state = next((name for name in ("open", "closed", "draft") if name in statuses), "ended")
+        buttons = [Link(words["share"], f"{whole.path}/share", "link", dialog=True)]
+        if state != "draft":
+            public_path = series_path(self._member.organizer, series.id, series.slug or "")
+            buttons.append(Link(self._text["nav"]["view_page"], public_path, "external"))
+        drafts = [date for date in whole.upcoming if date.status == "draft" and date.starts_at >= whole.now]
+        main_action = None
+        if drafts and self._may_write:
+            first = min(drafts, key=lambda date: date.by_hand).event
+            opening = f"{whole.path}/later?what=open&event={first}"
+            main_action = Link(self._text["later"]["button_open"], opening, "check", dialog=True)
+        dissolve = Link(
+            words["dissolve"], f"{whole.path}/options/dissolve", "close", dialog=True, danger=True
+        )
+        export = Link(words["export"], f"{whole.path}/people", "download")
+        venue = [self._translated(msgspec.to_builtins(model.venue))] if model and model.venue else []
+        return Header(
+            self._translated(msgspec.to_builtins(series.title)),
+            list(self._series_tabs(whole)),
+            Badge(self._text["status"][state], _TONES.get(state, "plain")),
+            " · ".join([whole.describe(self._fmt.language), *venue]),
+            self.all_events,
+            buttons,
+            main_action,
+            [export, dissolve] if self._may_write else [export],
+        )
+
+    def _series_tabs(self, whole: WholeSeries) -> Iterator[Link]:
+        words, current = self._text["series"], _TAB_OF_PAGE.get(self._page, self._page)
+        shared = f"/console/events/{whole.series.id}" if whole.model and self._may_write else ""
+        is_dates = current not in ("attendees", "tickets", "money", "settings")
+        yield Link(words["dates_tab"], whole.path, current=is_dates)
+        for page, base in (
+            ("attendees", whole.path),
+            ("tickets", shared),
+            ("money", whole.path),
+            ("settings", shared),
+        ):
+            if base:
+                yield Link(words[f"{page}_tab"], f"{base}/{page}", current=page == current)
+
     def status(self, event: EventOut | Event) -> Badge:
         """The state of an event's sale."""
         plain = msgspec.to_builtins(event) if isinstance(event, EventOut) else event
@@ -109,6 +161,14 @@ class Navigation:
         way_out = Link(words["way_out"][mail_state], "/console/mail-account")
         may_open = not self._member.events and self._member.role is not Role.DOOR
         return Notice(words["broken"], words["consequence"][mail_state], "bad", way_out if may_open else None)
+
+    def apply_to_later(self, event: EventOut | Event | None) -> Link | None:
+        """The link that gives later occurrences what was changed about this one."""
+        plain = msgspec.to_builtins(event) if isinstance(event, EventOut) else event
+        if not (plain and plain["series"] and self._may_write) or plain["categories"][0].get("card"):
+            return None
+        href = f"/console/series/{plain['series']}/later?event={plain['id']}"
+        return Link(self._text["later"]["change"], href, "copy", dialog=True)
 
     def _section_tab(self, label: str, section: str) -> Link:
         return Link(label, f"/console/{section}", current=self._section == section)
@@ -127,15 +187,18 @@ class Navigation:
     def _event_header(self, event: Event) -> Header:
         base = f"/console/events/{event['id']}"
         days = self._fmt.days(event["start_time"], event["end_time"], event["time_zone"])
+        series = Link(self._text["series"]["of_series"], f"/console/series/{event['series']}")
+        parent = series if event["series"] and self._member.role is not Role.DOOR else None
         return Header(
             self._translated(event["title"]),
             list(self._event_tabs(base)),
             self.status(event),
             f"{days} · {self._translated(event['venue'])}" if event["venue"] else days,
-            self.all_events,
+            parent or self.all_events,
             list(self._event_buttons(event, base)),
             self._main_action(event, base),
             list(self._event_menu(event, base)),
+            parent,
         )
 
     def _event_tabs(self, base: str) -> Iterator[Link]:
@@ -163,8 +226,8 @@ class Navigation:
     def _event_menu(self, event: Event, base: str) -> Iterator[Link]:
         if self._member.role is Role.DOOR:
             return
-        if event["series"]:
-            yield Link(self._text["series"]["of_series"], f"/console/series/{event['series']}", "calendar")
+        if apply_to_later := self.apply_to_later(event):
+            yield apply_to_later
         if self._may_write and not self._member.events:
             yield Link(self._text["nav"]["duplicate"], f"{base}/copy", "copy", dialog=True)
             sells_passes = event["categories"][0].get("card")

@@ -19,11 +19,13 @@ from veltrix.commands.submitter import RandomBytes
 from veltrix.console.common.api import MemberApi
 from veltrix.console.common.cookies import cookies_of
 from veltrix.console.common.failed_refunds import why_failed
-from veltrix.console.common.navigation import Navigation
+from veltrix.console.common.navigation import Header, Navigation
 from veltrix.console.common.sale_status import sale_of
 from veltrix.console.common.sessions import COOKIE, SESSION_S, SignIns, Visit
+from veltrix.console.common.whole_series import SERIES_WIDE_PAGES, SeriesAsEventApi, WholeSeries, load_series
 from veltrix.domain import limits
 from veltrix.domain.event import Text
+from veltrix.domain.identifiers import SERIES
 from veltrix.formatting.formats import (
     amount,
     format_amount_input,
@@ -86,6 +88,14 @@ class Visitor:
         self.text = texts(self.language, "console")
         self.fmt = Formatter(self.language, console.clock.now_ms())
         self.navigation = Navigation(visit.member, request.scope["path"], self.fmt)
+        self._header: Header | None = None
+
+    async def enter_series(self) -> WholeSeries:
+        """Load the series in the path, and give pages its header. Raises `Problem` unknown_series."""
+        series_id = self.call.params.get("series") or self.call.params["event"]
+        whole = await load_series(self.api, series_id, self.fmt.now_ms)
+        self._header = self.navigation.series_header(whole)
+        return whole
 
     def check(self) -> None:
         """Raise `Problem` if the member may not open this page, because of their role or their events."""
@@ -110,6 +120,7 @@ class Visitor:
             member=self.member,
             profile=self.console.sign_ins.profile(self.member),
             navigation=self.navigation,
+            header=values.pop("header", self._header),
             standing_notice=None if problem else self.navigation.standing_notice(self.call.mail_state),
             csrf=self.visit.csrf,
             may_write=self.api.may(Scope.WRITE),
@@ -199,9 +210,24 @@ def signed_in(
         request.branding = await console.brandings.find(visit.member.organizer)
         request.mail_state = await console.mail_states.of(visit.member.organizer)
         request.still = partial(_still_open, console, request)
+        if request.params.get("event", "").startswith(SERIES) and not await _act_on_series(visitor):
+            return visitor.go(f"/console/series/{quote(request.params['event'])}")
         return await method(self, visitor)
 
     return handler
+
+
+async def _act_on_series(visitor: Visitor) -> bool:
+    """Make an event's page work on the whole series that its path names; False if it cannot."""
+    console, page = visitor.console, [*str(visitor.call.scope["path"]).split("/"), ""][4]
+    if page not in SERIES_WIDE_PAGES:
+        return page == "cover"  # it needs only the id
+    whole = await visitor.enter_series()
+    if whole.model is not None:
+        visitor.api = SeriesAsEventApi(
+            console.router, visitor.member, visitor.call, console.brandings, whole, whole.model
+        )
+    return whole.model is not None
 
 
 async def _still_open(console: ConsolePages, request: HttpRequest) -> None:

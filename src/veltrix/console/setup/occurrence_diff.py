@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from datetime import datetime
 from typing import Any, Final, NamedTuple
 
 from veltrix.console.common.events import best
 from veltrix.console.common.pages import Visitor
 from veltrix.domain import limits
-from veltrix.formatting.formats import amount, format_instant, format_local_datetime, format_percent
+from veltrix.formatting.formats import format_percent
 from veltrix.texts import texts
 from veltrix.web.form_merging import merge_patch
 
@@ -68,7 +67,7 @@ class _Values:
         if not value:
             return _NOTHING
         if name in ("starts_at", "ends_at"):
-            return format_local_datetime(value, self._visitor.language)
+            return self._visitor.fmt.when(value, self._zone)
         if isinstance(value, dict):
             return self._of_dict(name, value, other or {})
         if isinstance(value, list):
@@ -81,18 +80,18 @@ class _Values:
             known = other.get("values", {})
             return " / ".join(text for tag, text in value["values"].items() if text != known.get(tag))
         if name == "payment":
-            return " ".join(self._ways(value))
+            return ", ".join(self._ways(value))
         if name == "form":
             return self.shown("questions", value["questions"], other.get("questions"))
         return str(value.get("size", ""))
 
     def _ways(self, payment: Mapping[str, Any]) -> Iterable[str]:
         """The ways to pay. A merge patch leaves out those that are not offered."""
-        words, transfer = self._visitor.text["opening"], payment.get("transfer")
+        words, transfer = self.words, payment.get("transfer")
         if payment.get("online"):
             yield words["online"]
         if transfer:
-            yield words["transfer"].format(days=transfer["days"], holder=transfer["account_holder"])
+            yield words["transfer"].format(count=transfer["days"], holder=transfer["account_holder"])
         if payment.get("at_door"):
             yield words["at_door"]
 
@@ -117,29 +116,26 @@ class _Values:
                 yield f"{rate} ({self._hours(each['hours'])})"
             elif name == "windows":
                 edges = (each["opens_at"], each["closes_at"])
-                yield " – ".join(self._instant(at) if at else "" for at in edges).strip()
+                yield " – ".join(self._visitor.fmt.when(at, self._zone) if at else "" for at in edges).strip()
             else:
                 title = each.get("title") or each.get("label") or each["key"]
                 yield title if isinstance(title, str) else best(title, self._visitor)
 
     def _price(self, ticket: Mapping[str, Any]) -> str:
         language, cost = self._visitor.language, ticket["price"]
-        price = amount(cost["amount_minor"], cost["currency"], language)
+        price = self._visitor.fmt.price(cost["amount_minor"], cost["currency"])
         if not cost["amount_minor"]:
             return price
         return self.words["taxed"].format(
             price=price, rate=format_percent(round(ticket["tax_percent"] * 100), language)
         )
 
-    def _instant(self, at: str) -> str:
-        ms = round(datetime.fromisoformat(at).timestamp() * 1000)
-        return format_instant(ms, self._zone, self._visitor.language)
-
     def _hours(self, hours: int) -> str:
-        words = self._visitor.text["returning"]
         if not hours:
-            return str(words["start"])
+            return str(self.words["at_start"])
         days = hours > _HOURS_OF_DAY and hours % _HOURS_OF_DAY == 0
         return str(
-            words["days"].format(count=hours // _HOURS_OF_DAY) if days else words["hours"].format(count=hours)
+            self.words["days"].format(count=hours // _HOURS_OF_DAY)
+            if days
+            else self.words["hours"].format(count=hours)
         )

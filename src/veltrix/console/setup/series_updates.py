@@ -3,14 +3,21 @@
 from __future__ import annotations
 
 from collections import Counter
-from typing import Any, Final
+from typing import Final
+
+import msgspec
 
 from veltrix.console.common.events import is_paid
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.setup.occurrence_diff import new_values
-from veltrix.formatting.formats import amount
+from veltrix.payments.online.operations import UnsentRefunds
 from veltrix.ports.access import Scope
+from veltrix.registrations.summaries import EventSummary
+from veltrix.schemas.events import EventOut
+from veltrix.series.passes.sales import CardSaleOut
+from veltrix.series.schemas import SeriesDateOut
+from veltrix.series.update_operations import LaterDates
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 from veltrix.web.url_repair import lenient_query
@@ -48,24 +55,25 @@ class LaterDatePages:
 
     @staticmethod
     async def _page(visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
-        path, what = f"/v1/series/{visitor.call.params['series']}", _what(fields)
-        event: dict[str, Any] = await visitor.api.get(f"/v1/events/{fields.get('event', '')}")
-        found = await visitor.api.get(f"{path}/changes", event=event["id"], what=what)
-        paid = is_paid(event)
-        back, unsent = await _going_back(visitor, found["dates"]) if what == "cancel" and paid else ("", "")
+        whole, what, api = await visitor.enter_series(), _what(fields), visitor.api
+        event = await api.read(EventOut, f"/v1/events/{fields.get('event', '')}")
+        preview = await api.read(LaterDates, f"{whole.api_path}/changes", event=event.id, what=what)
+        paid = any(category.price.amount_minor for category in event.categories)
+        refund, unsent = await _refunds(visitor, preview.dates) if what == "cancel" and paid else ("", "")
         return visitor.page(
             "later_dates.html",
             problem,
-            series=await visitor.api.get(path),
+            back=whole.path,
             date=event,
             what=what,
-            found=found,
+            found=preview,
             fields=fields,
-            new=new_values(visitor, event, found),
+            new=new_values(visitor, msgspec.to_builtins(event), msgspec.to_builtins(preview)),
+            booked=sum(date.taken + date.waiting for date in (*preview.dates, *preview.by_hand)),
             paid=paid,
-            back=back,
+            refund=refund,
             unsent=unsent,
-            visits_left=what == "cancel" and (await visitor.api.get(f"{path}/cards"))["left"],
+            visits_left=what == "cancel" and (await api.read(CardSaleOut, f"{whole.api_path}/cards")).left,
             key=new_key(visitor),
         )
 
@@ -79,23 +87,23 @@ async def change_dates(visitor: Visitor, series: str, fields: Fields) -> HttpRes
     return visitor.go(f"/console/series/{series}", f"later_{body['what']}")
 
 
-async def _going_back(visitor: Visitor, dates: list[dict[str, Any]]) -> tuple[str, str]:
-    """What goes back if these dates are cancelled, and what cannot be sent. Both are empty while a date is
-    still being counted."""
-    back, unsent = Counter[str](), Counter[str]()
-    for path in (f"/v1/events/{each['event']}" for each in dates if each["event"]):
-        summary = await visitor.api.get(f"{path}/summary")
-        if not summary["complete"]:
+async def _refunds(visitor: Visitor, dates: list[SeriesDateOut]) -> tuple[str, str]:
+    """What is refunded if these occurrences are cancelled, and what cannot be sent. Both are empty while one
+    is still being counted."""
+    refunds, unsent = Counter[str](), Counter[str]()
+    for path in (f"/v1/events/{date.event}" for date in dates if date.event):
+        summary = await visitor.api.read(EventSummary, f"{path}/summary")
+        if not summary.complete:
             return "", ""
-        if (sums := summary["payments"]) and sums["payers"]:
-            unsent_minor = (await visitor.api.get(f"{path}/unsent-refunds"))["unsent_minor"]
-            back[sums["currency"]] += sums["returnable_minor"] - unsent_minor
-            unsent[sums["currency"]] += unsent_minor
+        if (sums := summary.payments) and sums.payers:
+            unsent_minor = (await visitor.api.read(UnsentRefunds, f"{path}/unsent-refunds")).unsent_minor
+            refunds[sums.currency] += sums.returnable_minor - unsent_minor
+            unsent[sums.currency] += unsent_minor
 
     def shown(sums: Counter[str]) -> str:
-        return " + ".join(amount(minor, currency, visitor.language) for currency, minor in (+sums).items())
+        return " + ".join(visitor.fmt.money(minor, currency) for currency, minor in (+sums).items())
 
-    return shown(back), shown(unsent)
+    return shown(refunds), shown(unsent)
 
 
 def _what(fields: Fields) -> str:

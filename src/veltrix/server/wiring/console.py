@@ -48,12 +48,14 @@ from veltrix.console.people.people_list import PeoplePages
 from veltrix.console.people.person import PersonPages
 from veltrix.console.people.personal_data import PersonalDataPages
 from veltrix.console.people.ticket_discontinuation import TicketEndingPages
+from veltrix.console.series.options import SeriesOptionPages
+from veltrix.console.series.recurrence_pages import RecurrencePages
+from veltrix.console.series.tabs import SeriesTabs
 from veltrix.console.setup.answer_retention import PrivacyPages
 from veltrix.console.setup.copies import CopyPages
 from veltrix.console.setup.new_event import NewEventPages
 from veltrix.console.setup.opening import OpeningPages
 from veltrix.console.setup.programme import ProgrammePages
-from veltrix.console.setup.series import SeriesPages
 from veltrix.console.setup.series_updates import LaterDatePages
 from veltrix.console.setup.settings import SettingsPages
 from veltrix.console.setup.share import SharePages
@@ -67,7 +69,8 @@ _PAGES: Final = (
     # people
     PeoplePages, AddPersonPages, PersonPages, PersonalDataPages, TicketEndingPages,
     # setting events up
-    NewEventPages, CopyPages, SeriesPages, LaterDatePages, OpeningPages, SettingsPages, TicketPages,
+    RecurrencePages, SeriesTabs, SeriesOptionPages,
+    NewEventPages, CopyPages, LaterDatePages, OpeningPages, SettingsPages, TicketPages,
     PrivacyPages, SharePages, ProgrammePages,
     # running events
     EventListPages, PrintPages, ReportPages, FilePages, ImportPages, NewsPages, MessagePages,

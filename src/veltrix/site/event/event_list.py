@@ -26,6 +26,7 @@ from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore
 from veltrix.series.occurrence_generator import public_occurrences, template_title
+from veltrix.series.slugs import series_path
 from veltrix.site.common.event_view import EventPageView, event_view
 from veltrix.site.common.pages import Pages
 from veltrix.site.event.series_page import SeriesPages
@@ -208,7 +209,15 @@ class PublicEventListPages:
                 title = Text(**template_title(record.value.template)).best(language)
                 starts = min(occurrence.starts for occurrence in upcoming)
                 when = format_local_datetime(starts, language)
-                rows.append(SeriesListRow(f"/e/{organizer}/{record.id}", title, when, len(upcoming), starts))
+                rows.append(
+                    SeriesListRow(
+                        series_path(organizer, record.id, record.value.slug),
+                        title,
+                        when,
+                        len(upcoming),
+                        starts,
+                    )
+                )
         return rows
 
     async def _listed_events(self, organizer: str, *, single: bool = False) -> Sequence[EventView]:

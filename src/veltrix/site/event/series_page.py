@@ -18,6 +18,7 @@ from markupsafe import Markup
 from veltrix.domain import limits
 from veltrix.domain.codes import locked_categories
 from veltrix.domain.event import Event, EventSpec, EventStatus
+from veltrix.domain.identifiers import SERIES
 from veltrix.domain.money.pricing import Quote, TicketChoice, first_step, quote
 from veltrix.formatting.formats import amount, format_local_datetime, format_month, local_day
 from veltrix.ports.queries import EventView, Queries
@@ -27,6 +28,7 @@ from veltrix.series.occurrence_generator import active_occurrences, public_occur
 from veltrix.series.records import Occurrence, Series, SeriesStore
 from veltrix.series.recurrence import is_finite
 from veltrix.series.recurrence_text import describe_recurrence, shift_recurrence
+from veltrix.series.slugs import series_path
 from veltrix.site.common.cover_images import cover_svg
 from veltrix.site.common.event_view import EventPageView, event_view
 from veltrix.site.common.pages import Pages
@@ -99,8 +101,8 @@ class SeriesPages:
             if series.only_together
             else None
         )
-        url = self._links.file(f"/e/{organizer}/{series_id}")
-        feed_url = f"{url}/calendar.ics"
+        here = series_path(organizer, series_id, series.slug)
+        url, feed_url = self._links.file(here), self._links.file(f"/e/{organizer}/{series_id}/calendar.ics")
         course_state = await self._course_state(series, course)
         next_rows = [
             self._occurrence_view(request, event_state, course_state)
@@ -132,7 +134,7 @@ class SeriesPages:
             ).on_sale,
             few=few_remaining,
             **await self._calendar_context(request, series, upcoming, next_free, course_state, now_ms),
-            here=f"/e/{organizer}/{series_id}",
+            here=here,
             cover=Markup(cover_svg(series_id, request.branding.colour)),  # noqa: S704 - contains no user input
             feed=feed_url,
             subscribe=f"webcal://{feed_url.partition('://')[2]}",
@@ -194,6 +196,16 @@ class SeriesPages:
             return None
         series = await self.store.get_cached(sale.organizer, spec.series.id)
         return None if series is None else _remaining_if_too_few(spec, series, self._clock.now_ms())
+
+    async def id_in_path(self, request: HttpRequest) -> str:
+        """The id of the series that a path names by its id or slug. Raises `Problem` unknown_event."""
+        organizer, params = request.params["organizer"], request.params
+        series_id = (
+            await self.store.slugs.find(organizer, params["name"]) if "name" in params else params["slug"]
+        )
+        if not series_id.startswith(SERIES):
+            raise Problem("unknown_event")
+        return series_id
 
     async def find(self, organizer: str, series_id: str) -> Series:
         """Raises `Problem` unknown_event."""

@@ -33,7 +33,6 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventSpec
-from veltrix.domain.identifiers import SERIES
 from veltrix.domain.money.pricing import Quote, TicketChoice, price_steps, seats_across_steps
 from veltrix.domain.money.refunds import Course, may_return_moved
 from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
@@ -542,22 +541,28 @@ class BookingPages:
         self._registration_pages = registration_pages
         self._booking_actions = booking_actions
 
+    @html_page("GET", "/series/{organizer}/{name}", "seriesPage", Audience.EVERYBODY)
+    async def show_series(self, request: HttpRequest) -> HttpResponse:
+        series = await self._series_pages.id_in_path(request)
+        return await self._series_pages.page(request, request.params["organizer"], series)
+
+    @html_page("GET", "/series/{organizer}/{name}/dates", "datesPageBySlug", Audience.EVERYBODY)
     @html_page("GET", "/e/{organizer}/{slug}/dates", "datesPage", Audience.EVERYBODY)
     async def show(self, request: HttpRequest) -> HttpResponse:
         """Show the selection of occurrences and tickets or, once tickets are chosen, the order form with the
         total."""
-        query, organizer, series = (
-            lenient_query(request.scope),
-            request.params["organizer"],
-            request.params["slug"],
-        )
-        if series.startswith(SERIES) and not await self._series_pages.bookable_occurrences(organizer, series):
+        query, organizer = lenient_query(request.scope), request.params["organizer"]
+        series = await self._series_pages.id_in_path(request)
+        if not await self._series_pages.bookable_occurrences(organizer, series):
             # That page explains why.
-            return self._pages.redirect(request, f"/e/{quote(organizer)}/{quote(series)}")
+            return self._pages.redirect(request, quote(_series_path(request)))
         return await self._render(
             request, query, orders=any(name == "ticket" or name.startswith(QUANTITY_PREFIX) for name in query)
         )
 
+    @html_page(
+        "POST", "/series/{organizer}/{name}/dates", "datesFormBySlug", Audience.EVERYBODY, "dates_refused"
+    )
     @html_page("POST", "/e/{organizer}/{slug}/dates", "datesForm", Audience.EVERYBODY, "dates_refused")
     async def book(self, request: HttpRequest) -> HttpResponse:
         """Book the chosen occurrences, and redirect to the first registration."""
@@ -659,12 +664,8 @@ class BookingPages:
 
     async def _bookable_occurrences(self, request: HttpRequest) -> tuple[list[EventView], bool]:
         """The bookable occurrences, and whether they are a course. Raises `Problem`."""
-        organizer, series = request.params["organizer"], request.params["slug"]
-        bookable = (
-            await self._series_pages.bookable_occurrences(organizer, series)
-            if series.startswith(SERIES)
-            else []
-        )
+        organizer, series = request.params["organizer"], await self._series_pages.id_in_path(request)
+        bookable = await self._series_pages.bookable_occurrences(organizer, series)
         course, now_ms = await self._series_pages.course_occurrences(bookable), self._ports.clock.now_ms()
         if not bookable or not allows_booking(bookable[0].event.spec, now_ms, whole=course is not None):
             raise Problem("unknown_event")
@@ -683,7 +684,7 @@ class BookingPages:
     ) -> HttpResponse:
         """Render the selection or, with `orders`, the order form. `changed`: the occurrences differ from
         those that the visitor saw."""
-        organizer, series = request.params["organizer"], request.params["slug"]
+        organizer = request.params["organizer"]
         bookable, is_course = await self._bookable_occurrences(request)
         values = values | {"all": "1"} if is_course else values
         await self._pages.load_branding(request, organizer, bookable[0].event.id)
@@ -710,7 +711,7 @@ class BookingPages:
             values,
             problem,
             event=page_view,
-            here=f"/e/{organizer}/{series}",
+            here=_series_path(request),
             dates=choices,
             chosen=[choice for choice in choices if choice.chosen],
             counts=Counter(ticket.key for ticket in tickets or page_view.on_sale[:1]),
@@ -728,6 +729,10 @@ class BookingPages:
             address_above=limits.INVOICE_ADDRESS_ABOVE_MINOR,
             words=texts(language, "invoices")["page"],
         )
+
+
+def _series_path(request: HttpRequest) -> str:
+    return str(request.scope["path"]).removesuffix("/dates")
 
 
 def _limiting_occurrence(bookable: Sequence[EventView], *, is_course: bool) -> EventView:

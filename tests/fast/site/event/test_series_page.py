@@ -86,8 +86,9 @@ async def test_the_next_event_is_first_in_the_list():
             await house.open_event(slug=slug, starts_at=f"{day}T19:00", ends_at=f"{day}T21:00")
             for slug, day in times
         ]
+        slug = (await house.organizer.get(f"/v1/series/{series}")).json()["slug"]
         listed = (await house.public.get("/e/acme")).text
-        assert re.findall(r'<h2 dir="auto"><a href="/e/(?:acme/)?(\w+)', listed) == [soon, series, late]
+        assert re.findall(r'<h2 dir="auto"><a href="/\w+/(?:acme/)?([\w-]+)', listed) == [soon, slug, late]
 
 
 async def test_nobody_sees_drafts():
@@ -105,11 +106,12 @@ async def test_lists_have_one_line_and_feeds_have_all_dates():
     async with a_house() as house:
         series, single = await a_series(house), await house.open_event(title="Concert")
         listed = (await house.public.get("/e/acme")).text
-        assert re.findall(r'<a href="(/e/[^?"]+)', listed) == [f"/e/acme/{series}", f"/e/{single}"]
+        page = "/series/acme/" + (await house.organizer.get(f"/v1/series/{series}")).json()["slug"]
+        assert re.findall(r'href="(/e/evt_\w+|/series/[^?"]+)', listed) == [page, f"/e/{single}"]
         for path, count in ((f"/e/acme/{series}/calendar.ics", 6), ("/e/acme/calendar.ics", 7)):
             feed = icalendar.Calendar.from_ical((await house.public.get(path)).content)
             starts = [each.decoded("dtstart") for each in feed.walk("VEVENT")]
             assert (len(starts), starts) == (count, sorted(starts)), path
         website = {"unlisted": [series]}
         assert (await house.organizer.put("/v1/website", json=website)).status_code == 200
-        assert series not in (await house.public.get("/e/acme")).text
+        assert page not in (await house.public.get("/e/acme")).text

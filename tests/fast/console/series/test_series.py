@@ -32,7 +32,8 @@ def ticked(browser):
 
 def new_in(page):
     """What the open page says is new about a date: before and now, by field."""
-    rows = re.findall(r'<th scope="row">(.*?)</th>\s*<td>(.*?)</td>\s*<td>(.*?)</td>', page)
+    cells = r'<th scope="row">(.*?)</th>\s*<td[^>]*>(.*?)</td>\s*<td>(.*?)</td>'
+    rows = re.findall(cells, re.sub("</?s>", "", page))
     return {name: (before, now) for name, before, now in rows}
 
 
@@ -44,17 +45,17 @@ async def test_a_series_is_made_in_two_steps():
         assert f"/console/events/{event}/repeat" in await ada.open(f"/console/events/{event}")
         await ada.open(f"/console/events/{event}/repeat")
         weekly = {"repeat": "week", "day.TU": "1", "every": "1", "end": "count", "count": "4", "open": "1"}
-        assert "Dates: 4" in await ada.send(weekly)
+        assert ">4 dates</h2>" in await ada.send(chosen(ada) | weekly)
         shown = weekly | ticked(ada) | {"add": "2031-03-30T11:00", "step": "save"}
         assert 'name="on.2031-03-30T11:00"' in await ada.send(shown), "adding a date shows them first"
         code = (await house.organizer.get(f"/v1/events/{event}")).json()["access_codes"][0]["id"]
         given = weekly | {f"code.{code}": "CLAY", "people": "5", "on.2031-03-25T19:00": "", "step": "save"}
         fewer = await ada.send(ticked(ada) | given | {"count": "3"})
-        assert "Dates: 3" in fewer, "the rule has changed since"
+        assert ">3 dates</h2>" in fewer, "the rule has changed since"
         made = ticked(ada) | given | {"count": "3"}
         text = await ada.send(made)
         series = ada.page.url.path.rpartition("/")[2]
-        assert "This is a series now" in text, text
+        assert "Series created." in text, text
         await settled(house, series)
         found = await dates(house, series)
         assert [each["starts_at"][5:] for each in found] == ["03-18T19:00", "03-30T11:00", "04-01T19:00"]
@@ -71,6 +72,12 @@ def chosen(browser):
         name, value = re.search(r'name="([^"]*)"', tag), re.search(r'value="([^"]*)"', tag)
         if name and ("checked" in tag or not re.search(r'type="(radio|checkbox)"', tag)):
             found[name[1]] = value[1] if value else ""
+    for name, options in re.findall(
+        r'<select[^>]* name="([^"]*)"(.*?)</select>', browser.page.text, re.DOTALL
+    ):
+        found[name] = (
+            re.findall(r'value="([^"]*)" selected', options) or re.findall(r'value="([^"]*)"', options)
+        )[0]
     return found
 
 
@@ -79,14 +86,14 @@ async def test_a_series_is_made_as_the_form_says():
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await a_course(house)
         await ada.open(f"/console/events/{event}/repeat")
-        assert "Dates: 6" in await ada.send(chosen(ada) | {"count": "6"})
-        assert "Make 6 dates" in ada.page.text
+        assert ">6 dates</h2>" in await ada.send(chosen(ada) | {"count": "6"})
+        assert "Create 6 dates" in ada.page.text
         await ada.send(chosen(ada) | {"step": "save"})
         series = ada.page.url.path.rpartition("/")[2]
         await settled(house, series)
         assert [each["status"] for each in await dates(house, series)] == ["open"] * 6
         await ada.open(f"/console/series/{series}/calendar")
-        assert "Dates: 3" in await ada.send(chosen(ada) | {"count": "3"})
+        assert ">3 dates</h2>" in await ada.send(chosen(ada) | {"count": "3"})
 
 
 async def test_the_organizer_reads_what_a_whole_course_costs():
@@ -98,23 +105,23 @@ async def test_the_organizer_reads_what_a_whole_course_costs():
         event = await a_course(house, categories=[ticket], payment={"at_door": True})
         await ada.open(f"/console/events/{event}/repeat")
         page = await ada.send(chosen(ada) | {"count": "8"})
-        assert "Course: €1,600.00 for 8 dates" in page
+        assert "Course: €1,600 for 8 dates" in page
         assert "for 8 dates" not in await ada.open(f"/console/events/{event}/tickets")
         await ada.open(f"/console/events/{event}/repeat")
         await ada.send(chosen(ada) | {"count": "8"})
         await ada.send(chosen(ada) | {"only_together": "1", "step": "save"})
         series = ada.page.url.path.rpartition("/")[2]
         await settled(house, series)
-        assert "Course: €1,600.00 for 8 dates" in await ada.open(f"/console/events/{event}/tickets")
-        assert "Course: €1,600.00 for 8 dates" in await ada.open(f"/console/series/{series}/calendar")
+        assert "Course: €1,600 for 8 dates" in await ada.open(f"/console/events/{event}/tickets")
+        assert "Course: €1,600 for 8 dates" in await ada.open(f"/console/series/{series}/calendar")
         last = (await dates(house, series))[-1]["event"]
         assert (await house.organizer.post(f"/v1/events/{last}/cancel")).is_success
-        assert "Course: €1,400.00 for 7 dates" in await ada.open(f"/console/series/{series}/calendar")
-        assert "Course: €1,400.00 for 7 dates" in await ada.open(f"/console/events/{last}/tickets")
+        assert "Course: €1,400 for 7 dates" in await ada.open(f"/console/series/{series}/calendar")
+        assert "Course: €1,400 for 7 dates" in await ada.open(f"/console/events/{last}/tickets")
         dearer = {"categories": [ticket | {"price": price | {"amount_minor": 25000}}]}
         third = (await dates(house, series))[2]["event"]
         assert (await house.organizer.patch(f"/v1/events/{third}", json=dearer)).is_success
-        assert "Course: €1,450.00 for 7 dates" in await ada.open(f"/console/series/{series}/calendar")
+        assert "Course: €1,450 for 7 dates" in await ada.open(f"/console/series/{series}/calendar")
 
 
 async def test_the_page_of_a_series_says_what_cannot_be_practised():
@@ -124,7 +131,7 @@ async def test_the_page_of_a_series_says_what_cannot_be_practised():
         assert (await house.organizer.put("/v1/payment-account", json={"provider": "practice"})).is_success
         body = {"event": await a_course(house, payment={"online": {}}), "rule": "FREQ=WEEKLY;COUNT=2"}
         series = (await house.organizer.post("/v1/series", json=body)).json()["id"]
-        assert "a practice card books no dates" in await ada.open(f"/console/series/{series}")
+        assert "test passes book none" in await ada.open(f"/console/series/{series}")
 
 
 async def test_a_rule_that_the_form_cannot_show_ends_as_it_says():
@@ -140,7 +147,7 @@ async def test_a_rule_that_the_form_cannot_show_ends_as_it_says():
 
 
 async def test_the_page_of_a_series_has_all_dates_and_lists_have_one_line():
-    """In a calendar and a table, with what was booked. Its dates are not in the list of events."""
+    """In a table, with what was booked. Its dates are not in the list of events."""
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await a_course(house)
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=3"}
@@ -149,15 +156,15 @@ async def test_the_page_of_a_series_has_all_dates_and_lists_have_one_line():
         second = (await dates(house, series))[1]["event"]
         await house.register(second)
         page = await ada.open(f"/console/series/{series}")
-        assert "Every Tuesday, 19:00" in page
-        assert len(re.findall(f'href="/console/events/{second}"', page)) == 2
+        assert ("Every Tuesday" in page, "19:00 to 21:00" in page) == (True, True)
+        assert f'href="/console/events/{second}"' in page
         assert "1 of 3" in page
         listed = await ada.open("/console")
         assert f'href="/console/series/{series}"' in listed
         assert "/console/events/evt_" not in listed
         assert f"/console/series/{series}" in await ada.open(f"/console/events/{second}")
-        for month in ("0000-01", "0001-01", "9999-12"):  # typed, or cut off
-            assert "March 2031" in await ada.open(f"/console/series/{series}?month={month}"), month
+        for query in ("month=0000-01", "from=2031-03-01", "when=x"):  # of earlier releases, or cut off
+            assert second in await ada.open(f"/console/series/{series}?{query}"), query
         now_ms = house.clock.now_ms
         ahead_ms = round(datetime(2031, 6, 1, tzinfo=UTC).timestamp() * 1000) - now_ms()
         house.clock.now_ms = lambda: now_ms() + ahead_ms
@@ -176,15 +183,15 @@ async def test_a_single_date_is_cancelled_as_such():
         series = (await house.organizer.post("/v1/series", json=body)).json()["id"]
         await settled(house, series)
         page = await ada.open(f"/console/events/{event}")
-        assert ("Cancel the event" in page, "Cancel only this date" in page) == (False, True)
+        assert ("Cancel the event" in page, "Cancel this date" in page) == (False, True)
         await house.register(event)
         answer = await ada.send({"action": "cancel"})
         assert "This date is cancelled." in answer
         assert [each["status"] for each in await dates(house, series)] == ["cancelled", "open", "open"]
         assert ("The other dates stay." in ada.asked, "of 3" in answer) == (True, False)
-        assert "Dates: 2" in await ada.open(f"/console/series/{series}/calendar")
+        assert ">2 dates</h2>" in await ada.open(f"/console/series/{series}/calendar")
         page = await ada.open(f"/console/series/{series}")
-        assert ("1 of 3" in page, "1/3" in page, "had booked: 1" in page) == (False, False, True)
+        assert ("1 of 3" in page, ">Cancelled<" in page) == (False, True)
         listed = (await ada.open("/console")).replace("\xa0", " ")
         assert ("Next: Tuesday, 25 March" in listed, "Dates to come: 2" in listed) == (True, True)
 
@@ -206,9 +213,9 @@ async def test_dates_change_on_the_same_form():
         assert "Saved." in await ada.send(ticked(ada) | kept | {"on.2031-05-01T19:00": ""})
         now = (await house.organizer.get(f"/v1/series/{series}")).json()
         assert (now["rule"], now["without"]) == (body["rule"], ["2031-05-01T19:00"])
-        assert "do not work" in await ada.send({"repeat": "week", "end": "count", "count": "0"}, path)
-        await ada.open(f"/console/series/{series}")
-        assert "dissolved" in await ada.send({"action": "dissolve"})
+        assert "don’t work" in await ada.send({"repeat": "week", "end": "count", "count": "0"}, path)
+        await ada.open(f"/console/series/{series}/options/dissolve")
+        assert "dissolved" in await ada.send({"action": "dissolve"}, f"/console/series/{series}")
         assert (await house.organizer.get(f"/v1/events/{event}")).status_code == 200
 
 
@@ -218,13 +225,14 @@ async def test_dates_are_shown_and_added_as_they_begin_after_later_ones_moved():
         ada = await browser()
         series = await a_series(house, event=await a_course(house), rule="FREQ=WEEKLY;COUNT=3")
         await moved_later(house, series, 1, starts_at="2031-03-26T18:00", ends_at="2031-03-26T20:00")
-        assert "Every Wednesday, 18:00" in await ada.open(f"/console/series/{series}")
+        assert "Every Wednesday" in await ada.open(f"/console/series/{series}")
+        assert "18:00" in ada.page.text
         assert "Every Wednesday" in (await house.public.get(f"/e/acme/{series}")).text
         await ada.open(f"/console/series/{series}/calendar")
         page = await ada.send(chosen(ada) | {"count": "4", "add": "2031-04-12T11:00"})
-        begins = ["18 March 2031, 19:00", "26 March 2031, 18:00", "2 April 2031, 18:00"]
-        begins += ["9 April 2031, 18:00", "12 April 2031, 11:00"]
-        assert re.findall(r"day, (\d+ \w+ 2031, [\d:]+)", page.replace("\xa0", " ")) == begins
+        begins = ["18 Mar 2031, 19:00", "26 Mar 2031, 18:00", "2 Apr 2031, 18:00"]
+        begins += ["9 Apr 2031, 18:00", "12 Apr 2031, 11:00"]
+        assert re.findall(r"(\d+ \w+ 2031, [\d:]+)", page.replace("\xa0", " ")) == begins
         await ada.send(chosen(ada) | {"step": "save"})
         await settled(house, series)
         added = await dates(house, series, **{"from": "2031-04-09"})
@@ -236,7 +244,9 @@ async def test_the_organizer_reads_that_people_of_a_course_do_not_get_new_dates(
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await a_course(house)
         series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=2", only_together=True)
-        assert "Sell a card" not in await ada.open(f"/console/series/{series}"), "for a part of the course"
+        assert "/options/passes" not in await ada.open(f"/console/series/{series}"), (
+            "for a part of the course"
+        )
         warning = "do not get the new dates"
         await ada.open(f"/console/series/{series}/calendar")
         assert warning not in await ada.send(chosen(ada) | {"count": "3"})
@@ -261,7 +271,7 @@ async def test_later_dates_change_after_a_preview():
         assert f'href="{path}?event={found[1]}"' in page
         page = await ada.open(f"{path}?event={found[1]}")
         assert new_in(page) == {"Place": ("–", "Quay 12")}
-        assert "Dates that get the same: 1" in page
+        assert "1 date changes" in page
         assert f'name="also.{found[2]}"' in page
         assert "are being changed" in await ada.send({}, path)
         await settled(house, series)
@@ -307,20 +317,20 @@ async def test_everything_new_about_a_date_has_its_values():
             assert changed.status_code == 200, (name, changed.text)
         found = new_in((await ada.open(f"/console/series/{series}/later?event={event}")).replace("\xa0", " "))
         assert found == {
-            "Begin": ("Tuesday, 18 March 2031, 19:00", "Tuesday, 18 March 2031, 18:00"),
-            "Number of places": ("3", "8"),
+            "Start": ("Tuesday 18 March 2031, 19:00", "Tuesday 18 March 2031, 18:00"),
+            "Seats": ("3", "8"),
             "Description": ("–", "Bring an apron."),
-            "When registration is open": ("–", "– Tuesday, 18 March 2031, 13:00 (UTC+01:00)"),
-            "Tickets for one person": ("–", "2"),
+            "Sale period": ("–", "– Tuesday 18 March 2031, 13:00"),
+            "Tickets per person": ("–", "2"),
             "Waitlist": ("2", "5"),
             "Questions": ("–", "Diet"),
-            "Reminders": ("24 h before it begins", "2 days before it begins, 2 h before it begins"),
-            "Payment": ("–", "People pay at the door."),
+            "Reminders": ("24 hours before", "2 days before, 2 hours before"),
+            "Payment": ("–", "At the door"),
             "Programme": ("–", "Clay"),
-            "Until when tickets can be given back": ("When the event begins", "2 days before it begins"),
-            "What comes back": ("–", "50% (3 days before it begins)"),
+            "Cancellation deadline": ("At the start", "2 days before"),
+            "Refunds": ("–", "50% (3 days before)"),
             "Languages": ("–", "en, de"),
-            "Names of everybody": ("No", "Yes"),
+            "Attendees’ names": ("No", "Yes"),
         }
 
 
@@ -332,7 +342,7 @@ async def test_all_drafts_of_a_series_open_at_once():
         event = made.json()["id"]
         await ada.open(f"/console/events/{event}/repeat")
         page = await ada.send(chosen(ada) | {"count": "4"})
-        assert "and so are its dates" in page and 'name="open"' not in page
+        assert 'name="open"' not in page
         await ada.send(chosen(ada) | {"step": "save"})
         series = ada.page.url.path.rpartition("/")[2]
         await settled(house, series)
@@ -342,7 +352,7 @@ async def test_all_drafts_of_a_series_open_at_once():
         page = await ada.open(f"/console/series/{series}")
         await ada.open(unescape(re.search(r'href="([^"]*what=open[^"]*)"', page)[1]))
         assert ada.page.url.path == f"/console/events/{event}/opening"
-        assert "Dates that open: 3" in ada.page.text
+        assert "3 dates go on sale" in ada.page.text
         answers = SELLER | {"tax": "included", "returning": "no", f"also.{found[3]['event']}": "1"}
         assert re.search(r'name="also[^>]* checked', await ada.send(answers)), "the rate is missing"
         assert "being opened" in await ada.send(answers | {"percent": "19"}), "no page is left to leave"
@@ -370,8 +380,8 @@ async def test_what_is_answered_for_one_date_is_offered_for_the_later_ones():
         assert f'href="/console/series/{series}/later?event={event}"' in page
         page = await ada.open(f"/console/series/{series}/later?event={event}")
         assert new_in(page) == {
-            "Tickets and prices": ("Regular: €50.00, 0% VAT", "Regular: €50.00, 19% VAT"),
-            "Giving tickets back": ("Yes", "No"),
+            "Tickets and prices": ("Regular: €50, 0% VAT", "Regular: €50, 19% VAT"),
+            "Cancellations": ("Yes", "No"),
         }
         await ada.send({})
         await settled(house, series)
@@ -486,7 +496,7 @@ async def test_who_got_more_dates_than_can_be_chosen_keeps_them():
 
 
 async def test_a_moved_date_is_found_where_it_is_now():
-    """In the calendar of its new month."""
+    """In the list, and by its new day."""
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await a_course(house)
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=2"}
@@ -495,7 +505,8 @@ async def test_a_moved_date_is_found_where_it_is_now():
         second = (await dates(house, series))[1]["event"]
         times = {"starts_at": "2031-04-02T19:00", "ends_at": "2031-04-02T21:00"}
         await house.organizer.patch(f"/v1/events/{second}", json=times)
-        assert second in await ada.open(f"/console/series/{series}?month=2031-04")
+        assert "Wed 2\xa0Apr" in await ada.open(f"/console/series/{series}")
+        assert ">moved<" in ada.page.text
         assert [each["starts_at"] for each in await dates(house, series, **{"from": "2031-04-01"})] == [
             "2031-04-02T19:00"
         ]
@@ -510,29 +521,30 @@ async def test_a_card_is_sold_in_a_minute_and_corrected_by_hand():
             await house.organizer.post("/v1/series", json={"event": event, "rule": "FREQ=WEEKLY;COUNT=3"})
         ).json()["id"]
         await settled(house, series)
-        assert "Sell a card" in await ada.open(f"/console/series/{series}")
-        wrong = await ada.send({"action": "card", "visits": "10", "months": "12", "price": "a lot"})
+        assert "/options/passes" in await ada.open(f"/console/series/{series}")
+        await ada.open(f"/console/series/{series}/options/passes")
+        wrong = await ada.send(
+            {"action": "card", "visits": "10", "months": "12", "price": "a lot"}, f"/console/series/{series}"
+        )
         assert "is not an amount" in wrong
         page = await ada.send({"action": "card", "visits": "10", "months": "12", "price": "90"})
-        assert "People can buy the card now" in page
-        assert "10 visits for €90.00, valid for 12 months · Standard</li>" in page
+        assert "The pass is on sale" in page
+        assert "€90 for 10 visits (Standard)" in page
         sale = (await house.organizer.get(f"/v1/series/{series}/cards")).json()["event"]
         made = (await house.register(sale, person(category="visits-10"))).json()["registration"]
         path = f"/console/events/{sale}/people/{made['id']}"
         assert "10 of 10 visits are left." in await ada.open(path)
         page = await ada.send({"action": "card", "visits": "12", "until": "2031-06-30"})
         assert "12 of 12 visits are left. Valid until Monday, 30 June 2031." in page.replace("\xa0", " ")
-        assert "Cards that people have: 1" in await ada.open(f"/console/series/{series}")
+        assert "1 pass sold" in await ada.open(f"/console/series/{series}/options/passes")
         paid = await house.organizer.post(
             f"/v1/registrations/{made['id']}/payments", json={"amount_minor": 9000, "source": "at_door"}
         )
         assert paid.is_success, paid.text
         limited = await browser(Role.MANAGER, events=(series,))
-        assert "Paid for cards, less what went back: €90.00" in await limited.open(
-            f"/console/series/{series}"
-        )
+        assert "€90.00" in await limited.open(f"/console/series/{series}/money")
         asked = await limited.open(f"/console/series/{series}/later?event={event}&what=cancel")
-        assert "Visits that people have left on cards: 12." in asked
+        assert "They have 12 visits left." in asked
 
 
 async def test_a_card_is_not_called_on_sale_while_all_dates_are_drafts():
@@ -551,9 +563,10 @@ async def test_a_card_is_not_called_on_sale_while_all_dates_are_drafts():
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=2"}
         series = (await house.organizer.post("/v1/series", json=body)).json()["id"]
         await settled(house, series)
-        await ada.open(f"/console/series/{series}")
-        page = await ada.send({"action": "card", "visits": "10", "months": "12", "price": "0"})
-        assert ("The card is saved" in page, "can buy the card now" in page) == (True, False)
+        await ada.open(f"/console/series/{series}/options/passes")
+        offer = {"action": "card", "visits": "10", "months": "12", "price": "0"}
+        page = await ada.send(offer, f"/console/series/{series}")
+        assert ("The pass is saved" in page, "is on sale" in page) == (True, False)
 
 
 async def test_a_date_says_where_online_payments_for_it_may_be_listed():
@@ -584,7 +597,7 @@ async def test_a_date_and_the_later_ones_change_at_once():
         form = chosen(ada) | fields | {"sure": "move_event"}
         shown = await ada.client.post(f"/console/events/{event}/settings", data=form)
         assert new_in(shown.text) == {"Place": ("–", "Quay 12")}
-        assert ("Dates that get the same: 3" in shown.text, "1 of 3" in shown.text) == (True, True)
+        assert ("3 dates change" in shown.text, "1 of 3" in shown.text) == (True, True)
         page = await ada.send(fields)
         assert "Tickets booked for these dates: 1." in ada.asked
         assert ("mail" in ada.asked, ada.page.url.path) == (True, f"/console/series/{series}"), page
@@ -650,4 +663,4 @@ async def test_the_preview_says_whose_places_change():
         more = [pools[0], pools[1] | {"capacity": 6}]
         await house.organizer.patch(f"/v1/events/{event}", json={"pools": more})
         page = await (await browser()).open(f"/console/series/{series}/later?event={event}")
-        assert new_in(page) == {"Number of places": ("5 (Wine)", "6 (Wine)")}
+        assert new_in(page) == {"Seats": ("5 (Wine)", "6 (Wine)")}

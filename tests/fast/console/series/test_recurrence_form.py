@@ -8,7 +8,7 @@ import pytest
 from tests.support.console.browsing import a_console
 from tests.support.series.rules import NOW, ZONE, random_rule, random_start, starts_of
 from tests.support.series.series import dates, settled
-from veltrix.console.setup.recurrence_form import choice_labels, fields_of, planned, position_labels, rule_of
+from veltrix.console.series.recurrence_form import choice_labels, fields_of, planned, position_labels, rule_of
 from veltrix.series.recurrence import DAYS, Recurrence
 from veltrix.series.recurrence_input import read_recurrence
 from veltrix.texts import texts

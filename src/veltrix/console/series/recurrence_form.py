@@ -97,6 +97,16 @@ def choice_labels(calendar: Recurrence, zone: str, words: Mapping[str, str], lan
     return labels | {"none": words["none"]}
 
 
+def choice_groups(
+    calendar: Recurrence, zone: str, words: Mapping[str, str], language: str
+) -> list[list[tuple[str, str]]]:
+    """The choices by period. The first of a group is the usual one, and the others are its variants."""
+    groups: dict[str, list[tuple[str, str]]] = {}
+    for name, label in choice_labels(calendar, zone, words, language).items():
+        groups.setdefault("day" if name == "workdays" else name.partition("_")[0], []).append((name, label))
+    return list(groups.values())
+
+
 def position_labels(language: str) -> dict[str, str]:
     """The checkboxes for positions in the month, by field name."""
     return {f"position.{position}": name_position(position, language) for position in _POSITIONS}

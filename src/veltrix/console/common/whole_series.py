@@ -1,0 +1,143 @@
+"""Lets the pages for an event's tickets and settings work on a whole series.
+
+Their address then has the series' id in place of an event's. They show the next regular occurrence, and what
+they save applies to it, to all later ones, and to new ones.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from veltrix.console.common.api import MemberApi
+from veltrix.domain import limits
+from veltrix.formatting.formats import local_datetime
+from veltrix.ports.members import Member
+from veltrix.records.brandings import BrandingStore, StoredBranding
+from veltrix.schemas.events import EventOut
+from veltrix.series.recurrence import LOCAL_TIME_FORMAT
+from veltrix.series.recurrence_text import describe_recurrence, shift_recurrence
+from veltrix.series.schemas import SeriesDateOut, SeriesDatePage, SeriesOut, recurrence_of
+from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpRequest, Sendable
+from veltrix.web.routing import InProcessRouter
+
+SERIES_WIDE_PAGES: Final = ("tickets", "settings", "programme", "picture", "branding")
+_EDITABLE: Final = ("draft", "open", "closed")
+
+
+@dataclass(frozen=True, slots=True)
+class WholeSeries:
+    """A series with its first `upcoming` occurrences. `model` stands for them all; None if there are none.
+    `now` is the local time."""
+
+    series: SeriesOut
+    upcoming: Sequence[SeriesDateOut]
+    model: EventOut | None
+    now: str
+
+    @property
+    def path(self) -> str:
+        return f"/console/series/{self.series.id}"
+
+    @property
+    def api_path(self) -> str:
+        return f"/v1/series/{self.series.id}"
+
+    def describe(self, language: str) -> str:
+        """The recurrence in words, as it is since occurrences were moved."""
+        moves = ((date.planned_at, date.starts_at) for date in self.upcoming)
+        return describe_recurrence(shift_recurrence(recurrence_of(self.series), moves), language)
+
+
+async def load_series(api: MemberApi, series_id: str, now_ms: int) -> WholeSeries:
+    """Raises `Problem` unknown_series."""
+    series = await api.read(SeriesOut, f"/v1/series/{series_id}")
+    now = f"{local_datetime(now_ms, series.time_zone):{LOCAL_TIME_FORMAT}}"
+    query = {"from": now[:10], "limit": limits.PAGE_MAX_ROWS}
+    upcoming = (await api.read(SeriesDatePage, f"/v1/series/{series_id}/dates", **query)).items
+    editable = [date for date in upcoming if date.status in _EDITABLE and not date.extra]
+    first = min(editable, key=lambda date: (date.starts_at < now, date.by_hand), default=None)
+    model = None if first is None else await api.read(EventOut, f"/v1/events/{first.event}")
+    return WholeSeries(series, upcoming, model, now)
+
+
+class SeriesAsEventApi(MemberApi):
+    """The API, in which `/v1/events/{id of the series}` exists."""
+
+    def __init__(
+        self,
+        router: InProcessRouter,
+        member: Member,
+        request: HttpRequest,
+        brandings: BrandingStore,
+        whole: WholeSeries,
+        model: EventOut,
+    ) -> None:
+        super().__init__(router, member, request)
+        self._brandings = brandings
+        self._whole = whole
+        self._model = model
+        self._alias = f"/v1/events/{whole.series.id}"
+
+    async def ask(
+        self,
+        method: str,
+        path: str,
+        body: object = None,
+        *,
+        key: str = "",
+        query: Mapping[str, str] | None = None,
+        headers: Mapping[str, str] | None = None,
+    ) -> Any:
+        if (method, path) == ("PATCH", self._alias) and isinstance(body, dict):
+            await self._change_all(body, key, (headers or {}).get("if-match"))
+            return await self.get(path)
+        response = await super().ask(method, path, body, key=key, query=query, headers=headers)
+        if path == self._alias:
+            return response | {"id": self._whole.series.id, "series": None}
+        if path == f"{self._alias}/summary":
+            return response | {"registrations": await self._count_registrations()}
+        if (method, path) == ("PUT", f"{self._alias}/branding"):
+            await self._share_branding()
+        return response
+
+    async def send(
+        self,
+        method: str,
+        path: str,
+        body: bytes = b"",
+        *,
+        key: str = "",
+        query: Mapping[str, str] | None = None,
+        headers: Mapping[str, str] | None = None,
+    ) -> Sendable:
+        if method != "GET" and path.startswith(self._alias) and path != f"{self._alias}/branding":
+            raise Problem("not_found")  # it would change only one occurrence
+        path = path.replace(self._alias, f"/v1/events/{self._model.id}")
+        return await super().send(method, path, body, key=key, query=query, headers=headers)
+
+    async def _change_all(self, patch: dict[str, Any], key: str, version: str | None) -> None:
+        """Occurrences that were edited individually get the change too, unless they differ in its fields."""
+        if version not in (None, f'"{(await self.read(EventOut, self._alias)).version}"'):
+            raise Problem("precondition_failed")
+        body = {"event": self._model.id, "patch": patch, "merge": True}
+        await self.post(f"{self._whole.api_path}/changes", body, key=key)
+
+    async def _count_registrations(self) -> dict[str, int]:
+        """The registrations of all upcoming occurrences, by status."""
+        counts = Counter[str]()
+        for date in self._whole.upcoming:
+            if date.status in _EDITABLE and (date.taken or date.waiting):
+                counts.update((await self.get(f"/v1/events/{date.event}/summary"))["registrations"])
+        return dict(counts)
+
+    async def _share_branding(self) -> None:
+        """Make the branding that the API has just validated and saved for the model that of the series."""
+        organizer, series_id = self._model.organizer, self._whole.series.id
+        await self._brandings.save(
+            organizer, series_id, await self._brandings.stored(organizer, self._model.id)
+        )
+        await self._brandings.save(organizer, self._model.id, StoredBranding(same_as=series_id))

@@ -1,0 +1,1 @@
+"""A series in the console: its dates, recurrence, people, money and passes."""

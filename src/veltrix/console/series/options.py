@@ -1,0 +1,235 @@
+"""The settings that only a series has, its passes, and its address: as sentences, and their dialogs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any, Final, NamedTuple
+
+import msgspec
+from markupsafe import Markup
+
+from veltrix.console.common.course_prices import events_of_course, prices_for
+from veltrix.console.common.forms import new_key, price_of
+from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
+from veltrix.console.common.whole_series import WholeSeries
+from veltrix.domain.event import Text
+from veltrix.formatting.number_parsing import parse_count
+from veltrix.formatting.qr_codes import qr_code
+from veltrix.ports.access import Scope
+from veltrix.schemas.events import CategoryOut
+from veltrix.series.passes.sales import CardSaleOut
+from veltrix.series.schemas import SeriesOut
+from veltrix.series.slugs import series_path
+from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpResponse
+
+_REBOOKING_HOURS: Final = (2, 12, 24, 48, 72, 168)
+_DAY_H: Final = 24
+_WARNING_DAYS: Final = "3"
+_OPTIONS: Final = ("booking", "warning", "passes", "dissolve")
+
+
+class Setting(NamedTuple):
+    """A summary row. `dialog`: its link opens a dialog, not a tab."""
+
+    label: str
+    value: str
+    href: str
+    dialog: bool = True
+
+
+class SeriesOptionPages:
+    def __init__(self, console: ConsolePages) -> None:
+        self.console = console
+
+    @console_page("GET", "/series/{series}/options/{option}", "seriesOption", Scope.WRITE)
+    @signed_in
+    async def edit(self, visitor: Visitor) -> HttpResponse:
+        whole = await visitor.enter_series()
+        return await _dialog(visitor, whole, visitor.call.params["option"], _fields_of(whole.series))
+
+    @console_page("POST", "/series/{series}/options/{option}", "saveSeriesOption", Scope.WRITE)
+    @signed_in
+    async def save(self, visitor: Visitor) -> HttpResponse:
+        fields, whole = await visitor.form(), await visitor.enter_series()
+        try:
+            await visitor.api.patch(whole.api_path, options_body(fields))
+        except Problem as problem:
+            return await _dialog(visitor, whole, visitor.call.params["option"], fields, problem)
+        return visitor.go(whole.path, "saved")
+
+    @console_page("POST", "/series/{series}", "seriesAction", Scope.WRITE)
+    @signed_in
+    async def act(self, visitor: Visitor) -> HttpResponse:
+        """Dissolve the series, or offer a pass for it."""
+        fields, whole = await visitor.form(), await visitor.enter_series()
+        if fields.get("action") == "dissolve":
+            await visitor.api.ask("DELETE", whole.api_path)
+            return visitor.go("/console", "series_dissolved")
+        if fields.get("action") != "card":
+            raise Problem("not_found")
+        offer = {name: parse_count(fields.get(name, "")) for name in ("visits", "months")}
+        body = offer | {"price": price_of(fields, "price"), "ticket": fields.get("ticket") or None}
+        try:
+            path = f"{whole.api_path}/cards"
+            sale = await visitor.api.call(CardSaleOut, "POST", path, body, key=fields.get("key", ""))
+        except Problem as problem:
+            return await _dialog(visitor, whole, "passes", fields, problem)
+        return visitor.go(whole.path, "card_offered" if sale.open else "card_saved")
+
+    @console_page("GET", "/series/{series}/share", "shareSeries", Scope.READ)
+    @signed_in
+    async def share(self, visitor: Visitor) -> HttpResponse:
+        whole = await visitor.enter_series()
+        return self._share(visitor, whole, {"slug": whole.series.slug or ""})
+
+    @console_page("POST", "/series/{series}/share", "saveSeriesAddress", Scope.WRITE)
+    @signed_in
+    async def save_address(self, visitor: Visitor) -> HttpResponse:
+        fields, whole = await visitor.form(), await visitor.enter_series()
+        try:
+            await visitor.api.patch(
+                whole.api_path, {"slug": "-".join(fields.get("slug", "").lower().split())}
+            )
+        except Problem as problem:
+            return self._share(visitor, whole, fields, problem)
+        return visitor.go(whole.path, "saved")
+
+    def _share(
+        self, visitor: Visitor, whole: WholeSeries, fields: Fields, problem: Problem | None = None
+    ) -> HttpResponse:
+        series = whole.series
+        path = series_path(visitor.member.organizer, series.id, series.slug or "")
+        url = self.console.settings.current.base_url + path
+        return visitor.page(
+            "series_share.html",
+            problem,
+            back=whole.path,
+            url=url,
+            code=Markup(qr_code(url).svg()),  # noqa: S704 - contains no user input
+            fields=fields,
+            faults=_faults(visitor, problem),
+        )
+
+
+def options_body(fields: Fields) -> dict[str, Any]:
+    """The options that a form has, as fields of the API."""
+    body: dict[str, Any] = {name: bool(fields[name]) for name in ("open", "only_together") if name in fields}
+    if (hours := fields.get("changeable_until")) is not None:
+        body["changeable_until"] = parse_count(hours) if hours else None
+    if (people := fields.get("people")) is not None:
+        days = parse_count(fields.get("days", "").strip() or _WARNING_DAYS)
+        body["warn"] = {"people": parse_count(people), "days": days} if people.strip() else None
+    return body
+
+
+async def settings_of(visitor: Visitor, whole: WholeSeries, sale: CardSaleOut) -> list[Setting]:
+    """What holds for all occurrences."""
+    series, words, fmt = whole.series, visitor.text["series"], visitor.fmt
+    settings = [Setting(words["repeats"], whole.describe(visitor.language), f"{whole.path}/calendar")]
+    if whole.model is None:
+        return settings
+    options, shared = f"{whole.path}/options", f"/console/events/{series.id}"
+    hours = fmt.hours(whole.model.starts_at, whole.model.ends_at, series.time_zone)
+    warn = series.warn
+    settings += [
+        Setting(words["time"], hours, f"{shared}/settings", dialog=False),
+        Setting(words["price"], await _prices(visitor, whole), f"{shared}/tickets", dialog=False),
+        Setting(words["booking"], _booking(visitor, series), f"{options}/booking"),
+        Setting(
+            words["warning"],
+            words["warns"].format(people=warn.people, count=warn.days) if warn else words["off"],
+            f"{options}/warning",
+        ),
+    ]
+    if sale.event or not series.only_together:
+        offers = ", ".join(_pass_offers(visitor, whole, sale))
+        settings.insert(3, Setting(words["passes"], offers or words["no_passes"], f"{options}/passes"))
+    return settings
+
+
+async def _prices(visitor: Visitor, whole: WholeSeries) -> str:
+    if whole.series.only_together:
+        course = list((await events_of_course(visitor, whole.series.id)).values())
+        if course and (totals := prices_for(visitor, course)):
+            return ", ".join(totals)
+    prices = sorted({(ticket.price.amount_minor, ticket.price.currency) for ticket in _tickets(whole)})
+    return " · ".join(visitor.fmt.price(*price) for price in prices)
+
+
+def _booking(visitor: Visitor, series: SeriesOut) -> str:
+    words = visitor.text["series"]
+    if series.only_together:
+        return str(words["as_course"])
+    if series.changeable_until is None:
+        return str(words["no_rebooking"])
+    return str(words["rebooking_until"].format(deadline=_deadline(visitor, series.changeable_until)))
+
+
+def _deadline(visitor: Visitor, hours: int) -> str:
+    words = visitor.text["series"]
+    if hours > _DAY_H and hours % _DAY_H == 0:
+        return str(words["days_before"].format(count=hours // _DAY_H))
+    return str(words["hours_before"].format(count=hours))
+
+
+def _tickets(whole: WholeSeries) -> list[CategoryOut]:
+    return [ticket for ticket in whole.model.categories if ticket.addon_to is None] if whole.model else []
+
+
+def _title(visitor: Visitor, ticket: CategoryOut) -> str:
+    return Text(**msgspec.structs.asdict(ticket.title)).best(visitor.language)
+
+
+def _pass_offers(visitor: Visitor, whole: WholeSeries, sale: CardSaleOut) -> Iterator[str]:
+    titles = {ticket.key: _title(visitor, ticket) for ticket in _tickets(whole)}
+    for offer in sale.offers:
+        price = visitor.fmt.price(offer.price.amount_minor, offer.price.currency)
+        text = visitor.text["series"]["pass_offer"].format(count=offer.visits, price=price)
+        yield f"{text} ({titles[offer.ticket]})" if len(titles) > 1 and offer.ticket in titles else text
+
+
+def _fields_of(series: SeriesOut) -> Fields:
+    return {
+        "open": "1" if series.open else "",
+        "only_together": "1" if series.only_together else "",
+        "changeable_until": "" if series.changeable_until is None else str(series.changeable_until),
+        "people": str(series.warn.people) if series.warn else "",
+        "days": str(series.warn.days) if series.warn else _WARNING_DAYS,
+        "visits": "10",
+        "months": "12",
+    }
+
+
+def _faults(visitor: Visitor, problem: Problem | None) -> dict[str, str]:
+    faults = visitor.faults(problem) if problem else {}
+    return {
+        pointer.removeprefix("/warn").strip("/").partition("/")[0]: text for pointer, text in faults.items()
+    }
+
+
+async def _dialog(
+    visitor: Visitor, whole: WholeSeries, option: str, fields: Fields, problem: Problem | None = None
+) -> HttpResponse:
+    if option not in _OPTIONS:
+        raise Problem("not_found")
+    series, tickets = whole.series, _tickets(whole)
+    sale = await visitor.api.read(CardSaleOut, f"{whole.api_path}/cards")
+    current = () if series.changeable_until is None else (series.changeable_until,)
+    hours = sorted({*_REBOOKING_HOURS, *current})
+    return visitor.page(
+        "series_option.html",
+        problem,
+        option=option,
+        back=whole.path,
+        series=series,
+        sale=sale,
+        offers=list(zip(_pass_offers(visitor, whole, sale), sale.offers, strict=True)),
+        # A pass would buy a part of a course.
+        tickets=[(ticket.key, _title(visitor, ticket)) for ticket in tickets if not series.only_together],
+        currency=tickets[0].price.currency if tickets else "",
+        deadlines=[(number, _deadline(visitor, number)) for number in hours],
+        fields=fields,
+        faults=_faults(visitor, problem),
+        key=fields.get("key") or new_key(visitor),
+    )

@@ -1,0 +1,232 @@
+"""The dialogs that make a series of an event, change its recurrence, and add an occurrence."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Any, Final, NamedTuple
+
+import msgspec
+
+from veltrix.console.common.course_prices import events_of_course, prices_for
+from veltrix.console.common.events import event_of
+from veltrix.console.common.forms import new_key
+from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
+from veltrix.console.common.whole_series import WholeSeries
+from veltrix.console.series.options import options_body
+from veltrix.console.series.recurrence_form import Planned, choice_groups, fields_of, planned, position_labels
+from veltrix.formatting.formats import local_datetime
+from veltrix.ports.access import Scope
+from veltrix.schemas.events import EventOut
+from veltrix.series.recurrence import LOCAL_TIME_FORMAT, Recurrence, parse_local_time, shift_local_time
+from veltrix.series.schemas import SeriesDateOut, SeriesOut, recurrence_of
+from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpResponse
+
+_DEFAULT_COUNT: Final = "10"
+
+
+class DateChoice(NamedTuple):
+    """The checkbox of an occurrence."""
+
+    name: str
+    label: str
+    ticked: bool
+    cancelled: bool
+
+
+@dataclass(frozen=True, slots=True)
+class _Subject:
+    """The `event` that is to repeat, or the `series` with its `known` occurrences by planned start."""
+
+    calendar: Recurrence
+    zone: str
+    now: datetime
+    known: Mapping[str, SeriesDateOut]
+    event: EventOut | None = None
+    series: SeriesOut | None = None
+
+    @property
+    def moved_by(self) -> timedelta:
+        return timedelta(minutes=self.series.moved_minutes if self.series else 0)
+
+    def plan(self, visitor: Visitor, fields: Fields) -> Planned:
+        return planned(fields, self.calendar, self.zone, self.now, visitor.text["series"], self.moved_by)
+
+    def starts(self, at: str) -> str:
+        return self.known[at].starts_at if at in self.known else shift_local_time(at, self.moved_by)
+
+    def is_cancelled(self, at: str) -> bool:
+        return at in self.known and self.known[at].status == "cancelled"
+
+    @property
+    def booked(self) -> set[str]:
+        """The upcoming occurrences of the recurrence for which people have tickets."""
+        now = f"{self.now:{LOCAL_TIME_FORMAT}}"
+        return {
+            at
+            for at, date in self.known.items()
+            if at > now and date.taken and not date.extra and not self.is_cancelled(at)
+        }
+
+    @property
+    def is_booked_course(self) -> bool:
+        return bool(self.booked) and self.series is not None and self.series.only_together
+
+
+class RecurrencePages:
+    def __init__(self, console: ConsolePages) -> None:
+        self.console = console
+
+    @console_page("GET", "/events/{event}/repeat", "newSeries", Scope.WRITE)
+    @signed_in
+    async def new(self, visitor: Visitor) -> HttpResponse:
+        event = msgspec.convert(await event_of(visitor), EventOut)
+        if event.series:
+            return visitor.go(f"/console/series/{event.series}")
+        subject = _event_subject(visitor, event)
+        weekly = fields_of(subject.calendar._replace(rule="FREQ=WEEKLY"), subject.zone)
+        return await _form(visitor, subject, weekly | {"end": "count", "count": _DEFAULT_COUNT})
+
+    @console_page("POST", "/events/{event}/repeat", "makeSeries", Scope.WRITE)
+    @signed_in
+    async def create(self, visitor: Visitor) -> HttpResponse:
+        """Show the dates, or create the series once they have been seen."""
+        fields, event = await visitor.form(), msgspec.convert(await event_of(visitor), EventOut)
+        subject = _event_subject(visitor, event)
+        plan = subject.plan(visitor, fields)
+        if not _is_confirmed(fields, plan):
+            return await _form(visitor, subject, fields)
+        if plan.dates and not any(ticked for _, ticked in plan.dates):  # the event would be deleted
+            return await _form(visitor, subject, fields, fault=visitor.text["series"]["no_dates"])
+        codes = {code.id: fields.get(f"code.{code.id}", "") for code in event.access_codes or ()}
+        body = plan.body | options_body(fields) | {"event": event.id, "codes": codes}
+        try:
+            series = await visitor.api.call(SeriesOut, "POST", "/v1/series", body, key=fields.get("key", ""))
+        except Problem as problem:
+            return await _form(visitor, subject, fields, problem)
+        return visitor.go(f"/console/series/{series.id}", "series_made")
+
+    @console_page("GET", "/series/{series}/calendar", "seriesCalendar", Scope.WRITE)
+    @signed_in
+    async def edit(self, visitor: Visitor) -> HttpResponse:
+        subject = _series_subject(await visitor.enter_series())
+        return await _form(visitor, subject, fields_of(subject.calendar, subject.zone))
+
+    @console_page("POST", "/series/{series}/calendar", "changeSeriesCalendar", Scope.WRITE)
+    @signed_in
+    async def save(self, visitor: Visitor) -> HttpResponse:
+        """Show the dates, or save them once they have been seen."""
+        fields, whole = await visitor.form(), await visitor.enter_series()
+        subject = _series_subject(whole)
+        plan = subject.plan(visitor, fields)
+        if not _is_confirmed(fields, plan):
+            return await _form(visitor, subject, fields)
+        try:
+            await visitor.api.patch(whole.api_path, plan.body | options_body(fields))
+        except Problem as problem:
+            return await _form(visitor, subject, fields, problem)
+        return visitor.go(whole.path, "saved")
+
+    @console_page("GET", "/series/{series}/new-date", "newSeriesDate", Scope.WRITE)
+    @signed_in
+    async def new_date(self, visitor: Visitor) -> HttpResponse:
+        return _date_form(visitor, await visitor.enter_series(), {})
+
+    @console_page("POST", "/series/{series}/new-date", "addSeriesDate", Scope.WRITE)
+    @signed_in
+    async def add_date(self, visitor: Visitor) -> HttpResponse:
+        fields, whole = await visitor.form(), await visitor.enter_series()
+        subject, start = _series_subject(whole), parse_local_time(fields.get("add", ""))
+        plan = subject.plan(
+            visitor, fields_of(subject.calendar, subject.zone) | {"add": fields.get("add", "")}
+        )
+        if start is None or start <= subject.now or plan.faults:
+            return _date_form(visitor, whole, fields, fault=visitor.text["series"]["no_future_date"])
+        try:
+            await visitor.api.patch(whole.api_path, plan.body)
+        except Problem as problem:
+            return _date_form(visitor, whole, fields, problem)
+        return visitor.go(whole.path, "date_added")
+
+
+def _event_subject(visitor: Visitor, event: EventOut) -> _Subject:
+    now = local_datetime(visitor.fmt.now_ms, event.time_zone).replace(tzinfo=None)
+    return _Subject(Recurrence(event.starts_at[:16]), event.time_zone, now, {}, event=event)
+
+
+def _series_subject(whole: WholeSeries) -> _Subject:
+    series, known = whole.series, {date.planned_at: date for date in whole.upcoming}
+    now = datetime.fromisoformat(whole.now)
+    return _Subject(recurrence_of(series), series.time_zone, now, known, series=series)
+
+
+def _is_confirmed(fields: Fields, plan: Planned) -> bool:
+    """Whether the member has seen these dates and wants them."""
+    is_seen = fields.get("for") == plan.body["rule"] and not fields.get("add")
+    return fields.get("step") == "save" and is_seen and not plan.faults
+
+
+def _date_form(
+    visitor: Visitor, whole: WholeSeries, fields: Fields, problem: Problem | None = None, fault: str = ""
+) -> HttpResponse:
+    return visitor.page(
+        "series_new_date.html",
+        problem,
+        back=whole.path,
+        fields=fields,
+        faults={"add": fault},
+        not_in_course=_series_subject(whole).is_booked_course,
+    )
+
+
+async def _form(
+    visitor: Visitor, subject: _Subject, fields: Fields, problem: Problem | None = None, fault: str = ""
+) -> HttpResponse:
+    plan, words = subject.plan(visitor, fields), visitor.text["series"]
+    wanted = [at for at, ticked in plan.dates if ticked and not subject.is_cancelled(at)]
+    course = await _course_events(visitor, subject, wanted)
+    faults = visitor.faults(problem) if problem else {}
+    is_endless = fields.get("end") == "never" and fields.get("repeat") != "none"
+    create = words["create"] if is_endless or len(wanted) <= 1 else words["create_dates"]
+    return visitor.page(
+        "repeat.html",
+        problem,
+        event=subject.event,
+        series=subject.series,
+        back=visitor.call.scope["path"].rpartition("/")[0],
+        fields=fields,
+        faults={pointer.strip("/"): text for pointer, text in faults.items()},
+        rule=plan.body["rule"],
+        rule_fault=fault or "".join(plan.faults),
+        rule_changed=fields.get("for") != plan.body["rule"],
+        dates=[
+            DateChoice(
+                f"on.{at}",
+                visitor.fmt.when(subject.starts(at), subject.zone, short=True),
+                ticked,
+                subject.is_cancelled(at),
+            )
+            for at, ticked in plan.dates
+        ],
+        count=len(wanted),
+        submit=words["save"] if subject.series else create.format(count=len(wanted)),
+        removes_booked=not plan.faults and not subject.booked <= set(wanted),
+        not_in_course=subject.is_booked_course and any(at not in subject.known for at in wanted),
+        course=prices_for(visitor, course) if len(course) > 1 else [],
+        groups=choice_groups(subject.calendar, subject.zone, words, visitor.language),
+        positions=position_labels(visitor.language),
+        key=fields.get("key") or new_key(visitor),
+    )
+
+
+async def _course_events(visitor: Visitor, subject: _Subject, wanted: list[str]) -> list[dict[str, Any]]:
+    """The events that the course would consist of. The last stands for new ones."""
+    if subject.series is None:
+        return [msgspec.to_builtins(subject.event)] * len(wanted)
+    events = await events_of_course(visitor, subject.series.id) if subject.series.only_together else {}
+    if not events:
+        return []
+    past = [event for at, event in events.items() if at <= f"{subject.now:{LOCAL_TIME_FORMAT}}"]
+    return past + [events.get(at) or events[max(events)] for at in wanted]

@@ -1,0 +1,230 @@
+"""The tabs that a series has of its own: its occurrences, and the people and money of them all. Tickets and
+settings are those of events (see `common.whole_series`)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from datetime import date, timedelta
+from typing import Final, NamedTuple
+from urllib.parse import urlencode
+
+import msgspec
+
+from veltrix.console.common.events import practises
+from veltrix.console.common.pages import ConsolePages, Visitor, console_page, signed_in
+from veltrix.console.common.whole_series import WholeSeries
+from veltrix.console.series.options import settings_of
+from veltrix.domain import limits
+from veltrix.kit.parts import Badge, Link
+from veltrix.ports.access import Scope
+from veltrix.registrations.lists import RegistrationPage
+from veltrix.registrations.summaries import EventSummary
+from veltrix.schemas.registration_responses import RegistrationOut
+from veltrix.series.passes.sales import CardSaleOut
+from veltrix.series.revenue import SeriesSums
+from veltrix.series.schemas import SeriesDateOut, SeriesDatePage
+from veltrix.web.requests import HttpResponse, Sendable
+from veltrix.web.url_repair import lenient_query
+
+_FIRST_ROWS: Final = 10
+_ROWS: Final = 50
+_SUMMED_AT_ONCE_MAX: Final = 50
+"""The money of more occurrences is added up only on request."""
+_ACTIVE: Final = "confirmed,held,waitlisted"
+
+
+class DateRow(NamedTuple):
+    """`time` is empty if it is the usual one. `check_in` is the link to the door, on the day itself."""
+
+    date: SeriesDateOut
+    day: str
+    time: str
+    href: str
+    check_in: str
+    badges: list[Badge]
+    menu: list[Link]
+
+
+@dataclass(slots=True)
+class PersonRow:
+    """Somebody who ordered tickets, with a link to the order of each occurrence."""
+
+    name: str
+    email: str
+    dates: list[Link] = field(default_factory=list)
+    due_minor: int = 0
+    currency: str = ""
+
+
+class SeriesTabs:
+    def __init__(self, console: ConsolePages) -> None:
+        self.console = console
+
+    @console_page("GET", "/series/{series}", "series", Scope.READ)
+    @signed_in
+    async def dates(self, visitor: Visitor) -> HttpResponse:
+        whole, query = await visitor.enter_series(), lenient_query(visitor.call.scope)
+        is_past, cursor = _is_past(whole, query), query.get("cursor", "")
+        page = await _dates(visitor, whole, is_past, _ROWS if cursor or is_past else _FIRST_ROWS, cursor)
+        sale = await visitor.api.read(CardSaleOut, f"{whole.api_path}/cards")
+        model = whole.model
+        return visitor.page(
+            "series.html",
+            series=whole.series,
+            here=whole.path,
+            filters=_filters(visitor, whole, is_past),
+            rows=[_date_row(visitor, whole, occurrence) for occurrence in page.items],
+            more=_next_page(page.next_cursor, is_past),
+            settings=await settings_of(visitor, whole, sale),
+            practising=model is not None and await practises(visitor, msgspec.to_builtins(model)),
+        )
+
+    @console_page("GET", "/series/{series}/attendees", "seriesAttendees", Scope.READ)
+    @signed_in
+    async def people(self, visitor: Visitor) -> HttpResponse:
+        """A row for each person, with their occurrences. A page covers as many as fit its limits."""
+        whole, query = await visitor.enter_series(), lenient_query(visitor.call.scope)
+        is_past, search = _is_past(whole, query), query.get("q", "").strip()
+        page = await _dates(visitor, whole, is_past, _ROWS, query.get("cursor", ""))
+        booked = [item for item in page.items if item.status != "cancelled" and (item.taken or item.waiting)]
+        people, is_complete = dict[str, PersonRow](), True
+        for occurrence in booked:
+            orders = await visitor.api.read(
+                RegistrationPage,
+                f"/v1/events/{occurrence.event}/registrations",
+                status=_ACTIVE,
+                q=search,
+                limit=min(limits.PAGE_MAX_ROWS, limits.SERIES_PEOPLE_ROWS_MAX // len(booked)),
+            )
+            is_complete = is_complete and orders.next_cursor is None and orders.complete is not False
+            day = visitor.fmt.day(occurrence.starts_at, whole.series.time_zone, short=True)
+            for order in orders.items:
+                _add_order(people, order, day)
+        return visitor.page(
+            "series_people.html",
+            here=whole.path,
+            filters=_filters(visitor, whole, is_past),
+            when="past" if is_past else "upcoming",
+            search=search,
+            people=sorted(people.values(), key=lambda person: person.name.casefold()),
+            is_complete=is_complete,
+            more=_next_page(page.next_cursor, is_past, q=search),
+        )
+
+    @console_page("GET", "/series/{series}/people", "seriesPeople", Scope.READ)
+    @signed_in
+    async def export(self, visitor: Visitor) -> Sendable:
+        """Everybody who has booked an occurrence, as a spreadsheet."""
+        return await visitor.api.send("GET", f"/v1/series/{visitor.call.params['series']}/export")
+
+    @console_page("GET", "/series/{series}/money", "seriesMoney", Scope.READ)
+    @signed_in
+    async def money(self, visitor: Visitor) -> HttpResponse:
+        whole, api = await visitor.enter_series(), visitor.api
+        first = await api.read(SeriesDatePage, f"{whole.api_path}/dates", limit=_SUMMED_AT_ONCE_MAX)
+        adds_up = first.next_cursor is None or "money" in lenient_query(visitor.call.scope)
+        sale = await api.read(CardSaleOut, f"{whole.api_path}/cards")
+        summary = await api.read(EventSummary, f"/v1/events/{sale.event}/summary") if sale.event else None
+        return visitor.page(
+            "series_money.html",
+            sums=(await api.read(SeriesSums, f"{whole.api_path}/money")).items if adds_up else None,
+            sale=sale,
+            pass_sums=summary.payments if summary and summary.complete else None,
+            rows=[_date_row(visitor, whole, item) for item in whole.upcoming if item.taken][:_ROWS],
+        )
+
+
+def _is_past(whole: WholeSeries, query: dict[str, str]) -> bool:
+    return query.get("when", "upcoming" if whole.upcoming else "past") == "past"
+
+
+async def _dates(
+    visitor: Visitor, whole: WholeSeries, is_past: bool, limit: int, cursor: str
+) -> SeriesDatePage:
+    today = date.fromisoformat(whole.now[:10])
+    days = {"to": today - timedelta(days=1)} if is_past else {"from": today}
+    return await visitor.api.read(
+        SeriesDatePage, f"{whole.api_path}/dates", limit=limit, cursor=cursor, **days
+    )
+
+
+def _next_page(cursor: str | None, is_past: bool, **query: str) -> str:
+    return (
+        f"?{urlencode(query | {'when': 'past' if is_past else 'upcoming', 'cursor': cursor})}"
+        if cursor
+        else ""
+    )
+
+
+def _filters(visitor: Visitor, whole: WholeSeries, is_past: bool) -> list[Link]:
+    words = visitor.text["series"]
+    links = [Link(words["upcoming"], "?when=upcoming", current=not is_past)]
+    if is_past or whole.series.starts_at < whole.now:
+        links.append(Link(words["past"], "?when=past", current=is_past))
+    return links
+
+
+def _date_row(visitor: Visitor, whole: WholeSeries, occurrence: SeriesDateOut) -> DateRow:
+    starts, zone, fmt = occurrence.starts_at, whole.series.time_zone, visitor.fmt
+    href = f"/console/events/{occurrence.event}" if occurrence.event else ""
+    is_today = starts[:10] == whole.now[:10]
+    is_usual = whole.model is not None and starts[11:16] == whole.model.starts_at[11:16]
+    has_door = is_today and occurrence.status in ("open", "closed") and visitor.api.may(Scope.DOOR)
+    return DateRow(
+        occurrence,
+        visitor.text["series"]["today"] if is_today else fmt.day(starts, zone, weekday=True, short=True),
+        "" if is_usual and not is_today else fmt.time(starts, zone),
+        href,
+        f"{href}/door" if has_door else "",
+        list(_badges(visitor, occurrence)),
+        list(_menu(visitor, whole, occurrence, href)) if href else [],
+    )
+
+
+def _badges(visitor: Visitor, occurrence: SeriesDateOut) -> Iterator[Badge]:
+    words = visitor.text["series"]
+    if occurrence.event is None:
+        yield (
+            Badge(words["problem"], "bad") if occurrence.problem else Badge(words[occurrence.status], "plain")
+        )
+        return
+    if occurrence.status in ("draft", "closed", "cancelled") and not occurrence.extra:
+        yield Badge(visitor.text["status"][occurrence.status], "plain")
+    if occurrence.status in ("cancelled", "ended"):
+        return
+    if occurrence.extra or occurrence.too_few:
+        yield Badge(words["extra" if occurrence.extra else "too_few"], "bad")
+    if occurrence.waiting:
+        yield Badge(words["waiting"].format(count=occurrence.waiting))
+    elif occurrence.taken and not occurrence.free:
+        yield Badge(words["sold_out"], "good")
+    if occurrence.by_hand:
+        yield Badge(words["by_hand" if occurrence.starts_at == occurrence.planned_at else "moved"], "plain")
+
+
+def _menu(visitor: Visitor, whole: WholeSeries, occurrence: SeriesDateOut, href: str) -> Iterator[Link]:
+    words, later = visitor.text["series"], f"{whole.path}/later?event={occurrence.event}"
+    yield Link(words["see_people"], f"{href}/people", "people")
+    if not visitor.api.may(Scope.WRITE) or occurrence.status in ("cancelled", "ended"):
+        return
+    yield Link(words["message"], f"{href}/messages/new", "mail")
+    yield Link(words["move"], f"{href}/settings", "calendar")
+    if occurrence.by_hand:
+        yield Link(visitor.text["later"]["change"], later, "copy", dialog=True)
+    if occurrence.status != "draft":
+        yield Link(visitor.text["later"]["cancel"], f"{later}&what=cancel", "close", dialog=True)
+        yield Link(
+            visitor.text["later"]["cancel_one"], href, "close", dialog=True, action="cancel", danger=True
+        )
+
+
+def _add_order(people: dict[str, PersonRow], order: RegistrationOut, day: str) -> None:
+    if not order.contact:  # erased
+        return
+    name, email = order.contact.name, order.contact.email
+    person = people.setdefault(f"{email or order.id} {name}".casefold(), PersonRow(name, email))
+    person.dates.append(Link(day, f"/console/events/{order.event}/people/{order.id}"))
+    balance = order.payment if order.status != "waitlisted" else None
+    if balance and balance.due_minor > 0 and person.currency in ("", balance.currency):
+        person.due_minor, person.currency = person.due_minor + balance.due_minor, balance.currency

@@ -1,0 +1,100 @@
+"""A series is one thing in the console: its tickets, settings, people and address."""
+
+import re
+
+from tests.support.console.browsing import a_console
+from tests.support.house import person
+from tests.support.series.priced_dates import PRICED
+from tests.support.series.series import a_series, dates, settled
+from veltrix.ports.members import Role
+
+DAY = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
+
+
+async def pottery(house, **changes):
+    """A series with four dates, and their events."""
+    event = await house.open_event(title="Töpfern & Tee", **DAY, **changes)
+    series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=4")
+    return series, [date["event"] for date in await dates(house, series)]
+
+
+async def test_a_series_has_a_readable_address_that_can_change():
+    """Earlier ones keep working, and no other series can have them until it is dissolved."""
+    async with a_console() as (house, _, browser):
+        ada, (series, _), (other, _) = await browser(), await pottery(house), await pottery(house)
+        assert "/series/acme/toepfern-tee-2" in await ada.open(f"/console/series/{other}/share")
+        await ada.open(f"/console/series/{series}/share")
+        assert "is no slug" in await ada.send({"slug": "a/b"})
+        assert 'href="/series/acme/clay-club"' in await ada.send({"slug": " Clay Club"})
+        for path in ("/series/acme/toepfern-tee", "/series/acme/clay-club", f"/e/acme/{series}"):
+            assert "Töpfern" in (await house.public.get(path)).text
+            assert (await house.public.get(f"{path}/dates")).status_code == 200
+        assert (await house.public.get("/series/others/clay-club")).status_code == 404
+        taken = await house.organizer.patch(f"/v1/series/{other}", json={"slug": "toepfern-tee"})
+        assert "is taken" in taken.text
+        await house.organizer.delete(f"/v1/series/{series}")
+        freed = await house.organizer.patch(f"/v1/series/{other}", json={"slug": "toepfern-tee"})
+        assert freed.json()["slug"] == "toepfern-tee"
+
+
+async def test_what_is_saved_on_the_tabs_of_a_series_holds_for_all_its_dates():
+    """Also for new ones, and for one that differs in something else. One with its own value keeps that."""
+    async with a_console() as (house, _, browser):
+        ada, (series, events) = await browser(), await pottery(house, payment={"at_door": True})
+        await house.organizer.patch(f"/v1/events/{events[1]}", json={"venue": "The old mill"})
+        await house.organizer.patch(f"/v1/events/{events[2]}", json={"description": "Glazing"})
+        await ada.open(f"/console/events/{series}/settings")
+        assert "Saved." in await ada.send({"venue": "Quay 12"})
+        await settled(house, series)
+        await ada.open(f"/console/series/{series}/new-date")
+        assert "in the future" in await ada.send({"add": "2020-01-01T10:00"})
+        assert "Date added." in await ada.send({"add": "2031-05-01T10:00"})
+        await settled(house, series)
+        venues = [
+            (await house.organizer.get(f"/v1/events/{date['event']}")).json()["venue"]["values"]["en"]
+            for date in await dates(house, series)
+        ]
+        assert venues == ["Quay 12", "The old mill", "Quay 12", "Quay 12", "Quay 12"]
+
+
+async def test_other_pages_of_events_do_not_act_on_a_series():
+    """They lead to it. Members without it, and those who only read, change nothing."""
+    async with a_console() as (house, _, browser):
+        ada, (series, events) = await browser(), await pottery(house)
+        await ada.open(f"/console/events/{series}/settings")
+        await ada.send({"action": "cancel", "sure": "cancel_event"}, f"/console/events/{series}")
+        assert ada.page.url.path == f"/console/series/{series}"
+        assert [date["status"] for date in await dates(house, series)] == ["open"] * 4
+        limited, viewer = await browser(Role.MANAGER, events=(events[0],)), await browser(Role.VIEWER)
+        assert (await limited.client.get(f"/console/events/{series}/settings")).status_code == 404
+        assert "/options/" not in await viewer.open(f"/console/series/{series}")
+        assert (await viewer.client.get(f"/console/series/{series}/options/booking")).status_code == 403
+
+
+async def test_a_person_has_one_row_with_all_their_dates():
+    """With what they owe for them."""
+    async with a_console() as (house, _, browser):
+        ada, (series, events) = await browser(), await pottery(house, **PRICED)
+        for event, name in ((events[0], "Bo"), (events[2], "Bo"), (events[2], "Cy")):
+            assert (await house.register(event, person(name) | {"payment": "at_door"})).is_success
+        page = await ada.open(f"/console/series/{series}/attendees")
+        assert (page.count("bo@example.org"), page.count("cy@example.org")) == (1, 1)
+        assert re.findall(r">(\d+\s\w+) 2031</a>", page) == ["18\xa0Mar", "1\xa0Apr", "1\xa0Apr"]
+        assert re.findall(r"€(\d+) due", page) == ["50", "25"]
+        assert "bo@example.org" not in await ada.open(f"/console/series/{series}/attendees?q=cy@")
+        assert "€75" in await ada.open(f"/console/series/{series}/money")
+
+
+async def test_a_dialog_changes_only_its_own_options():
+    """And so does the form for the dates."""
+    async with a_console() as (house, _, browser):
+        ada, (series, _) = await browser(), await pottery(house)
+        await ada.open(f"/console/series/{series}/options/booking")
+        assert "Changes of date until 2 days before" in await ada.send(
+            {"changeable_until": "48", "open": "1"}
+        )
+        await ada.open(f"/console/series/{series}/options/warning")
+        assert 'id="people-error"' in await ada.send({"people": "0"})
+        assert "Below 4, 3 days before" in await ada.send({"people": "4"})
+        saved = (await house.organizer.get(f"/v1/series/{series}")).json()
+        assert (saved["open"], saved["changeable_until"]) == (True, 48)
