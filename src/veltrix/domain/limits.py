@@ -433,6 +433,7 @@ API_KEYS_PER_ORGANIZER_MAX: Final = 100
 BRANDING_FRESH_S: Final = 1.0  # what one process changed, others show after this time
 EVENT_LIST_FRESH_S: Final = 5.0
 BRANDINGS_CACHED: Final = 1_000
+LEGAL_TEXT_MAX_CHARS: Final = 50_000  # one of this length fits a request
 IMAGE_MAX_BYTES: Final = 64 * 1024 * 1024
 IMAGE_MAX_PIXELS: Final = 210_000_000
 IMAGE_COSTLY_MAX_PIXELS: Final = 65_000_000  # WebP and AVIF, whose decoders keep four copies

@@ -21,6 +21,7 @@ from veltrix.invoices.profiles import missing_for
 from veltrix.ports.access import Scope
 from veltrix.ports.documents import Documents
 from veltrix.ports.system import Clock, Entropy
+from veltrix.records.brandings import INVOICE_DETAILS, INVOICE_DETAILS_ID, BrandingStore
 from veltrix.records.cache import RecordCache
 from veltrix.records.store import RecordStore
 from veltrix.schemas.registration_requests import CountryCode, Line, check_postal_address, is_phone_number
@@ -30,8 +31,8 @@ from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 T = TypeVar("T")
-_KIND: Final = "invoice_details"
-_ID: Final = "details"
+_KIND: Final = INVOICE_DETAILS
+_ID: Final = INVOICE_DETAILS_ID
 _PROFILE_ID: Final = "profiles"
 
 
@@ -126,8 +127,15 @@ class InvoiceDetailsOperations:
     """Handlers of the details, and the details for those who write invoices."""
 
     def __init__(
-        self, documents: Documents, clock: Clock, entropy: Entropy, settings: LiveSettings, signer: Signer
+        self,
+        documents: Documents,
+        clock: Clock,
+        entropy: Entropy,
+        settings: LiveSettings,
+        signer: Signer,
+        brandings: BrandingStore,
     ) -> None:
+        self._brandings = brandings
         self._clock = clock
         self._settings = settings
         self._records = RecordStore(documents, signer, entropy, _KIND, _BasicDetails)
@@ -201,7 +209,9 @@ class InvoiceDetailsOperations:
         body.vat_id = parse_vat_id(body.vat_id, body.country) or ""
         organizer, now_ms = request.organizer_key.organizer, self._clock.now_ms()
         basic = _BasicDetails(**{name: getattr(body, name) for name in _BasicDetails.__struct_fields__})
+        before = await self._records.get(organizer, _ID)
         await _replace(self._records, organizer, _ID, basic, now_ms)
+        await self._brandings.follow_seller(organizer, asdict(before.value) if before else {}, asdict(basic))
         self._recent.invalidate(organizer, _ID)
         profile = _ProfileDetails(body.contact, body.phone, body.late_penalty, body.region)
         await _replace(self._profile_records, organizer, _PROFILE_ID, profile, now_ms)

@@ -38,7 +38,9 @@ class DirectMailer:
         random_bytes: RandomBytes,
         brandings: BrandingStore,
         notification: NotificationPorts,
+        base_url: str,
     ) -> None:
+        self._base_url = base_url
         self._clock = clock
         self._entropy = entropy
         self._signer = signer
@@ -65,7 +67,7 @@ class DirectMailer:
         """
         if mailable_email(email) is None:
             return None
-        rendered = render_mail(mail, name, await self._brandings.find(organizer, ""))
+        rendered = await self._render(organizer, mail, name)
         address = email_hashes(self._signer, organizer, email)[0]
         request = f"{once} {organizer} {address}" if once else ""
         requester = email_hashes(self._signer, organizer, by)[0] if by else ""
@@ -77,7 +79,7 @@ class DirectMailer:
         """A mail in an organizer's name to a valid address, for a caller who sends it."""
         recipient, previews = mailable_email(email), self._notification.previews
         assert recipient is not None and previews is not None
-        rendered = render_mail(mail, "", await self._brandings.find(organizer, ""))
+        rendered = await self._render(organizer, mail, "")
         message_id = f"ltr_{self._entropy.token(16).hex()}"
         return Mail(
             message_id, "", recipient, previews.letter(rendered, recipient, message_id, self._clock.now_ms())
@@ -128,6 +130,10 @@ class DirectMailer:
                 request=request,
             )
         )
+
+    async def _render(self, organizer: str, mail: DirectMail, name: str) -> Letter:
+        branding = await self._brandings.find(organizer, "")
+        return render_mail(mail, name, branding.with_absolute_links(self._base_url))
 
     async def status(self, number: int | None) -> NoticeStatus:
         """The delivery status of the mail whose number `send` returned."""

@@ -271,7 +271,12 @@ class MailAccountOperations:
         key = request.organizer_key
         target = account_target(key.organizer)
         action = AdminAction(
-            AdminActionKind.ENABLE, key.organizer, self._clock.now_ms(), None, target, by=key.id
+            AdminActionKind.ENABLE,
+            key.organizer,
+            self._clock.now_ms(),
+            target=target,
+            by=key.id,
+            request=request.derive("resume", 16).hex(),
         )
         await self._notification.notification_settings.add_action(action)
         self._states.invalidate(key.organizer)

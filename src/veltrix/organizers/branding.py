@@ -19,7 +19,9 @@ from veltrix.events.operations import load_own_event
 from veltrix.formatting.codes import parse_colour
 from veltrix.organizers.images import ImageOperations
 from veltrix.ports.access import Scope
+from veltrix.ports.branding import absolute_link
 from veltrix.records.brandings import BrandingStore, StoredBranding, image_path
+from veltrix.records.legal_texts import LEGAL_TEXTS, legal_path
 from veltrix.schemas.registration_requests import check_email, check_line
 from veltrix.web.authorization import Audience
 from veltrix.web.links import Links
@@ -45,6 +47,7 @@ class BrandingIn(msgspec.Struct, forbid_unknown_fields=True):
     `logo` and `picture` are the `id`s of uploaded images; the picture is on the pages of events. `colour` is
     made darker or lighter where it would be hard to read. `contact` is an e-mail address, and gets the
     replies to mails. `address` is your postal address, and `terms` the URL of your terms of sale.
+    Without `contact` or `address`, those of your invoices apply.
     """
 
     name: Annotated[str, Meta(max_length=limits.TEXT_MAX_CHARS)] = ""
@@ -189,6 +192,9 @@ class BrandingOperations:
                 faults.append(FieldFault(f"/{name}", "unknown_image"))
         if faults:
             raise invalid_body(*faults)
+        for name in LEGAL_TEXTS:  # a path still leads to a typed text when the base URL changes
+            if getattr(body, name) == self._links.file(legal_path(organizer, name)):
+                setattr(body, name, legal_path(organizer, name))
         stored = StoredBranding(**msgspec.structs.asdict(body))
         if not await self._brandings.save(organizer, event, stored):
             raise Problem("overloaded").retry_after(1)
@@ -202,6 +208,7 @@ class BrandingOperations:
             for name in (branding.logo, branding.picture)
         )
         fields = {name: getattr(branding, name) for name in BrandingIn.__struct_fields__}
+        fields |= {name: absolute_link(fields[name], self._links.file("")) for name in LEGAL_TEXTS}
         return json_response(BrandingOut(**fields, logo_url=logo, picture_url=picture))
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Protocol
 
 
@@ -11,7 +11,8 @@ class Branding:
     """An organizer's name, logo and colour (`#3b3fb6`), and where people find them. Each may be empty.
 
     `logo` is the path of an image of this size in pixels, and `picture` that of the image on an event's page;
-    `contact` is an e-mail address, and `address` a postal one; `imprint`, `privacy` and `terms` are URLs.
+    `contact` is an e-mail address, and `address` a postal one; `imprint`, `privacy` and `terms` are URLs,
+    or the paths of texts that were typed in.
     """
 
     name: str = ""
@@ -28,8 +29,19 @@ class Branding:
     address: str = ""
     terms: str = ""
 
+    def with_absolute_links(self, base_url: str) -> Branding:
+        """For mails."""
+        imprint, privacy, terms = (
+            absolute_link(link, base_url) for link in (self.imprint, self.privacy, self.terms)
+        )
+        return replace(self, imprint=imprint, privacy=privacy, terms=terms)
+
 
 NO_BRANDING = Branding()
+
+
+def absolute_link(link: str, base_url: str) -> str:
+    return base_url + link if link.startswith("/") else link
 
 
 class Brandings(Protocol):

@@ -1,12 +1,19 @@
 """Stores the branding of pages and mails (name, logo, colour, legal links): one record for each organizer,
-and one for each event that overrides it."""
+and one for each event that overrides it.
+
+The seller's contact and postal address exist once: where the branding has none, those of the invoices apply,
+and a change of the contact in either place holds for both.
+"""
 
 from __future__ import annotations
+
+from typing import Any, Final
 
 import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.formatting.email_addresses import mailable_email
 from veltrix.ports.branding import Branding
 from veltrix.ports.documents import Documents
 from veltrix.ports.system import Clock, Entropy
@@ -15,6 +22,10 @@ from veltrix.records.store import Record, RecordStore
 
 _ORGANIZER = "organizer"
 """The id of the organizer's own record. The other records have the id of their event."""
+
+
+INVOICE_DETAILS: Final = "invoice_details"
+INVOICE_DETAILS_ID: Final = "details"
 
 
 class StoredBranding(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -40,10 +51,14 @@ class BrandingStore:
         self._clock = clock
         self._records = RecordStore(documents, signer, entropy, "branding", StoredBranding)
         self._recent = RecordCache(self._records, clock, StoredBranding())
+        self._invoice_details = RecordStore(documents, signer, entropy, INVOICE_DETAILS, dict[str, Any])
+        self._recent_details = RecordCache(self._invoice_details, clock, {})
 
     async def find(self, organizer: str, event: str = "") -> Branding:
         """The effective branding of an event, or of the organizer. Cached for a few seconds."""
         default = await self._recent.get(organizer, _ORGANIZER)
+        if not (default.contact and default.address):
+            default = _with_seller(default, await self._recent_details.get(organizer, INVOICE_DETAILS_ID))
         override = await self._recent.get(organizer, event) if event else StoredBranding()
         if override.same_as:
             override = await self._recent.get(organizer, override.same_as)
@@ -67,11 +82,13 @@ class BrandingStore:
         )
 
     async def stored(self, organizer: str, event: str = "") -> StoredBranding:
-        """The stored values of an organizer or event, uncached and without fallbacks."""
+        """The stored values of an organizer or event, uncached. An event's are only those that differ."""
         record = await self._records.get(organizer, event or _ORGANIZER)
         if record is not None and record.value.same_as:
             record = await self._records.get(organizer, record.value.same_as)
-        return StoredBranding() if record is None else record.value
+        branding = StoredBranding() if record is None else record.value
+        details = None if event else await self._invoice_details.get(organizer, INVOICE_DETAILS_ID)
+        return branding if details is None else _with_seller(branding, details.value)
 
     async def save(self, organizer: str, event: str, branding: StoredBranding) -> bool:
         """Replace the branding; False after a concurrent change."""
@@ -80,7 +97,30 @@ class BrandingStore:
         now_ms = self._clock.now_ms()
         saved = await self._records.put(organizer, record_id, existing, branding, now_ms, event=event)
         self._recent.invalidate(organizer, record_id)
+        is_new_contact = branding.contact not in ("", existing.value.contact if existing else "")
+        if saved and is_new_contact and not event:
+            details = await self._invoice_details.get(organizer, INVOICE_DETAILS_ID)
+            if details is not None and details.value.get("email") != branding.contact:
+                await self._invoice_details.change(details, details.value | {"email": branding.contact})
         return saved
+
+    async def follow_seller(self, organizer: str, before: dict[str, Any], after: dict[str, Any]) -> None:
+        """The invoice details were saved: drop the branding's own versions of what changed in them. A brand
+        name that differs from the seller's stays."""
+        self._recent_details.invalidate(organizer, INVOICE_DETAILS_ID)
+        record = await self._records.get(organizer, _ORGANIZER)
+        if record is None:
+            return
+        old, new = (_with_seller(StoredBranding(), details) for details in (before, after))
+        branding = msgspec.structs.replace(
+            record.value,
+            name=after["name"] if record.value.name == before.get("name") else record.value.name,
+            contact=record.value.contact if new.contact in ("", old.contact) else "",
+            address=record.value.address if new.address in ("", old.address) else "",
+        )
+        if branding != record.value:
+            await self._records.change(record, branding)
+            self._recent.invalidate(organizer, _ORGANIZER)
 
     async def images(self, organizer: str) -> set[str]:
         """The names of the images that are in use."""
@@ -89,6 +129,16 @@ class BrandingStore:
             used |= {name for record in page for name in (record.value.logo, record.value.picture)}
             cursor = page[-1].document.created_ms, page[-1].id
         return used
+
+
+def _with_seller(branding: StoredBranding, details: dict[str, Any]) -> StoredBranding:
+    """The branding, with the invoices' contact and address where it has none."""
+    if not details:
+        return branding
+    town = " ".join(filter(None, (details.get("postal_code"), details.get("city"))))
+    address = ", ".join(filter(None, (details.get("street"), town)))[: limits.TEXT_MAX_CHARS]
+    contact = branding.contact or mailable_email(details.get("email", "")) or ""
+    return msgspec.structs.replace(branding, contact=contact, address=branding.address or address)
 
 
 def image_path(organizer: str, name: str) -> str:

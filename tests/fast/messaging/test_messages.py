@@ -42,7 +42,13 @@ async def test_a_message_reaches_its_group_once():
         made = await office.write(to={"status": "waitlisted"}, send=NOW)
         found = await office.ended(made["message"]["id"])
         assert office.told().keys() == {"zoe"}
-        assert found["deliveries"] == {"delivered": 1, "refused": 0, "suppressed": 0, "waiting": 0}
+        assert found["deliveries"] == {
+            "delivered": 1,
+            "refused": 0,
+            "suppressed": 0,
+            "waiting": 0,
+            "unsent": 0,
+        }
         assert (found["message"]["status"], found["message"]["people"]) == ("sent", 1)
 
 
@@ -79,7 +85,13 @@ async def test_a_message_is_stopped_while_it_is_being_sent(monkeypatch):
         await office.notification.start()
         await office.until(lambda: _carried_out(office, 2))
         found = await office.ended(made["message"]["id"])
-        assert found["deliveries"] == {"delivered": 0, "refused": 0, "suppressed": 1, "waiting": 0}
+        assert found["deliveries"] == {
+            "delivered": 0,
+            "refused": 0,
+            "suppressed": 1,
+            "waiting": 0,
+            "unsent": 0,
+        }
         assert office.told() == {}
         assert (await office.house.organizer.delete(path)).status_code == 204
         assert (await office.house.organizer.get(path)).status_code == 404

@@ -238,6 +238,11 @@ async def mail_account(walk):
     await walk("removeMailAccount")
 
 
+async def legal_texts(walk):
+    await walk("changeLegalTexts")
+    await walk.read("getLegalTexts")
+
+
 async def online_payments(walk):
     house, provider = walk.house, walk.provider
     await walk("savePaymentAccount", {"provider": "stripe", "secret": "rk_test_1"})
@@ -262,7 +267,7 @@ async def online_payments(walk):
 
 SCENARIOS = (
     events, registrations, holders, door, jobs, organizers, messaging, bounces, series, bank_statements,
-    bank_refunds, mail_account, online_payments,
+    bank_refunds, mail_account, legal_texts, online_payments,
 )  # fmt: skip
 """Those that make changes."""
 

@@ -24,6 +24,8 @@ from veltrix.texts import texts
 _EVENT_PAGES: Final = ("", "events", "series")
 _FINANCE_PAGES: Final = ("finances",)
 _TEAM_PAGES: Final = ("team", "keys", "changes")
+_SETTINGS_PAGES: Final = ("legal", "mail-account", "suppressions", "webhooks")
+"""They belong to the organization's first tab."""
 _TAB_OF_PAGE: Final = {
     "actions": "people",
     "add": "people",
@@ -158,7 +160,7 @@ class Navigation:
         if mail_state is MailState.WORKING or self._section == "mail-account":
             return None
         words = self._text["mail"]
-        way_out = Link(words["way_out"][mail_state], "/console/mail-account")
+        way_out = Link(words["way_out"][mail_state], "/console/mail-account", dialog=True)
         may_open = not self._member.events and self._member.role is not Role.DOOR
         return Notice(words["broken"], words["consequence"][mail_state], "bad", way_out if may_open else None)
 
@@ -171,7 +173,8 @@ class Navigation:
         return Link(self._text["later"]["change"], href, "copy", dialog=True)
 
     def _section_tab(self, label: str, section: str) -> Link:
-        return Link(label, f"/console/{section}", current=self._section == section)
+        current = "branding" if self._section in _SETTINGS_PAGES else self._section
+        return Link(label, f"/console/{section}", current=current == section)
 
     def _organization_tabs(self) -> list[Link]:
         return [self._section_tab(tab["name"], tab["path"]) for tab in self._text["organizer_tabs"]]

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import re
-from typing import Any, Final
+from typing import Final
+from urllib.parse import quote
 
+from veltrix.console.common.confirmation import ask, confirmed
 from veltrix.console.common.edit_conflicts import Contradiction, faults_in, together
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import HTML, ConsolePages, Fields, Visitor, console_page, signed_in
+from veltrix.messaging.mail_templates import Preview, TemplateList, TemplateOut
 from veltrix.ports.access import Scope
 from veltrix.site.common.pages import SECURITY_HEADERS
-from veltrix.texts import LANGUAGES
+from veltrix.texts import language_names
 from veltrix.web.form_merging import field_hashes
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
@@ -34,29 +37,44 @@ class MailTextPages:
     @console_page("GET", "/templates", "templates", Scope.READ)
     @signed_in
     async def listed(self, visitor: Visitor) -> HttpResponse:
-        """All own texts, and a choice for a new one. That choice leads to the page of the text."""
-        found = await visitor.api.get("/v1/templates")
-        given = lenient_query(visitor.call.scope)
-        if given.get("kind") in found["kinds"] and given.get("locale"):
-            return visitor.go(f"/console/templates/{given['kind']}/{given['locale'][:35]}")
-        return visitor.page("templates.html", found=found, languages=LANGUAGES)
+        """The organizer's own texts, or the way to the one that was chosen."""
+        templates, query = (
+            await visitor.api.read(TemplateList, "/v1/templates"),
+            lenient_query(visitor.call.scope),
+        )
+        if query.get("kind") in templates.kinds and query.get("locale"):
+            return visitor.go(f"/console/templates/{query['kind']}/{quote(query['locale'][:35], safe='')}")
+        return visitor.page("templates.html", templates=templates.items)
+
+    @console_page("GET", "/templates/new", "newTemplate", Scope.READ)
+    @signed_in
+    async def choose(self, visitor: Visitor) -> HttpResponse:
+        kinds, names = (
+            (await visitor.api.read(TemplateList, "/v1/templates")).kinds,
+            visitor.text["mail_kinds"],
+        )
+        return visitor.page(
+            "choose_template.html",
+            kinds=[(kind, names.get(kind, kind)) for kind in kinds],
+            languages=list(language_names().items()),
+        )
 
     @console_page("GET", "/templates/{kind}/{locale}", "template", Scope.READ)
     @signed_in
     async def one(self, visitor: Visitor) -> HttpResponse:
         """The text, or the standard text as a preview."""
         saved = await self._saved(visitor)
-        return await self._form(visitor, {name: saved.get(name, "") for name in _PARTS}, saved)
+        return await self._form(visitor, _fields(saved), saved)
 
     @console_page("GET", "/templates/{kind}/{locale}/mail", "templateMail", Scope.READ)
     @signed_in
     async def mail(self, visitor: Visitor) -> HttpResponse:
         """The mail as people get it now, with logo and colour. Mails have their styles in themselves, so this
         page has a policy of its own, and runs no script."""
-        preview = await visitor.api.post(f"{_operation(visitor)}/preview")
+        preview = await visitor.api.call(Preview, "POST", f"{_operation(visitor)}/preview")
         headers = [(b"content-security-policy", _MAIL_POLICY)]
-        headers += [each for each in SECURITY_HEADERS if each[0] != b"content-security-policy"]
-        return HttpResponse(200, preview["html"].encode(), headers, HTML)
+        headers += [header for header in SECURITY_HEADERS if header[0] != b"content-security-policy"]
+        return HttpResponse(200, preview.html.encode(), headers, HTML)
 
     @console_page("POST", "/templates/{kind}/{locale}", "saveTemplate", Scope.WRITE)
     @signed_in
@@ -64,6 +82,10 @@ class MailTextPages:
         """Preview, test, save or delete the text."""
         fields = await visitor.form()
         action, path = fields.get("action", ""), _operation(visitor)
+        if action == "delete" and not confirmed(fields):
+            return ask(visitor, None, {"action": action}, "delete_template", 0)
+        if fields.get("own_html") == "":
+            fields["html"] = ""
         body = _body(fields)
         try:
             if action == "delete":
@@ -71,8 +93,8 @@ class MailTextPages:
                 return visitor.go("/console/templates", "deleted")
             if action == "save":
                 saved = await self._saved(visitor)
-                both = together(fields, {name: saved.get(name, "") for name in _PARTS})
-                match = {"if-match": f'"{saved.get("version", 0)}"'}
+                both = together(fields, _fields(saved))
+                match = {"if-match": f'"{saved.version if saved else 0}"'}
                 await visitor.api.ask("PUT", path, {"subject": "", "text": ""} | _body(both), headers=match)
                 return visitor.go("/console/templates", "saved")
             if action == "test":
@@ -86,33 +108,31 @@ class MailTextPages:
         return await self._form(visitor, fields, await self._saved(visitor))
 
     @staticmethod
-    async def _saved(visitor: Visitor) -> dict[str, Any]:
-        """The text as it is saved; empty if there is none."""
+    async def _saved(visitor: Visitor) -> TemplateOut | None:
         try:
-            found: dict[str, Any] = await visitor.api.get(_operation(visitor))
+            return await visitor.api.read(TemplateOut, _operation(visitor))
         except Problem as problem:
             if problem.code != "unknown_template":
                 raise
-            return {}
-        return found
+            return None
 
     async def _form(
         self,
         visitor: Visitor,
         fields: Fields,
-        saved: dict[str, Any],
+        saved: TemplateOut | None,
         problem: Problem | None = None,
         *,
         tested: str = "",
     ) -> HttpResponse:
-        preview, now = None, {name: saved.get(name, "") for name in _PARTS}
+        preview, now = None, _fields(saved)
         try:
-            preview = await visitor.api.post(f"{_operation(visitor)}/preview", _body(fields))
-        except Problem as found:
-            problem = problem or found
+            preview = await visitor.api.call(Preview, "POST", f"{_operation(visitor)}/preview", _body(fields))
+        except Problem as error:
+            problem = problem or error
         faults = faults_in(visitor, problem)
         fields.setdefault("email", self.console.sign_ins.profile(visitor.member).email)
-        variables = (await visitor.api.get("/v1/templates"))["variables"]
+        variables = (await visitor.api.read(TemplateList, "/v1/templates")).variables
         return visitor.page(
             "template.html",
             problem,
@@ -124,12 +144,16 @@ class MailTextPages:
             tested=tested,
             kind=visitor.call.params["kind"],
             locale=visitor.call.params["locale"],
-            variables=[each["name"] for each in variables if not _CONDITION.match(each["name"])],
+            variables=[variable.name for variable in variables if not _CONDITION.match(variable.name)],
         )
 
 
 def _operation(visitor: Visitor) -> str:
     return "/v1/templates/{kind}/{locale}".format_map(visitor.call.params)
+
+
+def _fields(saved: TemplateOut | None) -> Fields:
+    return {name: getattr(saved, name) if saved else "" for name in _PARTS}
 
 
 def _body(fields: Fields) -> dict[str, str]:

@@ -2,59 +2,63 @@
 
 from __future__ import annotations
 
+from typing import Final
 from urllib.parse import quote
 
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
+from veltrix.messaging.suppressions import BouncePage, SuppressionPage
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 from veltrix.web.url_repair import lenient_query
 
+_ROWS: Final = 50
+
 
 class SuppressionPages:
-    """Handlers of the page and its forms."""
-
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
 
     @console_page("GET", "/suppressions", "suppressions", Scope.READ)
     @signed_in
     async def page(self, visitor: Visitor) -> HttpResponse:
-        """Suppressed and bounced addresses, or one that is looked for."""
-        return await self._page(visitor, {})
+        """Suppressed and bounced addresses, or the one that is searched for."""
+        query = lenient_query(visitor.call.scope)
+        email, problem, page = query.get("find", ""), None, SuppressionPage([], None)
+        try:
+            cursor = query.get("cursor", "")
+            page = await visitor.api.read(
+                SuppressionPage, "/v1/suppressions", email=email, cursor=cursor, limit=_ROWS
+            )
+        except Problem as error:
+            problem = error
+        bounces = [] if email else (await visitor.api.read(BouncePage, "/v1/bounces", limit=_ROWS)).items
+        return visitor.page("suppressions.html", problem, page=page, bounces=bounces, email=email)
+
+    @console_page("GET", "/suppressions/new", "newSuppression", Scope.WRITE)
+    @signed_in
+    async def new(self, visitor: Visitor) -> HttpResponse:
+        return _dialog(visitor, {})
 
     @console_page("POST", "/suppressions", "changeSuppressions", Scope.WRITE)
     @signed_in
     async def change(self, visitor: Visitor) -> HttpResponse:
-        """Suppress an address, or send it mail again."""
+        """Block or unblock an address."""
         fields = await visitor.form()
+        if fields.get("action") == "remove":
+            path = f"/v1/suppressions/{quote(fields.get('address', ''), safe='')}"
+            await visitor.api.ask("DELETE", path, query={"category": fields.get("category", "*")})
+            return visitor.go("/console/suppressions", "saved")
         try:
-            if fields.get("action") == "remove":
-                path = f"/v1/suppressions/{quote(fields.get('address', ''), safe='')}"
-                await visitor.api.ask("DELETE", path, query={"category": fields.get("category", "*")})
-            else:
-                body = {"email": fields.get("email", ""), "detail": fields.get("detail", "")}
-                await visitor.api.post("/v1/suppressions", body)
+            await visitor.api.post(
+                "/v1/suppressions", {name: fields.get(name, "") for name in ("email", "detail")}
+            )
         except Problem as problem:
-            return await self._page(visitor, fields, problem)
+            return _dialog(visitor, fields, problem)
         return visitor.go("/console/suppressions", "saved")
 
-    async def _page(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
-        given = lenient_query(visitor.call.scope)
-        sought = "" if fields else given.get("find", "")
-        wanted = {"email": sought, "cursor": given.get("cursor", ""), "limit": 50}
-        try:
-            found = await visitor.api.get("/v1/suppressions", **wanted)
-        except Problem as mistake:
-            problem, found = problem or mistake, {"items": [], "next_cursor": None}
-        bounces = [] if sought else (await visitor.api.get("/v1/bounces", limit=50))["items"]
-        faults = {} if problem is None else visitor.faults(problem)
-        return visitor.page(
-            "suppressions.html",
-            problem,
-            found=found,
-            bounces=bounces,
-            sought=sought,
-            fields=fields,
-            faults={pointer.strip("/").removeprefix("query:"): text for pointer, text in faults.items()},
-        )
+
+def _dialog(visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
+    faults = {} if problem is None else visitor.faults(problem)
+    faults = {pointer.strip("/"): text for pointer, text in faults.items()}
+    return visitor.page("block_address.html", problem, fields=fields, faults=faults)

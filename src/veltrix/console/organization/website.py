@@ -1,65 +1,93 @@
-"""The page for other websites: where forms may be embedded, the line to copy, and the public list."""
+"""The page for other websites: where forms may be embedded, the code to copy, and the public list."""
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Final
+
+import msgspec
 
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.event.event_list import all_events, all_series
+from veltrix.organizers.websites import Website
 from veltrix.ports.access import Scope
+from veltrix.schemas.payment_methods import TextOut
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
-_PUBLIC: Final = ("open", "closed")
 _WEBSITE: Final = "/v1/website"
+_PAGE: Final = "/console/website"
+
+
+class _Offer(msgspec.Struct):
+    """What events and series have in common."""
+
+    id: str
+    title: TextOut
+    status: str
 
 
 class WebsitePages:
-    """Handlers of the page and its form."""
-
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
 
     @console_page("GET", "/website", "website", Scope.READ)
     @signed_in
     async def page(self, visitor: Visitor) -> HttpResponse:
-        """The settings as they are."""
-        found = await visitor.api.get(_WEBSITE)
-        return await self._page(visitor, {"sites": "\n".join(found["sites"])}, found["unlisted"])
+        return visitor.page(
+            "website.html",
+            website=await visitor.api.read(Website, _WEBSITE),
+            offers=await _public_offers(visitor),
+            public_url=f"{self.console.settings.current.base_url}/e/{visitor.member.organizer}",
+        )
+
+    @console_page("GET", "/website/sites", "websiteSites", Scope.WRITE)
+    @signed_in
+    async def sites(self, visitor: Visitor) -> HttpResponse:
+        return _sites_dialog(visitor, {"sites": "\n".join((await visitor.api.read(Website, _WEBSITE)).sites)})
 
     @console_page("POST", "/website", "saveWebsite", Scope.WRITE)
     @signed_in
-    async def save(self, visitor: Visitor) -> HttpResponse:
-        """Save the websites, and which events are in the public list."""
-        fields = await visitor.form()
-        before = await visitor.api.get(_WEBSITE)
-        shown = {name.removeprefix("shown.") for name in fields if name.startswith("shown.")}
-        hidden = [event for event in sorted(shown) if not fields.get(f"listed.{event}")]
-        unlisted = [event for event in before["unlisted"] if event not in shown] + hidden
-        sites = [line.strip() for line in fields.get("sites", "").splitlines() if line.strip()]
+    async def save_sites(self, visitor: Visitor) -> HttpResponse:
+        fields, website = await visitor.form(), await visitor.api.read(Website, _WEBSITE)
+        website.sites = [line.strip() for line in fields.get("sites", "").splitlines() if line.strip()]
         try:
-            await visitor.api.ask("PUT", _WEBSITE, {"sites": sites, "unlisted": unlisted})
+            await visitor.api.ask("PUT", _WEBSITE, website)
         except Problem as problem:
-            return await self._page(visitor, fields, unlisted, problem)
-        return visitor.go("/console/website", "saved")
+            return _sites_dialog(visitor, fields, problem)
+        return visitor.go(_PAGE, "saved")
 
-    async def _page(
-        self, visitor: Visitor, fields: Fields, unlisted: list[str], problem: Problem | None = None
-    ) -> HttpResponse:
-        events: list[dict[str, Any]] = [
-            each
-            for each in [*await all_events(visitor), *await all_series(visitor)]
-            if each["status"] in _PUBLIC
-        ]
-        faults = {} if problem is None else visitor.faults(problem)
-        base_url, organizer = self.console.settings.current.base_url, visitor.member.organizer
-        return visitor.page(
-            "website.html",
-            problem,
-            events=events,
-            fields=fields,
-            unlisted=set(unlisted),
-            faults={"sites": next(iter(faults.values()))} if faults else {},
-            base_url=base_url,
-            public=f"{base_url}/e/{organizer}",
-        )
+    @console_page("GET", "/website/code/{offer}", "websiteCode", Scope.READ)
+    @signed_in
+    async def code(self, visitor: Visitor) -> HttpResponse:
+        offer, website = await _offer(visitor), await visitor.api.read(Website, _WEBSITE)
+        base_url = self.console.settings.current.base_url
+        return visitor.page("website_code.html", offer=offer, website=website, base_url=base_url)
+
+    @console_page("POST", "/website/code/{offer}", "saveListing", Scope.WRITE)
+    @signed_in
+    async def save_listing(self, visitor: Visitor) -> HttpResponse:
+        fields, offer = await visitor.form(), await _offer(visitor)
+        website = await visitor.api.read(Website, _WEBSITE)
+        others = [unlisted for unlisted in website.unlisted if unlisted != offer.id]
+        website.unlisted = others if fields.get("listed") else [*others, offer.id]
+        await visitor.api.ask("PUT", _WEBSITE, website)
+        return visitor.go(_PAGE, "saved")
+
+
+def _sites_dialog(visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
+    faults = [] if problem is None else list(visitor.faults(problem).values())
+    return visitor.page(
+        "website_sites.html", problem, fields=fields, faults={"sites": faults[0]} if faults else {}
+    )
+
+
+async def _public_offers(visitor: Visitor) -> list[_Offer]:
+    listed = msgspec.to_builtins([*await all_events(visitor), *await all_series(visitor)])
+    return [offer for offer in msgspec.convert(listed, list[_Offer]) if offer.status in ("open", "closed")]
+
+
+async def _offer(visitor: Visitor) -> _Offer:
+    for offer in await _public_offers(visitor):
+        if offer.id == visitor.call.params["offer"]:
+            return offer
+    raise Problem("unknown_event")

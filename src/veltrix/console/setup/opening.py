@@ -14,7 +14,7 @@ from veltrix.console.common.invoice_details import invoice_details, receipts_hin
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.common.provider_limits import refused_price_of
 from veltrix.console.common.sale_status import sale_of
-from veltrix.console.organization.branding import branding_text
+from veltrix.console.organization.seller import branding_text
 from veltrix.console.setup.series_updates import change_dates
 from veltrix.events.copies import copy_request_body
 from veltrix.formatting.formats import format_percent

@@ -49,6 +49,7 @@ class MailBrandings:
 
 def branding_values(branding: Branding, base_url: str) -> dict[str, object]:
     """The values for the built-in templates. Mail programs want the size of the logo in its tag."""
+    branding = branding.with_absolute_links(base_url)
     width, height = branding.logo_width, branding.logo_height
     share = min(1.0, _LOGO_WIDTH / max(width, 1), _LOGO_HEIGHT / max(height, 1))
     return {

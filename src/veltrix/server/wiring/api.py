@@ -28,6 +28,7 @@ from veltrix.organizers.branding import BrandingOperations
 from veltrix.organizers.bulk.actions import BulkActionOperations
 from veltrix.organizers.bulk.job_operations import JobOperations
 from veltrix.organizers.drafts import DraftOperations
+from veltrix.organizers.legal_texts import LegalTextOperations
 from veltrix.organizers.privacy.data_export import PersonalDataExportOperations
 from veltrix.organizers.privacy.erasure_scope import ErasureScopes
 from veltrix.organizers.privacy.erasures import ErasureOperations
@@ -341,6 +342,7 @@ def _organizers(base: Foundation, features: Features) -> list[object]:
         BrandingOperations(
             base.settings, base.links, base.event_cache, base.stores.brandings, features.images
         ),
+        LegalTextOperations(base.settings, base.stores.brandings, base.stores.legal_texts),
         short_links,
         PosterOperations(
             base.ports,

@@ -39,7 +39,9 @@ from veltrix.console.money.payments import PaymentPages
 from veltrix.console.money.statement_import import BankFilePages
 from veltrix.console.money.unaccounted_payments import UnaccountedPages
 from veltrix.console.organization.branding import BrandingPages
+from veltrix.console.organization.mail_account import MailAccountPages
 from veltrix.console.organization.mail_templates import MailTextPages
+from veltrix.console.organization.seller import SellerPages
 from veltrix.console.organization.suppressions import SuppressionPages
 from veltrix.console.organization.webhooks import WebhookPages
 from veltrix.console.organization.website import WebsitePages
@@ -80,6 +82,7 @@ _PAGES: Final = (
     UnaccountedPages,
     # the organization
     TeamPages, AuditPages, BrandingPages, WebsitePages, MailTextPages, SuppressionPages, WebhookPages,
+    SellerPages, MailAccountPages,
 )  # fmt: skip
 """The handlers that take only `ConsolePages`."""
 

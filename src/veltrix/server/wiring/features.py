@@ -109,6 +109,7 @@ class MailParts:
                 base.submitter.random_bytes,
                 base.stores.brandings,
                 base.notification,
+                base.settings.current.base_url,
             )
             self.bookings = BookingMails(
                 base.ports.queries,
@@ -561,7 +562,12 @@ def _online_payments(base: Foundation, mails: MailParts) -> OnlinePayments:
 
 def _invoices(base: Foundation) -> InvoiceService:
     issuer = InvoiceDetailsOperations(
-        base.ports.documents, base.ports.clock, base.ports.entropy, base.settings, base.signer
+        base.ports.documents,
+        base.ports.clock,
+        base.ports.entropy,
+        base.settings,
+        base.signer,
+        base.stores.brandings,
     )
     keys = InvoiceKeyRetention(
         base.ports, base.settings, base.signer, base.event_cache, base.system_commands, base.stores.retries

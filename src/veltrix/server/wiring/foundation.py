@@ -59,6 +59,7 @@ from veltrix.records.actors import ActorDirectory
 from veltrix.records.audit_log import AuditLog
 from veltrix.records.brandings import BrandingStore
 from veltrix.records.idempotency import IdempotencyKeys
+from veltrix.records.legal_texts import LegalTextStore
 from veltrix.records.locks import Locks
 from veltrix.records.mail_accounts import MailAccountStore
 from veltrix.records.notes import NoteStore
@@ -121,6 +122,7 @@ class Stores:
             ports.documents, ports.queries, signer, ports.entropy, self.restores, self.refund_files
         )
         self.brandings = BrandingStore(ports.documents, signer, ports.entropy, ports.clock)
+        self.legal_texts = LegalTextStore(ports.documents, signer, ports.entropy, ports.clock)
         self.mail_accounts = MailAccountStore(ports.documents, signer, ports.entropy, ports.clock)
         self.turns = Locks(ports.documents, signer, ports.entropy, ports.clock)
         self.stalls = Stalls(ports.documents, signer, ports.entropy, ports.clock)

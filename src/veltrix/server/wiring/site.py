@@ -11,6 +11,7 @@ from veltrix.site.event.embedding import EmbeddedPages
 from veltrix.site.event.event_list import PublicEventListPages
 from veltrix.site.event.event_page import EventPages, EventViews
 from veltrix.site.event.event_previews import EventPreviewOperations
+from veltrix.site.event.legal_page import LegalPages
 from veltrix.site.event.queue_page import QueuedRegistrationOperations
 from veltrix.site.event.series_page import SeriesPages
 from veltrix.site.registration.attendee_bounces import AttendeeBouncePages, BouncedAttendeesSection
@@ -137,6 +138,7 @@ def _event_pages(base: Foundation, features: Features, pages: Pages) -> list[obj
         lists,
         events,
         EmbeddedPages(pages, events),
+        LegalPages(pages, base.stores.legal_texts),
         EventPreviewOperations(
             base.ports,
             base.settings,

@@ -21,7 +21,7 @@ async def test_the_first_owner_starts_with_a_link():
         (member,) = await sign_ins.members.members("mueller-soehne")
         assert (member.role, sign_ins.profile(member).name) == (Role.OWNER, "Ada")
         assert b"ada@" not in member.sealed
-        assert 'value="Müller &amp; Söhne"' in await browser.open("/console/branding")
+        assert 'value="Müller &amp; Söhne"' in await browser.open("/console/branding/look")
         await late.open(f"/console/sign-in/{second}")
         await late.send({"organizer": "other", "name": "Eve"})
         assert late.page.status_code == 410

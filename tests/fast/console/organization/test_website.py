@@ -15,7 +15,7 @@ async def test_branding_is_saved_with_its_logo_and_an_event_can_differ():
         event, ada = await house.open_event(), await browser()
 
         async def send(path, files=None, **fields):
-            await ada.open(path)
+            await ada.open(path if "events" in path else f"{path}/look")
             data = {"csrf": ada.hidden()["csrf"], "colour": "#3b3fb6"} | fields
             none = {"logo": ("", b"", "application/octet-stream")}
             ada.page = await ada.client.post(path, data=data, files=files or none, follow_redirects=True)
@@ -26,8 +26,8 @@ async def test_branding_is_saved_with_its_logo_and_an_event_can_differ():
         assert ada.page.url.query == b"done=saved"
         saved = (await house.organizer.get("/v1/branding")).json()
         assert (saved["name"], saved["colour"], bool(saved["logo_url"])) == ("Acme", "#0a7d5a", True)
-        text = await send("/console/branding", name="Acme", imprint="ours")
-        assert 'value="ours" aria-invalid="true"' in text.replace("\n", "")
+        text = await send("/console/branding", name="Acme", colour="red")
+        assert re.search(r'id="colour"[^>]*aria-invalid="true"[^>]*value="red"', text)
         text = await send("/console/branding", {"logo": ("a.svg", b"<svg/>")}, name="Acme")
         assert re.search(r'id="logo"[^>]*aria-invalid="true"', text)
         await send(f"/console/events/{event}/branding", colour="#0a7d5a", name="Party people")
@@ -44,14 +44,20 @@ async def test_websites_and_the_public_list():
         gone = "evt_" + "0" * 32
         await house.organizer.put("/v1/website", json={"unlisted": [gone]})
         ada = await browser()
-        text = await ada.open("/console/website")
+        assert f"/console/website/code/{other}" in await ada.open("/console/website")
+        text = await ada.open(f"/console/website/code/{event}")
         assert f"embed.js&#34; data-event=&#34;{event}&#34; async" in text
-        await ada.send({"sites": "www.example.org\nhttps://a.example/x", f"listed.{event}": "1"})
+        await ada.send({"listed": "1"})
+        await ada.open(f"/console/website/code/{other}")
+        await ada.send({})
+        await ada.open("/console/website/sites")
+        await ada.send({"sites": "www.example.org\nhttps://a.example/x"}, "/console/website")
         assert (await house.organizer.get("/v1/website")).json() == {
             "sites": ["https://www.example.org", "https://a.example"],
             "unlisted": [gone, other],
         }
-        await ada.send({"sites": "https://*"})
+        await ada.open("/console/website/sites")
+        await ada.send({"sites": "https://*"}, "/console/website")
         assert ada.page.status_code == 422
         assert "is not a web address" in ada.page.text
 
@@ -69,7 +75,7 @@ async def test_mail_texts_from_the_first_preview_to_the_standard_text():
         text = await ada.send(words | {"text": "{{ nobody }}", "action": "save"})
         assert (ada.page.status_code, 'id="text"' in text) == (422, True)
         text = await ada.send(words | {"action": "test", "email": "me@example.org"})
-        assert "me@example.org" in re.findall(r'role="status">(.*?)<', text)[0]
+        assert "me@example.org" in text.partition('class="toast"')[2]
         await ada.send(words | {"action": "save"})
         assert "See you: {{ title }}" in ada.page.text
         assert "Hello Alex Sample" in await ada.open("/console/templates/reminder/en/mail")
@@ -86,10 +92,9 @@ async def test_an_address_gets_no_mail_until_it_is_taken_off_the_list():
     """It is found by the whole address only, because it is not stored."""
     async with a_console() as (_, _, browser):
         ada = await browser()
-        await ada.open("/console/suppressions")
-        await ada.send({"email": "nobody"})
+        await ada.open("/console/suppressions/new")
+        await ada.send({"email": "nobody"}, "/console/suppressions")
         assert (ada.page.status_code, 'aria-invalid="true"' in ada.page.text) == (422, True)
-        await ada.open("/console/suppressions")
         text = await ada.send({"email": "bob@example.org", "detail": "by phone"})
         assert ("by phone" in text, "bob@" in text) == (True, False)
         assert "by phone" in await ada.open("/console/suppressions?find=BOB%40example.org")
@@ -101,8 +106,8 @@ async def test_a_webhook_from_its_secret_to_its_end():
     """The secret is shown once. A webhook can be changed, tested, switched off and deleted."""
     async with a_console() as (house, _, browser):
         ada = await browser()
-        await ada.open("/console/webhooks")
-        await ada.send({"url": "https://127.0.0.1/x"})
+        await ada.open("/console/webhooks/new")
+        await ada.send({"url": "https://127.0.0.1/x"}, "/console/webhooks")
         assert (ada.page.status_code, 'aria-invalid="true"' in ada.page.text) == (422, True)
         wanted = {"url": "https://crm.example.org/x", "description": "CRM", "registration.confirmed": "1"}
         text = await ada.send(wanted)
@@ -114,7 +119,7 @@ async def test_a_webhook_from_its_secret_to_its_end():
         await ada.send({"action": "ping"})
         assert ada.page.url.query == b"done=webhook_ping"
         assert "whsec_" in await ada.send({"action": "rotate"}, path)
-        await ada.open(path)
+        await ada.open(f"{path}/settings")
         await ada.send(wanted | {"description": "Sales", "enabled": "", "action": "save"}, path)
         (changed,) = (await house.organizer.get("/v1/endpoints")).json()["items"]
         assert (changed["description"], changed["enabled"], len(changed["secrets"])) == ("Sales", False, 2)

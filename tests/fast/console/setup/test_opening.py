@@ -62,7 +62,7 @@ async def test_opening_keeps_the_tax_of_each_ticket():
         path = f"/console/events/{event}/opening"
         text = await ada.open(path)
         assert 'value="Acme e.V."' in text
-        assert 'value="Quay Street 12, 20457 Hamburg"' in text
+        assert 'name="address"' not in text, "the invoices have it"
         assert "keep their own rate: Dinner (7%), Course (0%)." in text
         await ada.send(SELLER | {"tax": "included", "percent": "20", "returning": "no"}, path)
         made = (await house.organizer.get(f"/v1/events/{event}")).json()
@@ -146,7 +146,7 @@ async def test_web_addresses_may_lack_their_scheme():
         typed = SELLER | {"imprint": "www.example.org/imprint"}
         await ada.send(typed | {"tax": "none", "returning": "no"}, path)
         assert (await house.organizer.get("/v1/branding")).json()["imprint"] == SELLER["imprint"]
-        assert 'type="url"' not in await ada.open("/console/branding")
+        assert 'type="url"' not in await ada.open("/console/legal/imprint")
 
 
 async def test_a_planned_sale_is_not_called_open():

@@ -57,7 +57,7 @@ WITHOUT_ATTENDEES_DATA = {
     OF_ORGANIZERS: """
         attempts audit branding door_device door_link draft identity identity-member image invoice_details
         invoice_prefix passkey passkey-answer payment_account preview print-design series short-address
-        mail_account series-slug website
+        legal_text mail_account series-slug website
         access.api_keys ledger.events members.members members.sign_ins members.sessions outreach.endpoints
         outreach.secrets outreach.templates vault.master_key
     """,

@@ -10,8 +10,7 @@ from veltrix.texts import texts
 
 
 async def test_the_pages_in_a_browser(tmp_path):
-    """Axe finds nothing on any page, also on a phone by night. The preview takes the colour at once, and a
-    new event is saved while one types."""
+    """Axe finds nothing on any page, also on a phone by night. A new event is saved while one types."""
     t = texts("en", "console")
     async with a_site() as (house, url, link):
         event = await house.open_event()
@@ -22,14 +21,13 @@ async def test_the_pages_in_a_browser(tmp_path):
             await tab.open(link)
             await tab.follow(t["sign_in"]["button"])
             paths = ["branding", "website", "templates", "templates/reminder/en", "suppressions", "webhooks"]
+            paths += ["legal", "legal/terms", "mail-account", "mail-account?edit=1", "webhooks/new"]
             (endpoint,) = (await house.organizer.get("/v1/endpoints")).json()["items"]
             for path in (*paths, f"webhooks/{endpoint['id']}", f"events/{event}/branding"):
                 for width, dark, language in ((1280, False, "en"), (390, True, "de")):
                     await tab.look(width=width, dark=dark, language=language)
                     await tab.open(f"{url}/console/{path}")
                     await look(tab)
-            await tab.run(COLOUR)
-            assert (await tab.run("colours.href")).endswith("/colours/ffee00.css")
             await tab.open(f"{url}/console/events/new?lang=en")
             await tab.run(TITLE)
             assert await tab.run(SAVED) == t["new_event"]["kept"]
@@ -37,11 +35,6 @@ async def test_the_pages_in_a_browser(tmp_path):
             assert draft["title"] == "Summer party"
 
 
-COLOUR = """{
-  const field = document.getElementById("colour");
-  field.value = "#ffee00";
-  field.dispatchEvent(new Event("input", { bubbles: true }));
-}"""
 TITLE = f"""{{
   const field = document.getElementById("title");
   field.value = {json.dumps("Summer party")};

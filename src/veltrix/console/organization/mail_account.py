@@ -1,0 +1,123 @@
+"""The dialog that says whether mail works, and in which owners enter and test their mail account."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Final
+
+import msgspec
+
+from veltrix.console.common.confirmation import ask, confirmed
+from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
+from veltrix.messaging.mail_accounts import MailAccountOut, MailStatusOut
+from veltrix.ports.access import Scope
+from veltrix.ports.notification.accounts import MailState
+from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpResponse
+from veltrix.web.url_repair import lenient_query
+
+_ACCOUNT: Final = "/v1/mail-account"
+
+
+async def mail_account_of(visitor: Visitor) -> MailAccountOut | None:
+    try:
+        return await visitor.api.read(MailAccountOut, _ACCOUNT)
+    except Problem as problem:
+        if problem.code != "no_mail_account":
+            raise
+        return None
+
+
+class MailAccountPages:
+    """Results are shown in the dialog, so that it can be opened from any page."""
+
+    def __init__(self, console: ConsolePages) -> None:
+        self.console = console
+
+    @console_page("GET", "/mail-account", "mailAccount", Scope.READ)
+    @signed_in
+    async def dialog(self, visitor: Visitor) -> HttpResponse:
+        account = await mail_account_of(visitor)
+        is_missing = account is None and visitor.call.mail_state is MailState.NOT_SET_UP
+        if visitor.api.may(Scope.ADMIN) and (is_missing or "edit" in lenient_query(visitor.call.scope)):
+            return _form(visitor, account, {})
+        return await _status(visitor)
+
+    @console_page("POST", "/mail-account", "saveMailAccount", Scope.ADMIN)
+    @signed_in
+    async def act(self, visitor: Visitor) -> HttpResponse:
+        """Save and test, only test, or remove the account."""
+        fields, account = await visitor.form(), await mail_account_of(visitor)
+        action = fields.get("action", "")
+        if action == "remove":
+            if not confirmed(fields):
+                return ask(visitor, None, fields, "remove_mail_account", 0)
+            if account is not None:
+                await visitor.api.ask("DELETE", _ACCOUNT)
+            return await _status(visitor)
+        try:
+            if action != "test":
+                account = await visitor.api.call(MailAccountOut, "PUT", _ACCOUNT, _body(fields, account))
+            recipient = self.console.sign_ins.profile(visitor.member).email or (
+                account.sender if account else ""
+            )
+            await visitor.api.post(f"{_ACCOUNT}/tests", {"to": recipient})
+        except Problem as problem:
+            return _form(visitor, account, {} if action == "test" else fields, problem)
+        return await _status(visitor, visitor.text["mail"]["tested"].format(email=recipient))
+
+    @console_page("POST", "/mail-account/catch-up", "catchUpMail", Scope.WRITE)
+    @signed_in
+    async def catch_up(self, visitor: Visitor) -> HttpResponse:
+        await visitor.form()
+        status = await visitor.api.call(MailStatusOut, "POST", "/v1/mail-status/catch-ups")
+        return await _status(
+            visitor, visitor.text["mail"]["caught_up"] if status.state is MailState.WORKING else ""
+        )
+
+
+async def _status(visitor: Visitor, confirmation: str = "") -> HttpResponse:
+    return visitor.page(
+        "mail_status.html",
+        status=await visitor.api.read(MailStatusOut, "/v1/mail-status"),
+        account=await mail_account_of(visitor),
+        confirmation=confirmation,
+        changed=visitor.call.method == "POST",
+        is_owner=visitor.api.may(Scope.ADMIN),
+    )
+
+
+def _form(
+    visitor: Visitor, account: MailAccountOut | None, typed: Fields, problem: Problem | None = None
+) -> HttpResponse:
+    fields = (
+        {} if account is None else {name: str(value) for name, value in msgspec.to_builtins(account).items()}
+    )
+    if fields and fields["username"] == fields["sender"]:
+        fields["username"] = ""
+    faults = {} if problem is None else visitor.faults(problem)
+    faults = {"sender" if pointer == "/to" else pointer.strip("/"): text for pointer, text in faults.items()}
+    return visitor.page(
+        "mail_account.html",
+        problem,
+        account=account,
+        changed=account is not None and problem is not None,
+        fields=fields | typed,
+        faults=faults,
+    )
+
+
+def _body(fields: Fields, account: MailAccountOut | None) -> dict[str, object]:
+    """Empty fields get the API's defaults. Without a user name or any password there is no login."""
+    body: dict[str, object] = {name: fields.get(name, "").strip() for name in ("host", "sender")}
+    body["password"] = fields.get("password", "")
+    body |= {
+        name: fields[name].strip()
+        for name in ("username", "port", "security")
+        if fields.get(name, "").strip()
+    }
+    with suppress(KeyError, ValueError):
+        body["port"] = int(fields["port"])
+    if not (body["password"] or (account and account.username)):
+        body.setdefault("username", "")
+    return body

@@ -1,0 +1,131 @@
+"""API operations on an organizer's imprint, privacy policy and terms, which are typed in or linked."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import UNSET, Meta, UnsetType
+
+from veltrix.commands.settings import LiveSettings
+from veltrix.domain import limits
+from veltrix.formatting.sanitizing import sanitize_multiline
+from veltrix.organizers.branding import WebAddress, is_web_address
+from veltrix.ports.access import Scope
+from veltrix.ports.branding import absolute_link
+from veltrix.records.brandings import BrandingStore
+from veltrix.records.legal_texts import LEGAL_TEXTS, LegalTextStore, legal_path
+from veltrix.web.operations import WEBSITE, BodySchema, Operation
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
+
+
+class LegalTextIn(msgspec.Struct, forbid_unknown_fields=True):
+    """Either a `text` in Markdown, which gets a public page, or the `url` of a page of yours. With neither it
+    is removed."""
+
+    text: Annotated[str, Meta(max_length=limits.LEGAL_TEXT_MAX_CHARS)] = ""
+    url: WebAddress = ""
+
+
+class LegalTextOut(msgspec.Struct):
+    """`url` is where people read it, and empty if it is missing. `text` is empty unless it was typed in."""
+
+    text: str
+    url: str
+
+
+class LegalTextsIn(msgspec.Struct, forbid_unknown_fields=True):
+    """Changes to your legal texts; omitted ones stay."""
+
+    imprint: LegalTextIn | UnsetType = UNSET
+    privacy: LegalTextIn | UnsetType = UNSET
+    terms: LegalTextIn | UnsetType = UNSET
+
+
+class LegalTextsOut(msgspec.Struct):
+    """Your imprint, privacy policy and terms of sale."""
+
+    imprint: LegalTextOut
+    privacy: LegalTextOut
+    terms: LegalTextOut
+
+
+_decoder: Final = msgspec.json.Decoder(LegalTextsIn)
+_RESPONSE: Final = {200: BodySchema(LegalTextsOut, meaning="The legal texts")}
+_EXAMPLE: Final = {
+    "privacy": {"url": "https://www.example.org/privacy"},
+    "terms": {"text": "If we cancel, you get a **full refund**."},
+}
+
+
+class LegalTextOperations:
+    def __init__(self, settings: LiveSettings, brandings: BrandingStore, texts: LegalTextStore) -> None:
+        self._settings = settings
+        self._brandings = brandings
+        self._texts = texts
+
+    @Operation(
+        "GET",
+        "/v1/legal-texts",
+        "getLegalTexts",
+        "Read your imprint, privacy policy and terms",
+        WEBSITE,
+        scope=Scope.READ,
+        answers=_RESPONSE,
+    )
+    async def read(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        return await self._response(request.organizer_key.organizer)
+
+    @Operation(
+        "PATCH",
+        "/v1/legal-texts",
+        "changeLegalTexts",
+        "Type in or link your imprint, privacy policy or terms",
+        WEBSITE,
+        "This sets the links in your branding.",
+        scope=Scope.WRITE,
+        body=(BodySchema(LegalTextsIn, example=_EXAMPLE),),
+        answers=_RESPONSE,
+    )
+    async def change(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
+        organizer = request.organizer_key.organizer
+        changes = {name: change for name in LEGAL_TEXTS if (change := getattr(body, name)) is not UNSET}
+        for change in changes.values():
+            change.text = sanitize_multiline(change.text).strip()
+        if faults := list(_validate(changes)):
+            raise invalid_body(*faults)
+        links = {
+            name: legal_path(organizer, name) if change.text else change.url
+            for name, change in changes.items()
+        }
+        for name, change in changes.items():
+            if change.text and not await self._texts.save(organizer, name, change.text):
+                raise Problem("overloaded").retry_after(1)
+        branding = msgspec.structs.replace(await self._brandings.stored(organizer), **links)
+        if not await self._brandings.save(organizer, "", branding):
+            raise Problem("overloaded").retry_after(1)
+        for name, change in changes.items():
+            if not change.text:
+                await self._texts.remove(organizer, name)
+        return await self._response(organizer)
+
+    async def _response(self, organizer: str) -> HttpResponse:
+        branding, texts = await self._brandings.stored(organizer), []
+        for name in LEGAL_TEXTS:
+            link = getattr(branding, name)
+            text = await self._texts.find(organizer, name) if link == legal_path(organizer, name) else ""
+            texts.append(LegalTextOut(text, absolute_link(link, self._settings.current.base_url)))
+        return json_response(LegalTextsOut(*texts))
+
+
+def _validate(changes: dict[str, LegalTextIn]) -> Iterator[FieldFault]:
+    for name, change in changes.items():
+        if change.text and change.url:
+            yield FieldFault(f"/{name}/url", "text_or_url")
+        elif change.url and not is_web_address(change.url):
+            yield FieldFault(f"/{name}/url", "no_web_address")

@@ -1,0 +1,38 @@
+"""The public pages of the imprint, privacy policy and terms that an organizer typed in."""
+
+from __future__ import annotations
+
+from markupsafe import Markup
+
+from veltrix.formatting.markdown import markdown_to_html
+from veltrix.records.legal_texts import LEGAL_TEXTS, LegalTextStore, legal_path
+from veltrix.site.common.pages import Pages
+from veltrix.web.authorization import Audience
+from veltrix.web.operations import html_page
+from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpRequest, HttpResponse
+
+
+class LegalPages:
+    def __init__(self, pages: Pages, texts: LegalTextStore) -> None:
+        self._pages = pages
+        self._texts = texts
+
+    @html_page("GET", "/legal/{organizer}/{name}", "legalPage", Audience.EVERYBODY)
+    async def page(self, request: HttpRequest) -> HttpResponse:
+        """Once a link has replaced the text, old mails lead here in vain: an outdated text is never shown."""
+        organizer, name = request.params["organizer"], request.params["name"]
+        if name not in LEGAL_TEXTS or not (organizer.isascii() and organizer.isprintable()):
+            raise Problem("not_found")
+        await self._pages.load_branding(request, organizer)
+        is_typed = getattr(request.branding, name) == legal_path(organizer, name)
+        text = await self._texts.find(organizer, name) if is_typed else ""
+        if not text:
+            raise Problem("not_found")
+        html = markdown_to_html(text)
+        for tag in (
+            Markup("<h{}>"),
+            Markup("</h{}>"),
+        ):  # no section stands between its headings and the title
+            html = html.replace(tag.format(3), tag.format(2))
+        return self._pages.page(request, "legal.html", name=name, text=html)

@@ -1,0 +1,68 @@
+"""Legal texts that are typed in, and the seller's details that exist once."""
+
+from __future__ import annotations
+
+from tests.support.house import a_house, person
+from tests.support.invoices.business import SELLER
+from tests.support.messaging.accounts import a_post_office, until
+from veltrix.domain import limits
+
+PATH = "/v1/legal-texts"
+
+
+async def test_a_typed_text_has_a_page_to_which_pages_and_mails_link(tmp_path):
+    """It is Markdown without HTML, and survives a client that reads and saves the branding."""
+    async with a_post_office(tmp_path) as office:
+        house, event = office.house, await office.house.open_event()
+        typed = {
+            "imprint": {"text": "# Us\n\n**Pottery** <script>x</script>"},
+            "terms": {"url": "https://a.example/t"},
+        }
+        texts = (await house.organizer.patch(PATH, json=typed)).json()
+        assert texts["imprint"]["url"].endswith("/legal/acme/imprint")
+        assert (texts["privacy"], texts["terms"]["url"]) == ({"text": "", "url": ""}, "https://a.example/t")
+        branding = (await house.organizer.get("/v1/branding")).json()
+        assert branding["imprint"] == texts["imprint"]["url"]
+        await house.organizer.put("/v1/branding", json={name: branding[name] for name in typed})
+        assert (await house.organizer.get(PATH)).json() == texts
+        page = (await house.public.get("/legal/acme/imprint")).text
+        assert "<h2>Us</h2>" in page
+        assert ("<b>Pottery</b>" in page, "<script>x" in page) == (True, False)
+        assert 'href="/legal/acme/imprint"' in (await house.public.get(f"/e/{event}")).text
+        await house.register(event, person())
+        await until(office.files)
+        assert "http://house/legal/acme/imprint" in office.files()[0].get_body(("plain",)).get_content()
+        await house.organizer.patch(PATH, json={"imprint": {"url": "https://a.example/i"}})
+        for path in ("acme/imprint", "acme/terms", "acme/logo", "other/imprint"):
+            assert (await house.public.get(f"/legal/{path}")).status_code == 404
+
+
+async def test_what_is_no_legal_text_is_refused():
+    """The longest text fits a request."""
+    async with a_house() as house:
+        longest = "x" * limits.LEGAL_TEXT_MAX_CHARS
+        assert (await house.organizer.patch(PATH, json={"terms": {"text": longest}})).status_code == 200
+        for wrong in (
+            {"text": longest + "x"},
+            {"url": "javascript:x"},
+            {"text": "x", "url": "https://a.example"},
+        ):
+            assert (await house.organizer.patch(PATH, json={"terms": wrong})).status_code == 422
+
+
+async def test_contact_and_address_are_entered_once():
+    """A change under invoices or in the branding holds for both. A brand name stays."""
+    async with a_house() as house:
+        client, seller = house.organizer, SELLER | {"email": "one@example.org"}
+
+        async def public() -> tuple[str, str, str]:
+            branding = await house.service.base.stores.brandings.find("acme")
+            return branding.name, branding.contact, branding.address.partition(",")[0]
+
+        await client.put("/v1/branding", json={"name": "Brand", "address": "Old Road 1"})
+        await client.put("/v1/invoice-details", json=seller)
+        assert await public() == ("Brand", "one@example.org", SELLER["street"])
+        await client.put("/v1/branding", json={"name": SELLER["name"], "contact": "two@example.org"})
+        assert (await client.get("/v1/invoice-details")).json()["email"] == "two@example.org"
+        await client.put("/v1/invoice-details", json=seller | {"name": "New Ltd", "street": "New Road 2"})
+        assert await public() == ("New Ltd", "one@example.org", "New Road 2")
