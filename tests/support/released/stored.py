@@ -246,6 +246,12 @@ CORRECTED = [
         )
     ),
     Corrected(
+        "the seller's contact and address were missing although the invoices had them",
+        path="/v1/branding",
+        field="address|contact",
+        before="",
+    ),
+    Corrected(
         "a link's export lacked the other dates of its order",
         path=r"/v1/registrations/(?!reg_)\w+/export",
         field=r"events\[\]",
