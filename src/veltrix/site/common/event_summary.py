@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection
 from datetime import date, timedelta
 from enum import StrEnum
 from typing import Final, NamedTuple
@@ -12,9 +11,7 @@ from urllib.parse import quote_plus
 from veltrix.domain.event import EventSpec, Text
 from veltrix.formatting.formats import (
     format_day_and_hours,
-    format_iso_local,
     format_long_day,
-    format_time_of_day,
     short_month,
     zone_label,
 )
@@ -69,34 +66,6 @@ def event_time_and_venue(spec: EventSpec, language: str) -> EventTimeAndVenue:
         address=address,
         map=_MAP_SEARCH_URL + quote_plus(venue) if has_place else "",
     )
-
-
-class TicketValidity(NamedTuple):
-    """When a ticket is valid; `words` is the text to show. `day` is empty for several days, and `clock` for a
-    whole day."""
-
-    day: str
-    clock: str
-    words: str
-
-
-def ticket_validity(spec: EventSpec, categories: Collection[str], language: str) -> TicketValidity:
-    """When a ticket of these categories is valid. At a multi-day event, that is a single day if all check-in
-    lists that admit the ticket open on that day."""
-    times = spec.starts_ms(), spec.ends_ms(), spec.time_zone
-    first_line, second_line = format_day_and_hours(*times, language)
-    if not second_line.startswith("– "):
-        clock = format_time_of_day(spec.starts_ms(), spec.time_zone, language)
-        return TicketValidity(spec.starts_local[:10], clock, f"{first_line}, {clock}")
-    opening_days = {
-        None if check_in_list.window is None or check_in_list.window.opens_ms is None
-        else format_iso_local(check_in_list.window.opens_ms, spec.time_zone)[:10]
-        for check_in_list in spec.check_in_lists if check_in_list.admits(categories)
-    }  # fmt: skip
-    day = opening_days.pop() if len(opening_days) == 1 else None
-    if day is None:
-        return TicketValidity("", "", f"{first_line} {second_line}")
-    return TicketValidity(day, "", format_long_day(date.fromisoformat(day), language))
 
 
 class ProgrammeDay(NamedTuple):

@@ -8,11 +8,14 @@ from collections.abc import Iterator, Mapping, Set
 from typing import Final, NamedTuple
 
 from veltrix.domain.account import MoneySource
+from veltrix.domain.currencies import SEPA_CURRENCY
 from veltrix.domain.event import BankTransfer, Event, EventSpec
-from veltrix.domain.money.payment_reference import payment_reference
+from veltrix.domain.money.payment_reference import payment_reference, transfer_code
 from veltrix.domain.registration import Registration
 from veltrix.domain.statement import Statement, holder_statement, if_cancelled, statement_of
-from veltrix.formatting.formats import amount, format_iban, format_instant, local_day
+from veltrix.formatting.formats import format_iban
+from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.qr_codes import qr_code
 from veltrix.texts import texts
 
 _METHODS: Final = {MoneySource.PROVIDER: "online", MoneySource.TRANSFER: "transfer"}
@@ -21,31 +24,33 @@ _FAILED: Final = "otherwise"
 
 
 class BankTransferView(NamedTuple):
-    """Where and until when to send the amount due."""
+    """The sentence that requests the amount due (`asked`), and where to send it. `code` is the text of the QR
+    code for banking apps, if there is one."""
 
+    asked: str
     account: BankTransfer
     iban: str
     reference: str
-    deadline: str
     instructions: str
+    code: str
+
+    @property
+    def qr(self) -> str:
+        return qr_code(self.code).svg() if self.code else ""
 
 
 class PaymentView(NamedTuple):
     """A statement's amounts, each empty if it is zero.
 
-    `is_fee`: the total is a cancellation fee; otherwise `fee_part` is the fee that it includes. `notes` say
-    how the `refund` arrives and what is `undecided`, and `sent` has a sentence for each refund made.
-    `only_by_transfer`: all of it is certain to be refunded by bank transfer. `to_payer` says that a refund
-    goes to somebody else. `door_instead`: a bank transfer may not arrive in time. `dates` lists the
-    occurrences if the sums cover several, or transferred tickets.
+    `summary` has the phrases of the one line about what was paid and kept. `notes` say how the `refund`
+    arrives and what is `undecided`, and `sent` has a sentence for each refund made. `only_by_transfer`: all
+    of it is certain to be refunded by bank transfer. `to_payer` says that a refund goes to somebody else.
+    `door_instead`: a bank transfer may not arrive in time. `dates` lists the occurrences if the sums cover
+    several, or transferred tickets.
     """
 
     total: str
-    is_fee: bool
-    fee_part: str
-    paid: str
-    paid_by_others: str
-    refunded: str
+    summary: list[str]
     due: str
     refund: str
     undecided: str
@@ -60,52 +65,65 @@ class PaymentView(NamedTuple):
     dates: tuple[str, ...] = ()
 
 
+class RefundPreview(NamedTuple):
+    """What cancelling now would bring. `amount` is empty unless the reader gets money."""
+
+    headline: str
+    amount: str = ""
+    notes: str = ""
+
+
 def payment_view(
-    statement: Statement, zone: str, language: str, *, awaits_decision: bool
+    statement: Statement, zone: str, fmt: Formatter, *, awaits_decision: bool
 ) -> PaymentView | None:
     """None if nothing is or was to be paid. `awaits_decision`: the reader paid for a cancelled event."""
     if not statement.total_minor and not statement.payments and not statement.own_minor:
         return None
 
     def formatted(amount_minor: int) -> str:
-        return amount(amount_minor, statement.currency, language) if amount_minor else ""
+        return fmt.money(amount_minor, statement.currency) if amount_minor else ""
 
-    text, refunds = texts(language, "pages"), _refunds_by_method(statement)
-    notes = [text[f"owed_{method}"] for method in refunds]
-    if len(refunds) > 1:
-        notes = list(_refund_sentences(refunds, statement.currency, language))
+    refunds = _refunds_by_method(statement)
+    notes = _refund_notes(refunds, statement.currency, fmt)
     if statement.undecided_minor or awaits_decision:
-        notes.append(text["owed_undecided"])
-    is_fee = statement.fee_minor == statement.total_minor
+        key = "refund_will_mail" if statement.undecided_minor else "refund_undecided"
+        notes.append(texts(fmt.language, "pages")[key])
     return PaymentView(
         formatted(statement.total_minor),
-        is_fee,
-        "" if is_fee else formatted(statement.fee_minor),
-        formatted(statement.own_minor),
-        formatted(statement.others_minor),
-        formatted(statement.refunded_minor),
+        _summary(statement, fmt),
         formatted(statement.due_minor),
         formatted(refunds.total()),
         formatted(statement.undecided_minor),
         notes,
         len(notes) == 1 and "transfer" in refunds,
-        list(_sent_refunds(statement, zone, language)),
+        list(_sent_refunds(statement, zone, fmt)),
     )
 
 
 def bank_transfer_view(
-    spec: EventSpec, registration: Registration, order: str, deadline_ms: int | None, language: str
+    spec: EventSpec,
+    registration: Registration,
+    order: str,
+    statement: Statement,
+    deadline_ms: int | None,
+    fmt: Formatter,
 ) -> BankTransferView | None:
     """How to pay with this order's reference; None if the event takes no bank transfers."""
     account = None if spec.payment is None else spec.payment.transfer
     if account is None:
         return None
+    reference = payment_reference(registration, order)
+    asked = texts(fmt.language, "pages")["please_transfer"].format(
+        amount=fmt.money(statement.due_minor, statement.currency),
+        deadline="" if deadline_ms is None else fmt.deadline(deadline_ms, spec.time_zone, "by"),
+    )
     return BankTransferView(
+        asked.strip(),
         account,
         format_iban(account.iban),
-        payment_reference(registration, order),
-        "" if deadline_ms is None else format_instant(deadline_ms, spec.time_zone, language),
-        "" if account.instructions is None else account.instructions.best(language),
+        reference,
+        "" if account.instructions is None else account.instructions.best(fmt.language),
+        transfer_code(account, statement.due_minor, reference) if statement.currency == SEPA_CURRENCY else "",
     )
 
 
@@ -141,21 +159,43 @@ def preview_cancellation(
 
 
 def describe_cancellation(
-    preview: CancellationPreview, currency: str, account_hint: str, language: str
-) -> str:
+    preview: CancellationPreview, currency: str, account_hint: str, fmt: Formatter
+) -> RefundPreview:
     """`account_hint` says to which account a bank transfer goes. Amounts of other payers are not named."""
-    text, sentences = texts(language, "pages"), list[str]()
+    text = texts(fmt.language, "pages")
+    to_others = [text["back_rest_to_payer"]] if preview.concerns_others else []
     if preview.is_undecided:
-        sentences.append(text["cancel_refund"])
-    elif preview.refunds:
-        sentences += _refund_sentences(preview.refunds, currency, language)
-        if account_hint and "transfer" in preview.refunds:
-            sentences.append(account_hint)
-        if preview.fee_minor > 0:
-            sentences.append(text["back_kept"].format(amount=amount(preview.fee_minor, currency, language)))
-    if preview.concerns_others:
-        sentences.append(text["back_rest_to_payer" if sentences or preview.has_paid else "back_to_payer"])
-    return " ".join(sentences) or text["back_nothing"]
+        return RefundPreview(text["refund_up_to_organizer"], notes=" ".join(to_others))
+    if not preview.refunds:
+        is_only_for_others = preview.concerns_others and not preview.has_paid
+        notes = [text["back_to_payer"]] if is_only_for_others else to_others
+        return RefundPreview(text["no_refund"], notes=" ".join(notes))
+    notes = _refund_notes(preview.refunds, currency, fmt)
+    if account_hint and "transfer" in preview.refunds:
+        notes.append(account_hint)
+    if preview.fee_minor > 0:
+        notes.append(text["refund_fee"].format(amount=fmt.money(preview.fee_minor, currency)))
+    amount = fmt.money(preview.refunds.total(), currency)
+    return RefundPreview(text["refund_amount"].format(amount=amount), amount, " ".join(notes + to_others))
+
+
+def _summary(statement: Statement, fmt: Formatter) -> list[str]:
+    """Refunds with a time have sentences of their own."""
+    sources = {line.payment.source for line in statement.payments}
+    is_one_method = len(sources) == 1 and not statement.others_minor
+    method = _METHODS.get(sources.pop(), _BY_HAND) if is_one_method else _BY_HAND
+    dated_minor = sum(refund.amount_minor for refund in statement.sent_refunds if refund.at_ms)
+    amounts = {
+        f"money_paid_{method}": statement.own_minor,
+        "money_paid_by_others": statement.others_minor,
+        "money_refunded": statement.refunded_minor if statement.refunded_minor != dated_minor else 0,
+        "money_fee": statement.fee_minor,
+    }
+    return [
+        texts(fmt.language, "pages")[key].format(amount=fmt.money(amount_minor, statement.currency))
+        for key, amount_minor in amounts.items()
+        if amount_minor
+    ]
 
 
 def _refunds_by_method(statement: Statement) -> Counter[str]:
@@ -170,23 +210,26 @@ def _refunds_by_method(statement: Statement) -> Counter[str]:
     return +amounts
 
 
-def _refund_sentences(refunds: Mapping[str, int], currency: str, language: str) -> Iterator[str]:
-    text = texts(language, "pages")
-    for method, amount_minor in refunds.items():
-        key = f"back_{_BY_HAND if method == _FAILED else method}"
-        yield text[key].format(amount=amount(amount_minor, currency, language))
+def _refund_notes(refunds: Mapping[str, int], currency: str, fmt: Formatter) -> list[str]:
+    """How refunds arrive. The amounts are named only if there are several methods."""
+    text = texts(fmt.language, "pages")
+    if len(refunds) == 1:
+        return [text[f"owed_{method}"] for method in refunds]
+    return [
+        text[f"refund_part_{_BY_HAND if method == _FAILED else method}"].format(
+            amount=fmt.money(amount_minor, currency)
+        )
+        for method, amount_minor in refunds.items()
+    ]
 
 
-def _sent_refunds(statement: Statement, zone: str, language: str) -> Iterator[str]:
+def _sent_refunds(statement: Statement, zone: str, fmt: Formatter) -> Iterator[str]:
     """One sentence for the refunds of each day and method. Those before rules version 7 have no time."""
-    amounts, times = Counter[tuple[str, object]](), dict[tuple[str, object], int]()
+    amounts = Counter[tuple[str, str]]()
     for refund in sorted(statement.sent_refunds, key=lambda refund: refund.at_ms):
         if refund.at_ms:
-            key = _METHODS.get(refund.source, _BY_HAND), local_day(refund.at_ms, zone)
-            amounts[key] += refund.amount_minor
-            times[key] = refund.at_ms
+            amounts[_METHODS.get(refund.source, _BY_HAND), fmt.day(refund.at_ms, zone)] += refund.amount_minor
     for (method, day), amount_minor in amounts.items():
-        yield texts(language, "pages")[f"sent_{method}"].format(
-            amount=amount(amount_minor, statement.currency, language),
-            time=format_instant(times[method, day], zone, language),
+        yield texts(fmt.language, "pages")[f"sent_{method}"].format(
+            amount=fmt.money(amount_minor, statement.currency), day=day
         )

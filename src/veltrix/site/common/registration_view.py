@@ -33,14 +33,15 @@ from veltrix.domain.registration import (
     Seat,
 )
 from veltrix.domain.statement import holder_statement, refunds_previous_holder
-from veltrix.formatting.formats import format_instant, format_local_datetime, format_price
+from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.refund_terms import refund_terms_for
 from veltrix.ports.queries import PoolView
 from veltrix.schemas.personal_data import PersonalData
-from veltrix.schemas.registration_responses import arrival_text, is_missing_details
+from veltrix.schemas.registration_responses import is_missing_details
 from veltrix.site.common.event_view import bank_transfer_is_late, occurrence_cancelled_text, paragraphs
 from veltrix.site.common.payment_view import (
     PaymentView,
+    RefundPreview,
     bank_transfer_view,
     describe_cancellation,
     payment_view,
@@ -62,7 +63,7 @@ class AddOnView(NamedTuple):
     state: str
     waits: bool
     may_cancel: bool
-    back: str
+    back: RefundPreview | None
 
 
 class SeatView(NamedTuple):
@@ -82,11 +83,17 @@ class SeatView(NamedTuple):
     ticket: str
     qr: str
     may_cancel: bool
-    back: str
+    back: RefundPreview | None
     may_pass_on: bool
     addons: list[AddOnView]
     more: list[CategoryView]
     claim: str
+
+    @property
+    def included(self) -> str:
+        """The ticket's title, and those of the add-ons that it admits to."""
+        titles = [addon.title for addon in self.addons if addon.active and not addon.state]
+        return " · ".join([self.title, *titles])
 
 
 class PermissionView(NamedTuple):
@@ -103,7 +110,9 @@ class PermissionView(NamedTuple):
 class RegistrationPageView(NamedTuple):
     """A registration as its holder sees it. `terms` is the cancellation policy, and `back` the refund if all
     tickets are cancelled now. `waiting` has hints for the waitlist. `visit` says until when cancelling
-    returns the visit to the pass. `refunds_others`: a refund for the tickets goes to a previous holder."""
+    returns the visit to the pass. `refunds_others`: a refund for the tickets goes to a previous holder.
+    `pay_by` is the deadline of a hold that the reader pays for. `paid_otherwise` says how tickets without a
+    payment here were paid. `is_pending`: the registration may change without the reader doing anything."""
 
     status: str
     status_text: str
@@ -113,15 +122,15 @@ class RegistrationPageView(NamedTuple):
     seats: list[SeatView]
     payment: PaymentView | None
     refunds_others: bool
-    arrival: str
-    decided_at: str
-    zone: str
+    pay_by: str
+    paid_otherwise: str
+    is_pending: bool
     may_confirm: bool
     may_change: bool
     may_cancel: bool
     permissions: list[PermissionView]
     terms: str
-    back: str
+    back: RefundPreview | None
     practice: bool
     waiting: list[str]
     visit: str
@@ -167,6 +176,7 @@ class RegistrationViewBuilder:
         self._language = language
         self._text: Mapping[str, str] = texts(language, "pages")
         self._now_ms = now_ms
+        self._fmt = Formatter(language, now_ms)
         self._only_seat = only_seat
         self._waitlist_ahead = ahead
         self._can_change = can_change(registration, event)
@@ -187,8 +197,8 @@ class RegistrationViewBuilder:
         """The occurrences of a booking whose payments are shown as one sum."""
 
     def view(self) -> RegistrationPageView:
-        registration, event, only_seat = self._registration, self._event, self._only_seat
-        status, lead = self._status()
+        registration, only_seat = self._registration, self._only_seat
+        status, status_text, lead = self._status()
         seats = [
             self._seat_view(index, seat)
             for index, seat in enumerate(registration.seats)
@@ -196,21 +206,22 @@ class RegistrationViewBuilder:
             and (seat.number == only_seat if only_seat else not seat.is_of_former_holder)
         ]
         if only_seat is not None and status in ACTIVE and not seats[0].active:
-            status, lead = RegistrationStatus.CANCELLED, self._text["lead_returned"]
+            status, status_text, lead = RegistrationStatus.CANCELLED, self._text["status_returned"], ""
         person = self._personal_data.person if only_seat is None else self._personal_data.seats.get(only_seat)
         active = self._can_change and status in ACTIVE
+        payment = None if only_seat is not None else self._payment_view()
         return RegistrationPageView(
             status=status.value,
-            status_text=self._status_text(status),
+            status_text=status_text,
             lead=lead,
             name=person.name if person else "",
             email=person.email if person else "",
             seats=seats,
-            payment=None if only_seat is not None else self._payment_view(),
+            payment=payment,
             refunds_others=only_seat is None and refunds_previous_holder(self._event, registration),
-            arrival=arrival_text(registration.arrival),
-            decided_at=format_instant(registration.decided_ms, event.spec.time_zone, self._language),
-            zone=event.spec.time_zone,
+            pay_by=self._payment_deadline() if active else "",
+            paid_otherwise=self._paid_otherwise() if active else "",
+            is_pending=active and self._is_pending(payment),
             may_confirm=active and only_seat is None and self._may_confirm(),
             may_change=active and person is not None,
             may_cancel=active and only_seat is None and self._may_cancel(registration.active_seats()),
@@ -220,6 +231,37 @@ class RegistrationViewBuilder:
             practice=registration.is_practice,
             waiting=list(self._waitlist_hints()) if status is RegistrationStatus.WAITLISTED else [],
             visit=self._visit_deadline_text() if active and only_seat is None else "",
+        )
+
+    def _hold_ends_ms(self) -> int:
+        return min(self._registration.hold_deadline_ms or 0, self._event.spec.ends_ms())
+
+    def _awaits_payment(self) -> bool:
+        """Whether the tickets are held until they are paid."""
+        registration = self._registration
+        if registration.status is not RegistrationStatus.HELD or registration.payment is UNSET:
+            return False
+        return registration.payment.method is not PaymentMethod.AT_DOOR
+
+    def _payment_deadline(self) -> str:
+        if self._only_seat is not None or not self._awaits_payment():
+            return ""
+        return self._fmt.deadline(self._hold_ends_ms(), self._event.spec.time_zone, "by")
+
+    def _paid_otherwise(self) -> str:
+        if self._registration.visit:
+            return self._text["paid_by_pass"]
+        is_paid_elsewhere = all(map(_is_paid_elsewhere, self._registration.tickets()))
+        return self._text["paid_elsewhere"] if is_paid_elsewhere else ""
+
+    def _is_pending(self, payment: PaymentView | None) -> bool:
+        registration = self._registration
+        if registration.status is not RegistrationStatus.CONFIRMED:
+            return True
+        is_due = payment is not None and bool(payment.due) and (payment.online or not payment.at_door)
+        return is_due or any(
+            seat.addon is not UNSET and seat.addon.status in (AddOnStatus.WAITING, AddOnStatus.HELD)
+            for seat in registration.active_seats()
         )
 
     def _waitlist_hints(self) -> Iterator[str]:
@@ -243,27 +285,27 @@ class RegistrationViewBuilder:
             return ""
         until_ms = visit_returns_until_ms(spec, self._registration)
         if until_ms <= self._now_ms:
-            return self._text["card_visit_lost"]
-        time = format_instant(until_ms, spec.time_zone, self._language)
-        return self._text["card_visit_until"].format(time=time)
+            return ""
+        return self._text["visit_returns"].format(deadline=self._fmt.deadline(until_ms, spec.time_zone, "by"))
 
-    def _refund_preview(self, seats: Sequence[Seat]) -> str:
+    def _refund_preview(self, seats: Sequence[Seat]) -> RefundPreview | None:
         """Describe the refund if these seats are cancelled now: amount, method, fee and recipient."""
         registration, text = self._registration, self._text
         if self.holds_pass:
             late = is_late(self._event.spec, registration, self._now_ms)
-            return text["card_visit_lost" if late else "card_visit_back"]
+            return RefundPreview(text["visit_lost" if late else "visit_back"])
         is_cancellable = self._can_change and all(seat.active for seat in seats)
         if not is_cancellable or registration.payment is UNSET or not self._has_payments:
-            return ""
+            return None
         preview = preview_cancellation(
             self._event, registration, {seat.number for seat in seats}, self._now_ms
         )
         if self._only_seat is not None:
-            return text["back_to_payer" if preview.refunds_anything else "back_nothing"]
+            notes = text["back_to_payer"] if preview.refunds_anything else ""
+            return RefundPreview(text["no_refund"], notes=notes)
         limit_minor = self.refundable_after_chargeback_minor
         if limit_minor is not None and preview.refunds.total() > limit_minor:
-            return text["owed_disputed"]
+            return RefundPreview(text["no_refund"], notes=text["owed_disputed"])
         account_hint = ""
         if len(self.refund_ibans) > 1:
             account_hint = text["refund_split"].format(accounts=", ".join(self.refund_ibans))
@@ -271,7 +313,7 @@ class RegistrationViewBuilder:
             account_hint = text["refund_goes"].format(iban=self.refund_ibans[0])
         elif seats[0].currency == SEPA_CURRENCY:
             account_hint = text["refund_asks"]
-        return describe_cancellation(preview, seats[0].currency, account_hint, self._language)
+        return describe_cancellation(preview, seats[0].currency, account_hint, self._fmt)
 
     def _permissions(self) -> Iterator[PermissionView]:
         """The consent questions that the reader may answer."""
@@ -295,36 +337,28 @@ class RegistrationViewBuilder:
                     position = registration.place_of(seat.number)
                     yield PermissionView(key, label, allowed, seat.number, position)
 
-    def _status_text(self, status: RegistrationStatus) -> str:
-        seats = self._registration.seats
-        if status is RegistrationStatus.CANCELLED and all(seat.passed_on is not UNSET for seat in seats):
-            return self._text["status_passed_on"]
-        return self._text[f"status_{status.value}"]
-
-    def _status(self) -> tuple[RegistrationStatus, str]:
-        """The status to show, and a sentence that explains it."""
+    def _status(self) -> tuple[RegistrationStatus, str, str]:
+        """The status to show, its heading, and a sentence if that needs one."""
         registration, event, text = self._registration, self._event, self._text
-        status, zone = registration.status, event.spec.time_zone
+        status, heading = registration.status, text[f"status_{registration.status.value}"]
         if event.status is EventStatus.CANCELLED:
             lead = occurrence_cancelled_text(event, self._language) or text["lead_event_cancelled"]
-            return RegistrationStatus.CANCELLED, lead
+            return RegistrationStatus.CANCELLED, text["status_called_off"], lead
         is_past = status is RegistrationStatus.CONFIRMED and event.spec.ends_ms() <= self._now_ms
         if is_past or (event.status is EventStatus.ENDED and status in ACTIVE):
-            return status, text["not_open_ended"]
+            return status, text["status_over"], ""
         if status is RegistrationStatus.HELD:
-            deadline_ms = min(registration.hold_deadline_ms or 0, event.spec.ends_ms())
             lead = "lead_held" if self._may_confirm() else "lead_held_organizer"
-            if registration.payment and registration.payment.method is not PaymentMethod.AT_DOOR:
-                by_others = self._only_seat is not None  # the contact pays
-                lead = f"lead_held_{'friend' if by_others else registration.payment.method.value}"
-            return status, text[lead].format(deadline=format_instant(deadline_ms, zone, self._language))
+            deadline = self._fmt.deadline(self._hold_ends_ms(), event.spec.time_zone)
+            key = "lead_held_unpaid" if self._awaits_payment() else lead
+            return status, heading, text[key].format(deadline=deadline)
+        if status is RegistrationStatus.WAITLISTED:
+            return status, heading, text["lead_waitlisted"].format(count=(self._waitlist_ahead or 0) + 1)
         if status is RegistrationStatus.CANCELLED and all(
             seat.passed_on is not UNSET for seat in registration.seats
         ):
-            return status, text["lead_passed_on"]
-        if status is RegistrationStatus.WAITLISTED and not self._waitlist_ahead:
-            return status, text["lead_next"]
-        return status, text[f"lead_{status.value}"].format(ahead=self._waitlist_ahead)
+            return status, text["status_passed_on"], ""
+        return status, heading, text["lead_expired"] if status is RegistrationStatus.EXPIRED else ""
 
     def _may_confirm(self) -> bool:
         """Whether the contact may confirm this hold. Never if the event or the registration involves
@@ -377,7 +411,7 @@ class RegistrationViewBuilder:
             seat.number,
             registration.place_of(seat.number),
             self._title(seat),
-            self._text["card_pays"] if registration.visit else self._price(seat),
+            "" if registration.visit else self._price(seat),
             seat.active,
             "" if seat.active else self._text["seat_passed_on" if transferred else "seat_cancelled"],
             name,
@@ -425,9 +459,9 @@ class RegistrationViewBuilder:
         return (attendee.name, attendee.email or "") if attendee else ("", "")
 
     def _price(self, seat: Seat) -> str:
-        if seat.arranged and seat.arranged.kind is Arrangement.PAID_ELSEWHERE and not seat.price_minor:
+        if _is_paid_elsewhere(seat):
             return str(self._text["paid_elsewhere"])
-        return format_price(seat.price_minor, seat.currency, self._language)
+        return self._fmt.price(seat.price_minor, seat.currency)
 
     def _addon_view(self, seat: Seat, ticket: Seat) -> AddOnView:
         assert seat.addon is not UNSET
@@ -440,7 +474,7 @@ class RegistrationViewBuilder:
                 state = text["addon_in_line"].format(place=self.places[seat.number] + 1)
             price = text["addon_price_later"].format(price=price) if seat.price_minor else ""
         elif seat.active and status is AddOnStatus.HELD:
-            deadline = format_instant(seat.held_until_ms or 0, self._event.spec.time_zone, self._language)
+            deadline = self._fmt.deadline(seat.held_until_ms or 0, self._event.spec.time_zone, "by")
             state = text["addon_held"].format(deadline=deadline)
         elif not seat.active:
             reasons = {AddOnStatus.FULL: "addon_full", AddOnStatus.EXPIRED: "addon_unpaid"}
@@ -454,7 +488,7 @@ class RegistrationViewBuilder:
             state,
             waits,
             may_cancel and self._may_cancel([seat]),
-            "" if waits else self._refund_preview([seat]),
+            None if waits else self._refund_preview([seat]),
         )
 
     def _available_addons(self, ticket: Seat, addons: Sequence[Seat]) -> list[CategoryView]:
@@ -480,7 +514,7 @@ class RegistrationViewBuilder:
 
     def _payment_view(self) -> PaymentView | None:
         """What the holder's seats cost and how they are paid; None if they are free."""
-        registration, language, spec = self._registration, self._language, self._event.spec
+        registration, fmt, spec = self._registration, self._fmt, self._event.spec
         statement = holder_statement((event, booked) for booked, event in self.summed_occurrences)
         is_cancelled = self._event.status is EventStatus.CANCELLED
         is_open = is_cancelled and statement.total_minor > statement.fee_minor
@@ -488,7 +522,7 @@ class RegistrationViewBuilder:
             line for line in statement.payments if is_open and line.held_minor > line.refundable_minor
         ]
         paid_by_holder = any(not line.by_previous_holder for line in open_lines)
-        view = payment_view(statement, spec.time_zone, language, awaits_decision=paid_by_holder)
+        view = payment_view(statement, spec.time_zone, fmt, awaits_decision=paid_by_holder)
         payment = registration.payment
         if view is None or payment is UNSET:  # without payment terms, nothing is collected here
             return view and view._replace(due="")
@@ -498,7 +532,7 @@ class RegistrationViewBuilder:
         transfer = None
         if owes and payment.method is PaymentMethod.TRANSFER:
             transfer = bank_transfer_view(
-                spec, registration, order_of(registration), registration.hold_deadline_ms, language
+                spec, registration, order_of(registration), statement, registration.hold_deadline_ms, fmt
             )
         is_over = self._now_ms >= spec.ends_ms() or self._event.status is EventStatus.ENDED
         starts = [occurrence.event.spec.starts_local for occurrence in self.summed_occurrences]
@@ -510,8 +544,12 @@ class RegistrationViewBuilder:
             online=owes and bool(spec.payment and spec.payment.online) and is_payable_online,
             door_instead=bool(transfer and spec.payment and spec.payment.at_door)
             and bank_transfer_is_late(spec, self._now_ms),
-            dates=tuple(format_local_datetime(start, language) for start in starts if len(starts) > 1),
+            dates=tuple(fmt.when(start, spec.time_zone, short=True) for start in starts if len(starts) > 1),
         )
+
+
+def _is_paid_elsewhere(seat: Seat) -> bool:
+    return bool(seat.arranged and seat.arranged.kind is Arrangement.PAID_ELSEWHERE and not seat.price_minor)
 
 
 def group_operations(description: dict[str, Any]) -> list[tuple[str, list[dict[str, Any]]]]:

@@ -16,7 +16,7 @@ from veltrix.domain.money.orders import order_of, transferred_registration_ids
 from veltrix.domain.registration import Registration
 from veltrix.domain.rules.bridge.accounts import is_first_buyer, previous_order
 from veltrix.domain.statement import orders_statement
-from veltrix.formatting.formats import format_event_time
+from veltrix.formatting.formatter import Formatter
 from veltrix.ports.queries import Queries
 from veltrix.registrations.actions import RegistrationAccess
 from veltrix.site.common.payment_view import PaymentView, bank_transfer_view, payment_view
@@ -93,7 +93,7 @@ def present_events(parts: Sequence[OrderPart]) -> list[Event]:
 
 
 def transferred_view(
-    subject: RegistrationAccess, parts: Sequence[OrderPart], language: str
+    subject: RegistrationAccess, parts: Sequence[OrderPart], fmt: Formatter
 ) -> PaymentView | None:
     """The reader pays with their own reference, which is on their invoice and leads to these tickets."""
     spec, orders = subject.entry.event.spec, {part.order for part in parts}
@@ -103,13 +103,14 @@ def transferred_view(
         [(part.event, part.registration) for part in parts if part.event.status is EventStatus.CANCELLED],
     )
     awaits_decision = cancelled.total_minor > cancelled.fee_minor
-    view = payment_view(statement, spec.time_zone, language, awaits_decision=awaits_decision)
+    view = payment_view(statement, spec.time_zone, fmt, awaits_decision=awaits_decision)
     if view is None:
         return None
     events = [event for event in present_events(parts) if not event.spec.sells_cards]
-    view = view._replace(dates=tuple(format_event_time(event.spec, language) for event in events))
+    dates = tuple(fmt.when(event.spec.starts_ms(), event.spec.time_zone) for event in events)
+    view = view._replace(dates=dates)
     if not view.due:
         return view
     deadline_ms = min(filter(None, (part.registration.hold_deadline_ms for part in parts)), default=None)
-    transfer = bank_transfer_view(spec, subject.registration, subject.order, deadline_ms, language)
+    transfer = bank_transfer_view(spec, subject.registration, subject.order, statement, deadline_ms, fmt)
     return view._replace(transfer=transfer)

@@ -4,7 +4,6 @@ form to correct those addresses. Routes and templates call such an attendee a "f
 from __future__ import annotations
 
 from typing import Final, NamedTuple
-from urllib.parse import quote
 
 from veltrix.commands.submitter import canonical_json
 from veltrix.domain import limits
@@ -76,11 +75,6 @@ class AttendeeBouncePages:
         self._corrections = corrections
         self._friends = friends
 
-    @html_page("GET", "/r/{link}/friend", "friendPage", Audience.EVERYBODY)
-    async def redirect_to_registration(self, request: HttpRequest) -> HttpResponse:
-        """The form's URL was opened with GET: redirect to the registration."""
-        return self._pages.redirect(request, f"/r/{quote(request.params['link'])}")
-
     @html_page("POST", "/r/{link}/friend", "friendForm", Audience.CONTACT)
     async def correct_address(self, request: HttpRequest) -> HttpResponse:
         """Correct an attendee's address, so that the ticket is sent there."""
@@ -102,7 +96,7 @@ class AttendeeBouncePages:
                 request, attendee_subject, identity, command, canonical_json(values).decode()
             )
         except Problem as problem:
-            return await self._registration_pages.page(request, subject, problem=problem, typed=values)
+            return await self._registration_pages.dialog(request, subject, "friend", problem, values)
 
     async def _attendee_has_address(
         self, subject: RegistrationAccess, number: int | None, email: str

@@ -8,7 +8,6 @@ from veltrix.commands.feature_interfaces import OnlineSales
 from veltrix.domain.credentials import Signer
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.domain.statement import statement_of
-from veltrix.formatting.formats import amount
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.ports.queries import Queries
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
@@ -109,7 +108,7 @@ class DoorPayPages:
             title=event.spec.title.best(language),
             here=_page_path(request),
             key=self._pages.new_idempotency_key(),
-            due=amount(due, registration.seats[0].currency, language) if due else "",
+            due=self._pages.formatter(request).money(due, registration.seats[0].currency) if due else "",
             valid=registration.status is RegistrationStatus.CONFIRMED,
             online=online,
             problem=None if problem is None else problem.body(language, request.trace_id),

@@ -21,6 +21,7 @@ from veltrix.ports.vault import Vault
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.registrations.corrections import ChangeBody, CorrectionOperations, SeatChange
 from veltrix.schemas.personal_data import decrypt_registrations
+from veltrix.site.common.event_summary import event_time_and_venue
 from veltrix.site.common.event_view import event_view
 from veltrix.site.common.forms import (
     answers_to_fields,
@@ -169,6 +170,7 @@ class EditRegistrationPages:
             request,
             "edit.html",
             event=event_view(event, language, self._clock.now_ms()),
+            facts=event_time_and_venue(event.spec, language),
             link=subject.link,
             single=subject.seat,
             claims=subject.is_unclaimed,

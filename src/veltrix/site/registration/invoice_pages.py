@@ -1,4 +1,4 @@
-"""The invoice section of a registration's page: it lists the documents of the reader's own order, and has the
+"""The invoice dialog of a registration's page: it lists the documents of the reader's own order, and has the
 form to request an invoice."""
 
 from __future__ import annotations
@@ -29,6 +29,7 @@ from veltrix.web.authorization import Audience
 from veltrix.web.operations import html_page
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, HttpResponse
+from veltrix.web.url_repair import lenient_query
 
 
 class InvoicePages:
@@ -43,11 +44,6 @@ class InvoicePages:
         self._registrations = registrations
         self._registration_pages = registration_pages
         self._invoices = invoices
-
-    @html_page("GET", "/r/{link}/invoice", "invoicePage", Audience.EVERYBODY)
-    async def redirect_to_registration(self, request: HttpRequest) -> HttpResponse:
-        """The form's URL was opened with GET: redirect to the registration."""
-        return self._pages.redirect(request, f"/r/{request.params['link']}")
 
     @html_page("POST", "/r/{link}/invoice", "invoiceForm", Audience.CONTACT | Audience.FORMER_HOLDER)
     async def issue(self, request: HttpRequest) -> HttpResponse:
@@ -68,8 +64,8 @@ class InvoicePages:
             if is_decided(problem):
                 subject = await self._registrations.resolve_for_page(request)
             form_values = {f"buyer.{name}": getattr(buyer, name) or "" for name in BUYER_FIELDS}
-            return await self._registration_pages.page(request, subject, problem=problem, typed=form_values)
-        return self._pages.redirect(request, f"/r/{subject.link}", "&done=invoice#invoice")
+            return await self._registration_pages.dialog(request, subject, "invoice", problem, form_values)
+        return self._pages.redirect(request, f"/r/{subject.link}", "&done=invoice")
 
 
 class InvoicePart:
@@ -110,6 +106,7 @@ class InvoicePart:
             "incomplete": invoice if invoice and known and lacks_address(invoice, known) else None,
             "void": _fully_credited(document for document, _ in written),
             "electronic": has_electronic,
+            "wants_form": "edit" in lenient_query(request.scope) or request.method == "POST" or not written,
             "may_ask": await invoices.may_ask(subject, bill),
             "is_too_late": invoices.is_too_late(bill),
             "fields": _text_fields(details.buyer_form, known),
@@ -117,7 +114,9 @@ class InvoicePart:
             "countries": partial(country_options, language),
             "needed": ADDRESS_FIELDS if await invoices.needs_address(bill) else (),
         }
-        visible_keys = ("written", "may_ask", "is_practice", "is_wished", "is_unpaid", "is_too_late")
+        if part["is_practice"] and not written:
+            return None
+        visible_keys = ("written", "may_ask", "is_wished", "is_unpaid", "is_too_late")
         return part if any(part[name] for name in visible_keys) else None
 
 

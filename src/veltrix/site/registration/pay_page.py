@@ -9,7 +9,6 @@ from veltrix.commands.submitter import RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import OpenPayment
 from veltrix.domain.identifiers import PAYMENT, is_id
-from veltrix.formatting.formats import amount
 from veltrix.payments.online.lifecycle import OnlinePayments, ask_again_s
 from veltrix.payments.online.practice_provider import PracticePayment, PracticeProvider
 from veltrix.payments.online.records import PaymentRecord, Stage
@@ -185,7 +184,7 @@ class PracticeCheckoutPages:
 
     def _render(self, request: HttpRequest, record: Record[PracticePayment]) -> HttpResponse:
         payment = record.value
-        price = amount(payment.amount_minor, payment.currency, self._pages.language(request))
+        price = self._pages.formatter(request).money(payment.amount_minor, payment.currency)
         finished = payment.state is not ProviderPaymentState.OPEN
         response = self._pages.page(
             request,

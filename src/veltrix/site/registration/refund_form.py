@@ -13,7 +13,8 @@ from veltrix.commands.booked_occurrences import BookingLookup
 from veltrix.domain.currencies import SEPA_CURRENCY
 from veltrix.domain.registration import Registration
 from veltrix.domain.statement import order_statement
-from veltrix.formatting.formats import amount, mask_iban
+from veltrix.formatting.formats import mask_iban
+from veltrix.formatting.formatter import Formatter
 from veltrix.payments.bank.refund_accounts import RefundAccounts, RefundAccountView, transfer_lines
 from veltrix.registrations.actions import RegistrationAccess
 from veltrix.site.common.transferred_tickets import OrderPart
@@ -37,9 +38,9 @@ class RefundForm(NamedTuple):
         """All masked IBANs."""
         return ", ".join(self.amounts_minor)
 
-    def parts(self, language: str) -> str:
+    def parts(self, fmt: Formatter) -> str:
         return ", ".join(
-            f"{iban} ({amount(minor, SEPA_CURRENCY, language)})" for iban, minor in self.amounts_minor.items()
+            f"{iban} ({fmt.money(minor, SEPA_CURRENCY)})" for iban, minor in self.amounts_minor.items()
         )
 
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from urllib.parse import quote
-
 from veltrix.payments.bank.refund_accounts import RefundAccounts
 from veltrix.payments.bank.refund_file_operations import account_of
 from veltrix.site.common.pages import Pages
@@ -31,11 +29,6 @@ class RefundAccountPages:
         self._pages = pages
         self._registration_pages = registration_pages
 
-    @html_page("GET", "/r/{link}/refund-account", "refundAccountPage", Audience.EVERYBODY)
-    async def redirect_to_registration(self, request: HttpRequest) -> HttpResponse:
-        """The form's URL was opened with GET: redirect to the registration."""
-        return self._pages.redirect(request, f"/r/{quote(request.params['link'])}")
-
     @html_page(
         "POST", "/r/{link}/refund-account", "refundAccountForm", Audience.CONTACT | Audience.FORMER_HOLDER
     )
@@ -46,5 +39,5 @@ class RefundAccountPages:
             form = await self._forms.load(subject, await self._transferred.of(subject))
             await self._accounts.enter((form or subject).registration, account, subject.order)
         except Problem as problem:
-            return await self._registration_pages.page(request, subject, problem=problem, typed=values)
+            return await self._registration_pages.dialog(request, subject, "refund-account", problem, values)
         return self._pages.redirect(request, f"/r/{subject.link}", "&done=refund_account")

@@ -1,6 +1,6 @@
-"""The page behind the secret link of a registration or a single ticket, and its forms to confirm, cancel and
-add add-ons. Other features, such as invoices and passes, add their sections as `parts`. The order link of
-somebody who transferred the registration leads to a page with only their order.
+"""The page behind the secret link of a registration or a single ticket, its dialogs, and its forms to
+confirm, cancel and add add-ons. Other features, such as invoices and passes, add their sections as
+`parts`. The order link of somebody who transferred the registration leads to a page with only their order.
 
 After an action, the redirect carries `done=…`, which selects the confirmation message.
 """
@@ -31,6 +31,7 @@ from veltrix.ports.vault import Vault
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.schemas.email_typos import suggest_email_correction
 from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
+from veltrix.site.common.event_summary import event_time_and_venue
 from veltrix.site.common.event_view import event_view
 from veltrix.site.common.forms import faults_by_field, is_decided
 from veltrix.site.common.pages import Pages
@@ -41,6 +42,7 @@ from veltrix.site.common.registration_view import (
 )
 from veltrix.site.common.transferred_tickets import TransferredTickets, transferred_view
 from veltrix.site.event.recent_registrations import RecentRegistrationCookie
+from veltrix.site.registration.order_page import OrderPageBuilder
 from veltrix.site.registration.refund_form import RefundForm, RefundFormLoader
 from veltrix.site.registration.refund_status import RefundStatus
 from veltrix.site.tickets.ticket_page import should_show_tickets_first
@@ -55,16 +57,14 @@ from veltrix.web.url_repair import lenient_query
 
 _SEAT_DIGITS: Final = 9
 _KEY_MAX_CHARS: Final = 64
-_STATUS_AFTER_ACTION: Final = {
-    "cancel": RegistrationStatus.CANCELLED,
-    "withdraw": RegistrationStatus.CANCELLED,
-    "confirm": RegistrationStatus.CONFIRMED,
-    "paid": RegistrationStatus.CONFIRMED,
-}
+_STATUS_AFTER_ACTION: Final = {"withdraw": RegistrationStatus.CANCELLED, "paid": RegistrationStatus.CONFIRMED}
 """The status that a registration has after these actions."""
+_MAILING_ACTIONS: Final = ("register", "paid", "address")
+"""After these, the page reports if the mail with the tickets bounces."""
+_READERS: Final = Audience.HOLDER | Audience.FORMER_HOLDER
 _ORDER_ACTIONS: Final = ("refund_account", "invoice")
 _UNPAID_ACTIONS: Final = ("unpaid", "paying", "unopened")
-_HIDDEN_IF_EVENT_CANCELLED: Final = (*_UNPAID_ACTIONS, "paid", "confirm", "visit", "date", "addons")
+_HIDDEN_IF_EVENT_CANCELLED: Final = (*_UNPAID_ACTIONS, "paid", "visit", "date", "addons")
 """Actions whose confirmation message would be wrong for a cancelled event, whose registrations keep their
 status."""
 
@@ -163,41 +163,73 @@ class RegistrationRenderer:
         subject: RegistrationAccess,
         message: str = "",
         problem: Problem | None = None,
+    ) -> HttpResponse:
+        """Render the page with a message or a problem."""
+        return self._render(request, subject, await self._values(request, subject), problem, said=message)
+
+    async def dialog(
+        self,
+        request: HttpRequest,
+        subject: RegistrationAccess,
+        name: str,
+        problem: Problem | None = None,
         typed: dict[str, str] | None = None,
     ) -> HttpResponse:
-        """Render the page with a message or a problem. `typed` holds the form values to show again."""
-        pages = self._pages
-        await pages.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
-        event, language = pages.translated(request, subject.entry.event), pages.language(request)
-        transferred = await self._transferred.of(subject)
-        refund_form = await self._refund_forms.load(subject, transferred)
-        if (former := subject.former_holder) is None:
-            template, values = (
-                "registration.html",
-                await self._holder_values(request, subject, event, refund_form),
-            )
-        else:
-            template, values = "order.html", await self._order_values(request, subject, former)
-        errors = (
-            {} if problem is None else faults_by_field(translate_faults(problem.errors, language), language)
-        )
-        response = pages.page(
+        """Render the dialog at `/r/{link}/name`, with the form values `typed`. If the page does not offer it
+        now, the reader gets the page."""
+        values = await self._values(request, subject)
+        if name in values["dialogs"]:
+            template = f"order_{name.replace('-', '_')}.html"
+            return self._render(request, subject, values | {"typed": typed or {}}, problem, template)
+        if problem is None:
+            return self._pages.redirect(request, f"/r/{subject.link}")
+        return self._render(request, subject, values, problem)
+
+    def _render(
+        self,
+        request: HttpRequest,
+        subject: RegistrationAccess,
+        values: dict[str, Any],
+        problem: Problem | None,
+        template: str = "",
+        said: str = "",
+    ) -> HttpResponse:
+        language = self._pages.language(request)
+        faults = [] if problem is None else translate_faults(problem.errors, language)
+        response = self._pages.page(
             request,
-            template,
+            template or ("registration.html" if subject.former_holder is None else "former_holder.html"),
             **values,
-            transferred=transferred_view(subject, transferred, language),
-            refund_form=refund_form if refund_form and refund_form.is_needed else None,
-            typed=typed or {},
-            errors=errors,
-            event=event_view(event, language, self._clock.now_ms()),
-            link=subject.link,
-            key=pages.new_idempotency_key(),
-            said=message,
+            said=said,
+            errors=faults_by_field(faults, language),
             problem=None if problem is None else problem.body(language, request.trace_id),
         )
         if problem is not None:
             response.status = problem.status
         return response
+
+    async def _values(self, request: HttpRequest, subject: RegistrationAccess) -> dict[str, Any]:
+        pages = self._pages
+        await pages.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
+        event, fmt = pages.translated(request, subject.entry.event), pages.formatter(request)
+        transferred = await self._transferred.of(subject)
+        refund_form = await self._refund_forms.load(subject, transferred)
+        if (former := subject.former_holder) is None:
+            values = await self._holder_values(request, subject, event, refund_form)
+        else:
+            values = await self._order_values(request, subject, former)
+        if refund_form is not None and not refund_form.is_needed:
+            refund_form = None
+        dialogs = {"invoice": values["invoices"], "refund-account": refund_form and not refund_form.is_fixed}
+        return values | {
+            "dialogs": values["dialogs"] | {name for name, is_offered in dialogs.items() if is_offered},
+            "transferred": transferred_view(subject, transferred, fmt),
+            "refund_form": refund_form,
+            "event": event_view(event, fmt.language, fmt.now_ms),
+            "link": subject.link,
+            "key": pages.new_idempotency_key(),
+            "typed": {},
+        }
 
     async def _holder_values(
         self, request: HttpRequest, subject: RegistrationAccess, event: Event, refund_form: RefundForm | None
@@ -211,8 +243,16 @@ class RegistrationRenderer:
             view = view._replace(refunds_others=True)
         if view.email:
             trouble = await self._mail_reach.mail_trouble(event.organizer, view.email)
+        parts = {name: await part(request, subject) for name, part in self._parts.items()}
+        fmt, done = self._pages.formatter(request), lenient_query(request.scope).get("done", "")
+        page = OrderPageBuilder(subject, event, view, parts, fmt).build(request.branding.colour)
         return {
-            **{name: await part(request, subject) for name, part in self._parts.items()},
+            **parts,
+            "page": page,
+            "dialogs": page.dialogs,
+            "done": done,
+            "awaits_mail": done in _MAILING_ACTIONS and trouble is DeliveryProblem.NONE,
+            "facts": event_time_and_venue(event.spec, fmt.language),
             "it": view,
             "reader_name": view.name,
             "trouble": trouble.value,
@@ -229,7 +269,7 @@ class RegistrationRenderer:
         return {
             "reader_name": await self._viewers.name_of_former_holder(subject, former),
             "invoices": await self._parts["invoices"](request, subject),
-            "trouble": DeliveryProblem.NONE.value,
+            "dialogs": frozenset[str](),
         }
 
 
@@ -252,7 +292,7 @@ class RegistrationPages:
         self._payments = payments
         self._renderer = renderer
 
-    @html_page("GET", "/r/{link}", "registrationPage", Audience.HOLDER | Audience.FORMER_HOLDER)
+    @html_page("GET", "/r/{link}", "registrationPage", _READERS)
     async def show(self, request: HttpRequest) -> HttpResponse:
         """Show the page. An unclaimed ticket redirects to its form, and on the day of the event the link
         redirects to the tickets."""
@@ -281,9 +321,21 @@ class RegistrationPages:
             )
         return response
 
+    @html_page("GET", "/r/{link}/addons", "addonsPage", _READERS)
+    @html_page("GET", "/r/{link}/cancel", "cancelPage", _READERS)
+    @html_page("GET", "/r/{link}/date", "datePage", _READERS)
+    @html_page("GET", "/r/{link}/details", "detailsPage", _READERS)
+    @html_page("GET", "/r/{link}/friend", "friendPage", _READERS)
+    @html_page("GET", "/r/{link}/invoice", "invoicePage", _READERS)
+    @html_page("GET", "/r/{link}/offer", "offerMadePage", _READERS)
+    @html_page("GET", "/r/{link}/permissions", "permissionsPage", _READERS)
+    @html_page("GET", "/r/{link}/refund-account", "refundAccountPage", _READERS)
+    async def show_dialog(self, request: HttpRequest) -> HttpResponse:
+        subject = await self._registrations.resolve_for_page(request)
+        name = request.scope["path"].rstrip("/").rpartition("/")[2]
+        return await self._renderer.dialog(request, subject, name)
+
     @html_page("GET", "/r/{link}/confirm", "confirmPage", Audience.EVERYBODY)
-    @html_page("GET", "/r/{link}/cancel", "cancelPage", Audience.EVERYBODY)
-    @html_page("GET", "/r/{link}/addons", "addonsPage", Audience.EVERYBODY)
     async def redirect_to_registration(self, request: HttpRequest) -> HttpResponse:
         """A form's URL was opened with GET, for example by a reload: redirect to the registration."""
         return self._pages.redirect(request, f"/r/{quote(request.params['link'])}")

@@ -21,12 +21,12 @@ from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import PaymentMethod, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.lookup import addon_seats
 from veltrix.domain.statement import unpaid_minor
-from veltrix.formatting.formats import amount
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations, TransferBody
 from veltrix.registrations.transfer_offers import TransferOfferOperations
 from veltrix.schemas.registration_requests import check_answers, check_contact
+from veltrix.site.common.event_summary import event_time_and_venue
 from veltrix.site.common.event_view import event_view
 from veltrix.site.common.forms import faults_by_field, parse_form_answers, read_form, seat_questions
 from veltrix.site.common.pages import FORM_MEDIA_TYPES, RERENDER_FIELD, Pages
@@ -65,11 +65,6 @@ class TicketTransferPages:
         self._registrations = registrations
         self._registration_pages = registration_pages
         self._offers = offers
-
-    @html_page("GET", "/r/{link}/offer", "offerMadePage", Audience.EVERYBODY, *BY_LINK)
-    async def redirect_to_registration(self, request: HttpRequest) -> HttpResponse:
-        """The URL of the button was opened with GET: redirect to the registration."""
-        return self._pages.redirect(request, f"/r/{quote(request.params['link'])}")
 
     @html_page("POST", "/r/{link}/offer", "offerForm", Audience.HOLDER, *BY_LINK)
     async def create_offer(self, request: HttpRequest) -> HttpResponse:
@@ -225,9 +220,10 @@ class TicketTransferPages:
             request,
             "offer.html",
             event=page_view,
+            facts=event_time_and_venue(event.spec, language),
             giver=offer.giver or texts(language, "pages")["somebody"],
             going=[offered_seat.title for offered_seat in offer.seats],
-            due=amount(due_minor, seat.currency, language) if due_minor > 0 else "",
+            due=pages.formatter(request).money(due_minor, seat.currency) if due_minor > 0 else "",
             at_door=at_door,
             waits=registration.status is RegistrationStatus.WAITLISTED,
             practice=registration.is_practice,

@@ -38,6 +38,7 @@ from veltrix.domain.money.refunds import Course, may_return_moved
 from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.rules.bookings import awaits_payment, is_incomplete
 from veltrix.formatting.formats import amount, format_local_datetime, format_price
+from veltrix.formatting.formatter import Formatter
 from veltrix.invoices.issuer import InvoiceDetailsOperations
 from veltrix.payments.online.accounts import AccountStore
 from veltrix.payments.online.purchases import Purchases
@@ -110,11 +111,10 @@ class OccurrenceLink(NamedTuple):
 
 
 class CancelledOccurrencesView(NamedTuple):
-    """The cancelled registrations of a booking, and their fee and refund totals, each with the key of its
-    label."""
+    """The cancelled registrations of a booking, and their fee and refund totals in words."""
 
     dates: list[OccurrenceLink]
-    sums: list[tuple[str, str]]
+    sums: list[str]
 
 
 class BookingSectionView(NamedTuple):
@@ -485,13 +485,18 @@ class BookingPart:
         if not statement.payments:
             return None
         sums = {
-            "kept": statement.fee_minor,
-            "sent_back": statement.refunded_minor,
-            "undecided" if statement.undecided_minor else "refund": statement.refundable_minor,
+            "money_fee": statement.fee_minor,
+            "money_refunded": statement.refunded_minor,
+            "refund_open" if statement.undecided_minor else "refund_amount": statement.refundable_minor,
         }
+        words, fmt = texts(language, "pages"), Formatter(language, self._clock.now_ms())
         return CancelledOccurrencesView(
             [self._occurrence_link(occurrence, language) for occurrence in cancelled],
-            [(name, amount(minor, statement.currency, language)) for name, minor in sums.items() if minor],
+            [
+                words[key].format(amount=fmt.money(minor, statement.currency))
+                for key, minor in sums.items()
+                if minor
+            ],
         )
 
     async def _pay_button(self, payer: Registration, order: OrderOccurrences, language: str) -> str:

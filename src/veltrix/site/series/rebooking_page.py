@@ -199,7 +199,6 @@ class RebookingPages:
         return self._pages.redirect(request, f"/r/{link}", "&done=date")
 
     @html_page("GET", "/r/{link}/money-back", "moneyBackPage", Audience.EVERYBODY)
-    @html_page("GET", "/r/{link}/date", "datePage", Audience.EVERYBODY)
     async def redirect_to_registration(self, request: HttpRequest) -> HttpResponse:
         """A form's URL was opened with GET: redirect to the registration."""
         return self._pages.redirect(request, f"/r/{request.params['link']}")

@@ -200,7 +200,7 @@ class ResendTicketsOperations:
         language = pages.language(request)
         return pages.render_form(
             request,
-            "tickets_again.html",
+            "my_tickets.html",
             values,
             problem,
             event=event_view(event, language, self._clock.now_ms()),

@@ -12,9 +12,10 @@ from veltrix.domain.registration import RegistrationStatus
 from veltrix.formatting.formats import format_iso_local
 from veltrix.ports.system import Clock
 from veltrix.registrations.actions import RegistrationAccess
-from veltrix.site.common.event_summary import event_time_and_venue, ticket_validity
+from veltrix.site.common.event_summary import event_time_and_venue
 from veltrix.site.common.event_view import event_view
 from veltrix.site.common.pages import Pages
+from veltrix.site.tickets.ticket_validity import ticket_validity
 from veltrix.site.tickets.valid_tickets import ValidTicketLoader, ValidTickets
 from veltrix.wallets.device_detection import wallets_for_device
 from veltrix.web.authorization import Audience
@@ -48,9 +49,14 @@ class TicketPage:
         spec, language = tickets.event.spec, pages.language(request)
         facts, registration = event_time_and_venue(spec, language), tickets.subject.registration
         days = {
-            seat.number: ticket_validity(spec, registration.categories_of(seat.number), language)
+            seat.number: ticket_validity(
+                spec, registration.categories_of(seat.number), pages.formatter(request)
+            )
             for seat in tickets.seats
         }
+        awaits_check_in = is_today(tickets.event, self._clock.now_ms()) and not all(
+            seat.checked_in for seat in tickets.seats
+        )
         response = pages.page(
             request,
             "tickets.html",
@@ -62,6 +68,8 @@ class TicketPage:
             day=next(iter(days.values())) if len({*days.values()}) == 1 else None,
             link=tickets.subject.link,
             single=tickets.subject.seat,
+            zone=spec.time_zone,
+            is_live=awaits_check_in or tickets.view.is_pending,
             version=registration.version,
             wallets=wallets_for_device(request.headers, self._settings.current.wallets),
         )

@@ -6,9 +6,14 @@ const AWAKE_MS = 10 * 60_000; // who stands in line longer than that taps once
 // wrong for the reader.
 function sayToday(time) {
   const today = (timeZone) =>
-    new Intl.DateTimeFormat("en-CA", { timeZone, year: "numeric", month: "2-digit", day: "2-digit" }).format(new Date());
+    new Intl.DateTimeFormat("en-CA", { timeZone, year: "numeric", month: "2-digit", day: "2-digit" }).format(
+      new Date(),
+    );
   if ([time.dataset.zone, undefined].some((zone) => today(zone) !== time.dateTime)) return;
-  const word = new Intl.RelativeTimeFormat(document.body.dataset.locale, { numeric: "auto" }).format(0, "day");
+  const word = new Intl.RelativeTimeFormat(document.body.dataset.locale, { numeric: "auto" }).format(
+    0,
+    "day",
+  );
   time.textContent = [word, time.dataset.clock].filter(Boolean).join(", ");
   time.classList.add("good");
 }
@@ -24,7 +29,8 @@ passes.addEventListener("click", (event) => {
   event.preventDefault();
   const ticket = document.querySelector(arrow.getAttribute("href"));
   turnTo(ticket, "smooth");
-  const next = ticket.querySelector(`[aria-label="${CSS.escape(arrow.ariaLabel)}"]`) ?? ticket.querySelector(".turn a");
+  const next = ticket.querySelector(`[aria-label="${CSS.escape(arrow.ariaLabel)}"]`) ??
+    ticket.querySelector(".turn a");
   next.focus({ preventScroll: true });
 });
 

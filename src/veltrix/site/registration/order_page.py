@@ -1,0 +1,275 @@
+"""Arranges a registration's view and the sections of other features for the order's page: its tickets, the
+request to pay, the menu, and what can be given back."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any, Final, NamedTuple
+
+from veltrix.domain.event import Event
+from veltrix.formatting.formatter import Formatter
+from veltrix.registrations.actions import RegistrationAccess
+from veltrix.site.common.cover_images import cover_svg
+from veltrix.site.common.payment_view import BankTransferView, RefundPreview
+from veltrix.site.common.registration_view import RegistrationPageView, SeatView
+from veltrix.site.tickets.ticket_validity import ticket_validity
+from veltrix.texts import texts
+
+_GRADIENT: Final = re.compile("<linearGradient.*</linearGradient>")
+
+
+class TicketCard(NamedTuple):
+    """A ticket with its QR code. `cover` is the SVG behind its header, for events without a picture."""
+
+    seat: SeatView
+    name: str
+    caption: str
+    cover: str
+
+
+class TicketLine(NamedTuple):
+    """A ticket without a QR code, or an add-on that is not valid."""
+
+    title: str
+    detail: str
+    state: str
+
+
+class PaymentRequest(NamedTuple):
+    """What the reader has to pay. `online` labels the button, which posts to the link `pays_by`."""
+
+    amount: str
+    sentence: str
+    transfer: BankTransferView | None
+    online: str
+    pays_by: str
+
+
+class GiveBackOption(NamedTuple):
+    """Something that can be cancelled by posting `seat` to the form `path`."""
+
+    label: str
+    detail: str
+    refund: RefundPreview | None
+    consequence: str
+    button: str
+    seat: int | None = None
+    path: str = "cancel"
+
+
+class MenuItem(NamedTuple):
+    """`path` follows the registration's link. With `post`, the item sends these fields."""
+
+    label: str
+    path: str
+    icon: str
+    hint: str = ""
+    dialog: bool = True
+    post: Mapping[str, int] | None = None
+    danger: bool = False
+
+
+class OrderPage(NamedTuple):
+    """`asks_first`: the tickets depend on the payment `request`, which is therefore the page's heading.
+    `money` has the phrases of the line about money. `dialogs` has the paths that may be opened."""
+
+    cards: list[TicketCard]
+    lines: list[TicketLine]
+    request: PaymentRequest | None
+    asks_first: bool
+    money: list[str]
+    give_back: list[GiveBackOption]
+    give_back_title: str
+    menu: list[MenuItem]
+    dialogs: frozenset[str]
+
+
+class OrderPageBuilder:
+    """`parts` has the sections of other features by name."""
+
+    def __init__(
+        self,
+        subject: RegistrationAccess,
+        event: Event,
+        view: RegistrationPageView,
+        parts: Mapping[str, Any],
+        fmt: Formatter,
+    ) -> None:
+        self._subject = subject
+        self._event = event
+        self._view = view
+        self._parts = parts
+        self._fmt = fmt
+        self._text = texts(fmt.language, "pages")
+        self._booking = parts["together"]
+        self._seats = [] if parts["card"] else view.seats  # a pass is not scanned at the door
+        self._active = [seat for seat in self._seats if seat.active]
+
+    def build(self, colour: str) -> OrderPage:
+        request, give_back = self._payment_request(), list(self._give_back_options())
+        asks_first = request is not None and bool(self._view.pay_by)
+        menu = list(self._menu(give_back))
+        dialogs = {item.path for item in menu if item.dialog}
+        return OrderPage(
+            self._cards(colour),
+            list(self._lines(with_active=not asks_first)),
+            request,
+            asks_first,
+            self._money_line(request),
+            give_back,
+            self._give_back_title(),
+            menu,
+            frozenset(dialogs | {"friend"} if self._parts["unreached"] else dialogs),
+        )
+
+    def _name(self, seat: SeatView) -> str:
+        """The attendee; else the reader for their first ticket, and a number for the others."""
+        is_own = seat.active and seat is self._active[0]
+        name = seat.attendee or (self._view.name if is_own else "")
+        return name or str(self._text["seat"].format(number=seat.place))
+
+    def _cards(self, colour: str) -> list[TicketCard]:
+        seats, cards = [seat for seat in self._seats if seat.ticket], []
+        cover = cover_svg(self._event.id, colour) if seats else ""
+        for number, seat in enumerate(seats, 1):
+            categories = self._subject.registration.categories_of(seat.number)
+            caption = ticket_validity(self._event.spec, categories, self._fmt).words
+            if len(seats) > 1:
+                caption += " · " + self._text["ticket_of"].format(number=number, count=len(seats))
+            cards.append(TicketCard(seat, seat.attendee or self._view.name, caption, cover))
+            cover = _GRADIENT.sub("", cover)  # its id may occur only once in a page
+        return cards
+
+    def _lines(self, *, with_active: bool) -> Iterator[TicketLine]:
+        is_open = self._view.status not in ("cancelled", "expired")
+        for seat in self._seats:
+            if not seat.ticket and (with_active or not seat.active):
+                price = seat.price if self._view.status == "waitlisted" and seat.active else ""
+                state = "" if self._view.status == "expired" else seat.state
+                yield TicketLine(self._name(seat), _joined(seat.included, price), state)
+            attendee = self._name(seat) if len(self._active) > 1 else ""
+            for addon in seat.addons:
+                if addon.state and is_open:
+                    yield TicketLine(addon.title, _joined(attendee, addon.price), addon.state)
+
+    def _payment_request(self) -> PaymentRequest | None:
+        """One payment for all occurrences of a booking, unless only this one can be paid here."""
+        payment, booking, text = self._view.payment, self._booking, self._text
+        link, own = self._subject.link or "", None
+        at_door = payment is not None and payment.at_door
+        if payment is not None and payment.due:
+            label = "pay_online" if payment.transfer or at_door else "pay_now"
+            own = PaymentRequest(
+                payment.due,
+                text["money_due_at_door" if at_door else "money_due"].format(amount=payment.due),
+                payment.transfer,
+                text[label].format(amount=payment.due) if payment.online else "",
+                link,
+            )
+        if not (booking and booking.due):
+            return own
+        if own and (own.transfer or own.online) and not (booking.transfer or booking.online):
+            return own
+        sentence = text["money_due_all_at_door" if at_door else "money_due_all"].format(amount=booking.due)
+        if booking.online or not (payment and payment.online):
+            return PaymentRequest(booking.due, sentence, booking.transfer, booking.online, booking.pays_by)
+        online = text["pay_now"].format(amount=payment.due)
+        return PaymentRequest(booking.due, sentence, booking.transfer, online, link)
+
+    def _money_line(self, request: PaymentRequest | None) -> list[str]:
+        """What the heading or a bank transfer asks for is not repeated."""
+        view, payment = self._view, self._view.payment
+        phrases = [] if payment is None else list(payment.summary)
+        if request is not None:
+            return phrases if request.transfer or view.pay_by else [*phrases, request.sentence]
+        if view.paid_otherwise:
+            return [view.paid_otherwise, *phrases]
+        if not phrases and payment is not None and payment.total and view.status != "cancelled":
+            return [self._text["money_total"].format(amount=payment.total)]
+        return phrases
+
+    def _give_back_title(self) -> str:
+        if self._view.status == "waitlisted" and self._subject.seat is None:
+            return str(self._text["leave_waitlist"])
+        if self._parts["card"] or (self._view.status == "held" and self._subject.seat is None):
+            return str(self._text["cancel_order"])
+        return str(self._text["give_back_tickets"].format(count=len(self._active) or 2))
+
+    def _give_back_options(self) -> Iterator[GiveBackOption]:
+        text, booking = self._text, self._booking
+        is_course = booking is not None and booking.whole
+        if self._view.may_cancel and not is_course:
+            yield self._give_back_everything()
+        if booking and booking.returns:
+            yield self._give_back_booking()
+        for seat in self._seats:
+            if seat.may_cancel and not is_course:
+                consequence = text["tickets_end"].format(count=1) if self._view.status == "confirmed" else ""
+                button = text["give_back_count"].format(count=1)
+                yield GiveBackOption(
+                    self._name(seat), seat.included, seat.back, consequence, button, seat.number
+                )
+            attendee = self._name(seat) if len(self._active) > 1 else ""
+            for addon in seat.addons:
+                if addon.may_cancel:
+                    button = text["addon_leave" if addon.waits else "addon_cancel"].format(addon=addon.title)
+                    yield GiveBackOption(addon.title, attendee, addon.back, "", button, addon.number)
+
+    def _give_back_everything(self) -> GiveBackOption:
+        view, text, count = self._view, self._text, len(self._active)
+        label, detail = text["all_tickets"], ""
+        if count == 1:
+            label, detail = self._name(self._active[0]), self._active[0].included
+        if view.status != "confirmed" or not count:
+            return GiveBackOption(label, detail, view.back, "", self._give_back_title())
+        consequence = text["tickets_end"].format(count=count)
+        if self._booking and self._booking.dates:
+            when = self._fmt.when(self._event.spec.starts_ms(), self._event.spec.time_zone, short=True)
+            consequence += " " + text["several_stay"]
+            return GiveBackOption(text["this_date"], when, view.back, consequence, text["cancel_date"])
+        button = text["give_back_count"].format(count=count)
+        return GiveBackOption(label, detail, view.back, consequence, button)
+
+    def _give_back_booking(self) -> GiveBackOption:
+        text, booking, refund = self._text, self._booking, None
+        fee = text["refund_fee"].format(amount=booking.kept) if booking.kept else ""
+        if booking.back:
+            refund = RefundPreview(text["refund_amount"].format(amount=booking.back), booking.back, fee)
+        elif fee:
+            refund = RefundPreview(text["no_refund"], notes=fee)
+        count = len(booking.returns)
+        return GiveBackOption(
+            text["all_dates"],
+            _joined(*booking.returns),
+            refund,
+            text["tickets_end"].format(count=count),
+            text["give_back_dates"].format(count=count),
+            path="dates/cancel",
+        )
+
+    def _menu(self, give_back: list[GiveBackOption]) -> Iterator[MenuItem]:
+        view, text, rebooking = self._view, self._text, self._parts["other_dates"]
+        if view.may_change:
+            yield MenuItem(text["change"], "change", "edit", dialog=False)
+        if any(seat.more for seat in self._seats):
+            yield MenuItem(text["addon_add"], "addons", "plus")
+        if rebooking and not rebooking["instead"]:
+            yield MenuItem(text["change_date"], "date", "calendar")
+        if numbers := [seat.number for seat in self._seats if seat.may_pass_on]:
+            post = {"seat": numbers[0]} if len(numbers) == 1 else None
+            yield MenuItem(text["pass_on"].format(count=len(numbers)), "offer", "arrow", post=post)
+        if any(seat.ticket for seat in self._seats):
+            yield MenuItem(text["keep_pdf"], "tickets.pdf", "download", dialog=False)
+        if view.permissions:
+            yield MenuItem(text["permissions"], "permissions", "shield")
+        yield MenuItem(text["details"], "details", "document", _joined(view.name, view.email))
+        if give_back:
+            refund = give_back[0].refund
+            hint = text["refund_up_to"].format(amount=refund.amount) if refund and refund.amount else ""
+            hint = "" if self._booking and not self._booking.whole else hint
+            yield MenuItem(self._give_back_title(), "cancel", "undo", hint, danger=True)
+
+
+def _joined(*parts: str) -> str:
+    return " · ".join(filter(None, parts))

@@ -1,0 +1,38 @@
+"""Says on which day a ticket is valid."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from datetime import date
+from typing import NamedTuple
+
+from veltrix.domain.event import EventSpec
+from veltrix.formatting.formats import local_day
+from veltrix.formatting.formatter import Formatter
+
+
+class TicketValidity(NamedTuple):
+    """`words` is the text to show. `day` is empty for several days, and `clock` for a whole day."""
+
+    day: str
+    clock: str
+    words: str
+
+
+def ticket_validity(spec: EventSpec, categories: Collection[str], fmt: Formatter) -> TicketValidity:
+    """When a ticket of these categories is valid. At a multi-day event, that is a single day if all check-in
+    lists that admit the ticket open on that day."""
+    starts_ms, zone = spec.starts_ms(), spec.time_zone
+    days = fmt.days(starts_ms, spec.ends_ms(), zone)
+    if days == fmt.day(starts_ms, zone):
+        words = fmt.when(starts_ms, zone, short=True)
+        return TicketValidity(spec.starts_local[:10], fmt.time(starts_ms, zone), words)
+    opening_days: set[date | None] = {
+        None if check_in_list.window is None or check_in_list.window.opens_ms is None
+        else local_day(check_in_list.window.opens_ms, zone)
+        for check_in_list in spec.check_in_lists if check_in_list.admits(categories)
+    }  # fmt: skip
+    day = opening_days.pop() if len(opening_days) == 1 else None
+    if day is None:
+        return TicketValidity("", "", days)
+    return TicketValidity(day.isoformat(), "", fmt.day(day, zone, weekday=True, short=True))
