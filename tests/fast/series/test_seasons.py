@@ -93,7 +93,7 @@ async def test_a_pottery_course():
         last = {"starts_at": "2031-04-24T18:00", "ends_at": "2031-04-24T21:00"}
         assert (await house.organizer.patch(f"/v1/events/{course[6]}", json=last)).status_code == 200
         april = (await house.public.get(f"/e/acme/{series}?month=2031-04")).text.replace("\u00a0", " ")
-        assert "Thursday, 24 April 2031, 18:00" in april
+        assert "Thu 24 Apr, 18:00" in april
         await calendar.turn("2031-04-26T12:00")
         shown = (await house.organizer.get(f"/v1/series/{series}")).json()
         assert (shown["coming"], shown["next_at"]) == (0, None)
@@ -205,7 +205,7 @@ async def test_a_course_that_is_sold_only_as_a_whole():
         await noticed(house, paid["id"])
         gone = await house.public.post(f"/r/{links['Cy']}/dates/cancel", data={"key": strong_key()})
         assert gone.status_code == 303, gone.text
-        assert "Book the whole course" in (await house.public.get(f"/e/acme/{series}")).text
+        assert "Book the course" in (await house.public.get(f"/e/acme/{series}")).text
         await calendar.turn("2031-03-04T18:50")
         door = house.client(await house.new_key("door"))
         tickets = (await door.get(f"/v1/events/{course[0]}/check-ins")).json()["tickets"]

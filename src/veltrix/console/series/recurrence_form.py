@@ -104,6 +104,7 @@ def choice_groups(
     groups: dict[str, list[tuple[str, str]]] = {}
     for name, label in choice_labels(calendar, zone, words, language).items():
         groups.setdefault("day" if name == "workdays" else name.partition("_")[0], []).append((name, label))
+    groups["month"].sort(key=lambda choice: choice[0] != "month_week")
     return list(groups.values())
 
 

@@ -159,7 +159,7 @@ def _next_page(cursor: str | None, is_past: bool, **query: str) -> str:
 
 def _filters(visitor: Visitor, whole: WholeSeries, is_past: bool) -> list[Link]:
     words = visitor.text["series"]
-    links = [Link(words["upcoming"], "?when=upcoming", current=not is_past)]
+    links = [Link(f"{words['upcoming']} {whole.series.coming}", "?when=upcoming", current=not is_past)]
     if is_past or whole.series.starts_at < whole.now:
         links.append(Link(words["past"], "?when=past", current=is_past))
     return links

@@ -20,7 +20,8 @@ from veltrix.domain.codes import locked_categories
 from veltrix.domain.event import Event, EventSpec, EventStatus
 from veltrix.domain.identifiers import SERIES
 from veltrix.domain.money.pricing import Quote, TicketChoice, first_step, quote
-from veltrix.formatting.formats import amount, format_local_datetime, format_month, local_day
+from veltrix.formatting.formats import format_month, local_day
+from veltrix.formatting.formatter import Formatter
 from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
 from veltrix.series.occupancy import occupancy_of
@@ -44,6 +45,7 @@ _PUBLIC_STATUSES: Final = frozenset({EventStatus.OPEN, EventStatus.CLOSED})
 _PUBLIC_OR_ENDED: Final = _PUBLIC_STATUSES | {EventStatus.ENDED}
 _MONTH: Final = re.compile(r"[12]\d{3}-(?:0[1-9]|1[0-2])", re.ASCII)
 _NEXT_SHOWN_MAX: Final = 5
+_NEXT_LISTED_MAX: Final = 3
 _SEARCHED_MAX: Final = 40
 """How many upcoming occurrences are searched for available ones."""
 _CACHE_TTL_S: Final = 1.0
@@ -52,10 +54,12 @@ _CACHE_SIZE: Final = 200
 
 class OccurrenceView(NamedTuple):
     """An occurrence in the reader's language. `note` describes its availability, and `free` says whether it
-    can be booked. `venue` may be empty."""
+    can be booked. `venue` may be empty. `short` is its day, abbreviated."""
 
     event: str
+    month: str
     day: int
+    short: str
     time: str
     when: str
     note: str
@@ -64,9 +68,11 @@ class OccurrenceView(NamedTuple):
 
 
 class CourseView(NamedTuple):
-    """The number of occurrences in a course, and each ticket's title with its price for the whole course."""
+    """The occurrences of a course, and each ticket's title with its price for them all. `irregular`: their
+    times or venues differ."""
 
-    dates: int
+    dates: list[OccurrenceView]
+    irregular: bool
     prices: list[tuple[str, str]]
 
 
@@ -92,10 +98,7 @@ class SeriesPages:
         candidates = next_free or [await self._last_occurrence(series)]
         await self._pages.load_branding(request, organizer, candidates[0].event.id)
         event, language = self._pages.translated(request, candidates[0].event), self._pages.language(request)
-        pass_sale = await self._pass_sale_event(series)
-        few_remaining = (
-            None if pass_sale is None else _remaining_if_too_few(pass_sale.event.spec, series, now_ms)
-        )
+        page_view = event_view(event, language, now_ms, candidates[0].pools, candidates[0].waiting)
         course = (
             await self.course_occurrences(await self.bookable_occurrences(organizer, series_id))
             if series.only_together
@@ -111,7 +114,8 @@ class SeriesPages:
         response = self._pages.page(
             request,
             "series.html",
-            event=event_view(event, language, now_ms),
+            event=page_view,
+            tickets=page_view.on_sale or [ticket for ticket in page_view.tickets if not ticket.locked][:1],
             head=self._head(request, url, candidates[:_NEXT_SHOWN_MAX]),
             rule=describe_recurrence(
                 shift_recurrence(
@@ -121,18 +125,13 @@ class SeriesPages:
             ),
             time=common_value([row.time for row in next_rows]),
             venue=common_value([row.venue for row in next_rows]),
-            next=next_rows if next_free else [],
+            next=next_rows[:_NEXT_LISTED_MAX] if next_free else [],
+            first=next((row for row in next_rows if row.free), None),
             several=len(next_free) > 1 and allows_booking(candidates[0].event.spec, now_ms, whole=False),
             whole=course_state,
             over=not next_free and await self._is_over(series),
             course=self._course_view(request, course) if course else None,
-            sale="" if pass_sale is None else pass_sale.event.id,
-            cards=[]
-            if pass_sale is None or few_remaining == 0
-            else event_view(
-                self._pages.translated(request, pass_sale.event), language, now_ms, pass_sale.pools
-            ).on_sale,
-            few=few_remaining,
+            **await self._pass_context(request, series, now_ms),
             **await self._calendar_context(request, series, upcoming, next_free, course_state, now_ms),
             here=here,
             cover=Markup(cover_svg(series_id, request.branding.colour)),  # noqa: S704 - contains no user input
@@ -142,6 +141,19 @@ class SeriesPages:
         response.private = False
         response.headers.append((b"cache-control", b"no-cache"))
         return response
+
+    async def _pass_context(self, request: HttpRequest, series: Series, now_ms: int) -> dict[str, Any]:
+        """Template variables for the passes on sale."""
+        sale = await self._pass_sale_event(series)
+        few = None if sale is None else _remaining_if_too_few(sale.event.spec, series, now_ms)
+        if sale is None or few == 0:
+            return {"passes": []}
+        event, language = self._pages.translated(request, sale.event), self._pages.language(request)
+        return {
+            "passes": event_view(event, language, now_ms, sale.pools).on_sale,
+            "sale": event.id,
+            "few": few,
+        }
 
     def _head(self, request: HttpRequest, url: str, views: Sequence[EventView]) -> EventHead:
         language, now_ms = self._pages.language(request), self._clock.now_ms()
@@ -166,11 +178,11 @@ class SeriesPages:
         months = [occurrence.starts[:7] for occurrence in upcoming]
         default_month = min(months, default=f"{local_day(now_ms, series.zone):%Y-%m}")
         default_month = next_free[0].event.spec.starts_local[:7] if next_free else default_month
-        month = month_or_default(lenient_query(request.scope).get("month", ""), default_month)
+        month = _month_or_default(lenient_query(request.scope).get("month", ""), default_month)
         first_day = datetime.strptime(month, "%Y-%m").replace(tzinfo=UTC).date()
         return {
             "month": format_month(first_day, language),
-            "weeks": weeks_of(first_day),
+            "days": _calendar_days(first_day),
             "by_day": await self._by_day(
                 request,
                 [occurrence for occurrence in upcoming if occurrence.starts.startswith(month)],
@@ -313,7 +325,12 @@ class SeriesPages:
             self._pages.translated(request, occurrences[0].event), language, now_ms, occurrences[0].pools
         )
         prices = booking_prices(event, occurrences, language, now_ms)
-        return CourseView(len(occurrences), [(ticket.title, prices[ticket.key]) for ticket in event.on_sale])
+        rows = [self._occurrence_view(request, occurrence, "free") for occurrence in occurrences]
+        return CourseView(
+            rows,
+            len({(row.time, row.venue) for row in rows}) > 1,
+            [(ticket.title, prices[ticket.key]) for ticket in event.on_sale],
+        )
 
     async def _next_occurrences(
         self, occurrences: Sequence[Occurrence], *, only_free: bool
@@ -362,20 +379,30 @@ class SeriesPages:
         words, spec = texts(language, "pages"), view.event.spec
         page_view = event_view(view.event, language, now_ms, view.pools, view.waiting)
         bookable = not page_view.closed and not page_view.waits
-        note = page_view.closed or page_view.opens or words["offer_waitlist"]
+        note = page_view.closed or page_view.opens or words["series_waitlist"]
         if bookable and not page_view.opens:
-            note = words["offer_free"].format(free=occupancy_of(view).free)
+            note = words["series_left"].format(count=occupancy_of(view).free)
         if course_state not in ("", "free", "ask") and not page_view.opens:
             note, bookable = "", False
         if page_view.full or (course_state and page_view.waits):
-            note = words["offer_full"]
+            note = words["series_full"]
         if view.event.status is EventStatus.CANCELLED:
             note = words["several_called_off"]
         starts = datetime.fromisoformat(spec.starts_local)
-        when = format_local_datetime(spec.starts_local, language)
+        fmt, zone = self._pages.formatter(request), spec.time_zone
         venue = spec.read_by(self._pages.preferred_languages(request)).venue
         venue_name = "" if venue is None else venue.best(language)
-        return OccurrenceView(view.event.id, starts.day, f"{starts:%H:%M}", when, note, bookable, venue_name)
+        return OccurrenceView(
+            view.event.id,
+            texts(language, "formats")["spoken"]["short_months"][starts.month - 1],
+            starts.day,
+            fmt.day(spec.starts_local, zone, weekday=True, short=True),
+            fmt.time(spec.starts_local, zone),
+            fmt.when(spec.starts_local, zone, short=True),
+            note,
+            bookable,
+            venue_name,
+        )
 
 
 def _remaining_if_too_few(sale: EventSpec, series: Series, now_ms: int) -> int | None:
@@ -393,17 +420,15 @@ def common_value(values: Sequence[str]) -> str:
     return values[0] if len(set(values)) == 1 else ""
 
 
-def month_or_default(requested: str, default: str) -> str:
+def _month_or_default(requested: str, default: str) -> str:
     """The requested month (YYYY-MM) if it is valid; otherwise the default."""
     return requested if _MONTH.fullmatch(requested) else default
 
 
-def weeks_of(month: date) -> Sequence[Sequence[int]]:
-    """The days of a month in weeks starting on Monday; 0 stands for a day of another month."""
+def _calendar_days(month: date) -> list[int]:
+    """The days of a month, from the Monday of its first week; 0 stands for a day of the month before."""
     first_weekday, days = monthrange(month.year, month.month)
-    cells = [0] * first_weekday + list(range(1, days + 1))
-    cells += [0] * (-len(cells) % 7)
-    return [cells[start : start + 7] for start in range(0, len(cells), 7)]
+    return [0] * first_weekday + list(range(1, days + 1))
 
 
 def quote_occurrence(occurrence: EventView, tickets: Sequence[TicketChoice], now_ms: int) -> Quote:
@@ -425,7 +450,7 @@ def booking_prices(
         for ticket in event.on_sale
     }
     return {
-        ticket.key: amount(sums[ticket.key], ticket.currency, language)
+        ticket.key: Formatter(language, now_ms).money(sums[ticket.key], ticket.currency)
         if sums[ticket.key] and len(occurrences) > 1
         else ticket.price
         for ticket in event.on_sale

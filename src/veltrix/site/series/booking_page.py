@@ -13,7 +13,7 @@ from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from itertools import compress
 from typing import Any, Final, NamedTuple
-from urllib.parse import quote
+from urllib.parse import quote, urlencode
 
 from msgspec import UNSET, structs
 
@@ -37,7 +37,6 @@ from veltrix.domain.money.pricing import Quote, TicketChoice, price_steps, seats
 from veltrix.domain.money.refunds import Course, may_return_moved
 from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.rules.bookings import awaits_payment, is_incomplete
-from veltrix.formatting.formats import amount, format_local_datetime, format_price
 from veltrix.formatting.formatter import Formatter
 from veltrix.invoices.issuer import InvoiceDetailsOperations
 from veltrix.payments.online.accounts import AccountStore
@@ -48,7 +47,7 @@ from veltrix.ports.system import Clock
 from veltrix.records.bookings import BookingStage
 from veltrix.registrations.actions import RegistrationAccess
 from veltrix.schemas.registration_requests import SeatIn
-from veltrix.series.bookings.bank_transfer import BankTransferView, bank_transfer_view, format_event_day
+from veltrix.series.bookings.bank_transfer import BankTransferView, bank_transfer_view
 from veltrix.series.bookings.booking_actions import BookingActions
 from veltrix.series.bookings.operations import ROUTE, BookingBody, BookingOperations, DateIn
 from veltrix.series.bookings.refund_terms import BookedSpec, occurrence_refund_terms
@@ -65,12 +64,14 @@ from veltrix.site.common.forms import (
     whole_number,
 )
 from veltrix.site.common.pages import RERENDER_FIELD, Pages
+from veltrix.site.common.seat_forms import SeatForm, seat_form
 from veltrix.site.common.ticket_types import CategoryView, free_by_pool
-from veltrix.site.event.event_page import SeatForm, next_idempotency_key, seat_form
+from veltrix.site.event.event_page import next_idempotency_key
 from veltrix.site.event.series_page import (
     SeriesPages,
     allows_booking,
     booking_prices,
+    common_value,
     quote_occurrence,
 )
 from veltrix.site.registration.registration_page import RegistrationRenderer
@@ -86,16 +87,18 @@ _OCCURRENCE_PREFIX: Final = "d."
 """The name prefix of the form fields that select occurrences."""
 _SEATS_MARK: Final = "|"
 """In the value of such a field, the price step of each seat follows this mark."""
+_CHANGE_FIELD: Final = "change"
+"""In the query: show the selection again, although tickets are chosen."""
 _POLL_INTERVAL_S: Final = 1.0
 
 
 class OccurrenceChoice(NamedTuple):
-    """A bookable occurrence. `note` is the number of free seats, `price` the ticket prices that differ from
+    """A bookable occurrence. `price` has the ticket prices that differ from
     the usual ones, and `returning` the cancellation policy. The form sends `seen` back, to detect changes."""
 
     event: str
     when: str
-    note: str
+    free: int
     chosen: bool
     price: str
     returning: str
@@ -154,11 +157,9 @@ def _payment_options(
     bank_transfer = None if first_spec.payment is None or not whole else first_spec.payment.transfer
     if bank_transfer is None:
         return [option for option in event.ways_to_pay if option.value != PaymentMethod.TRANSFER]
-    words, day = (
-        texts(language, "pages"),
-        format_event_day(bank_transfer.due_ms(now_ms, first_spec.starts_ms()), first_spec, language),
-    )
-    hint = words["several_transfer"].format(day=day)
+    due_ms = bank_transfer.due_ms(now_ms, first_spec.starts_ms())
+    day = Formatter(language, now_ms).day(due_ms, first_spec.time_zone)
+    hint = texts(language, "pages")["several_transfer"].format(day=day)
     return [
         option._replace(hint=hint, only=hint) if option.value == PaymentMethod.TRANSFER else option
         for option in event.ways_to_pay
@@ -166,7 +167,7 @@ def _payment_options(
 
 
 def _expired_occurrences(
-    current: Registration, occurrences: Sequence[BookedOccurrence], language: str
+    current: Registration, occurrences: Sequence[BookedOccurrence], fmt: Formatter
 ) -> list[str]:
     """The start times of the occurrences whose hold expired, if that includes `current` and at least one
     other."""
@@ -175,11 +176,11 @@ def _expired_occurrences(
         for occurrence in occurrences
         if occurrence.registration.status is current.status is RegistrationStatus.EXPIRED
     ]
-    return [
-        format_local_datetime(occurrence.event.spec.starts_local, language)
-        for occurrence in expired
-        if len(expired) > 1
-    ]
+    return [_when(occurrence.event, fmt) for occurrence in expired if len(expired) > 1]
+
+
+def _when(event: Event, fmt: Formatter) -> str:
+    return fmt.when(event.spec.starts_ms(), event.spec.time_zone)
 
 
 def _starts_ms(occurrence: EventView) -> int:
@@ -194,7 +195,7 @@ def _differing_prices(
     lines = quote_occurrence(occurrence, [TicketChoice(ticket.key) for ticket in tickets], now_ms).lines
     prices = [
         (f"{tickets[line.ticket].title} " if several else "")
-        + format_price(line.price_minor, line.category.currency, language)
+        + Formatter(language, now_ms).price(line.price_minor, line.category.currency)
         for line in lines
     ]
     if not several and len(set(prices)) > 1:  # the party gets several price steps
@@ -215,8 +216,8 @@ def _occurrence_choices(
     return [
         OccurrenceChoice(
             occurrence.event.id,
-            format_local_datetime(occurrence.event.spec.starts_local, language),
-            str(occupancy_of(occurrence).free),
+            _when(occurrence.event, Formatter(language, now_ms)),
+            occupancy_of(occurrence).free,
             occurrence.event.id in quotes,
             _differing_prices(occurrence, tickets, language, now_ms),
             cancellation_policy_text(occurrence.event.spec, language, now_ms, course),
@@ -228,13 +229,13 @@ def _occurrence_choices(
     ]
 
 
-def _total_context(quotes: Collection[Quote], page_view: EventPageView, language: str) -> dict[str, Any]:
+def _total_context(quotes: Collection[Quote], page_view: EventPageView, fmt: Formatter) -> dict[str, Any]:
     """Template variables for the order summary: a line for each category and price, and the total."""
     titles = {ticket.key: ticket.title for ticket in page_view.tickets}
     lines = sorted((line for quoted in quotes for line in quoted.lines), key=lambda line: line.ticket)
     prices = Counter(
         (
-            titles.get(line.category.key) or line.category.title.best(language),
+            titles.get(line.category.key) or line.category.title.best(fmt.language),
             line.price_minor,
             line.category.currency,
         )
@@ -243,11 +244,11 @@ def _total_context(quotes: Collection[Quote], page_view: EventPageView, language
     total_minor = sum(quoted.total_minor for quoted in quotes)
     return {
         "lines": [
-            f"{count} × {title}, {format_price(price_minor, currency, language)}"
+            f"{count} × {title}, {fmt.price(price_minor, currency)}"
             for (title, price_minor, currency), count in prices.items()
         ],
         "shown_total": total_minor,
-        "total": amount(total_minor, lines[0].category.currency, language) if lines else "",
+        "total": fmt.price(total_minor, lines[0].category.currency) if lines else "",
         "owes": total_minor > 0,
         "currency": lines[0].category.currency if total_minor else "",
     }
@@ -294,17 +295,15 @@ def _booking_event_view(
 
 
 def _selection_errors(
-    occurrences: Sequence[EventView], tickets: Sequence[CategoryView], max_seats: int, language: str
+    occurrences: Sequence[EventView], tickets: Sequence[CategoryView], max_seats: int, fmt: Formatter
 ) -> list[str]:
     """Error messages that say why this selection cannot be ordered."""
-    words = texts(language, "pages")
+    words = texts(fmt.language, "pages")
     errors = [
         words[name] for name, chosen in (("several_none", occurrences), ("no_ticket", tickets)) if not chosen
     ]
     errors += [
-        words["several_room"].format(
-            date=format_local_datetime(occurrence.event.spec.starts_local, language), free=free
-        )
+        words["several_room"].format(date=_when(occurrence.event, fmt), free=free)
         for occurrence in occurrences
         if (free := occupancy_of(occurrence).free) < len(tickets)
     ]
@@ -413,9 +412,7 @@ class BookingPart:
         )
         if is_course and active[0] not in cancellable:  # the course has begun
             cancellable, refund = [], ""
-        cancellable_times = [
-            format_local_datetime(occurrence.event.spec.starts_local, language) for occurrence in cancellable
-        ]
+        cancellable_times = [_when(occurrence.event, self._fmt(language)) for occurrence in cancellable]
         current, terms = BookedOccurrence(registration, subject.entry.event), ""
         if is_course and current.is_active:
             this, first = (
@@ -442,9 +439,12 @@ class BookingPart:
             transfer,
             others_stay,
             signer.link(payer.id, payer.holder),
-            _expired_occurrences(registration, occurrences, language),
+            _expired_occurrences(registration, occurrences, self._fmt(language)),
             self._cancelled_view(occurrences, language) if registration.status in ACTIVE else None,
         )
+
+    def _fmt(self, language: str) -> Formatter:
+        return Formatter(language, self._clock.now_ms())
 
     async def _format_amounts(
         self,
@@ -462,12 +462,12 @@ class BookingPart:
                 cancellable, await self._booked_occurrences.cancellation_fees(cancellable, now_ms), now_ms
             ),
         )
-        return [amount(minor, currency, language) if minor else "" for minor in sums]
+        return [self._fmt(language).money(minor, currency) if minor else "" for minor in sums]
 
     def _occurrence_link(self, occurrence: BookedOccurrence, language: str) -> OccurrenceLink:
         link = self._signer.link(occurrence.registration.id, occurrence.registration.holder)
         return OccurrenceLink(
-            format_local_datetime(occurrence.event.spec.starts_local, language),
+            _when(occurrence.event, self._fmt(language)),
             link,
             occurrence.is_event_cancelled,
         )
@@ -489,7 +489,7 @@ class BookingPart:
             "money_refunded": statement.refunded_minor,
             "refund_open" if statement.undecided_minor else "refund_amount": statement.refundable_minor,
         }
-        words, fmt = texts(language, "pages"), Formatter(language, self._clock.now_ms())
+        words, fmt = texts(language, "pages"), self._fmt(language)
         return CancelledOccurrencesView(
             [self._occurrence_link(occurrence, language) for occurrence in cancelled],
             [
@@ -516,7 +516,9 @@ class BookingPart:
             return ""
         others = [occurrence for occurrence in order.transferred if occurrence.registration.id in transferred]
         count = len({occurrence.event.id for occurrence in (*payable, *others)})
-        due = amount(total_amount_due(payable) + sum(transferred.values()), payer.seats[0].currency, language)
+        due = self._fmt(language).money(
+            total_amount_due(payable) + sum(transferred.values()), payer.seats[0].currency
+        )
         words = texts(language, "pages")
         return str(words["several_pay_now" if count > 1 else "pay_now"].format(amount=due, count=count))
 
@@ -561,9 +563,8 @@ class BookingPages:
         if not await self._series_pages.bookable_occurrences(organizer, series):
             # That page explains why.
             return self._pages.redirect(request, quote(_series_path(request)))
-        return await self._render(
-            request, query, orders=any(name == "ticket" or name.startswith(QUANTITY_PREFIX) for name in query)
-        )
+        has_tickets = any(name == "ticket" or name.startswith(QUANTITY_PREFIX) for name in query)
+        return await self._render(request, query, orders=has_tickets and _CHANGE_FIELD not in query)
 
     @html_page(
         "POST", "/series/{organizer}/{name}/dates", "datesFormBySlug", Audience.EVERYBODY, "dates_refused"
@@ -694,15 +695,13 @@ class BookingPages:
         values = values | {"all": "1"} if is_course else values
         await self._pages.load_branding(request, organizer, bookable[0].event.id)
         event, language = self._pages.translated(request, bookable[0].event), self._pages.language(request)
-        now_ms, terms = self._ports.clock.now_ms(), event.spec.payment
+        fmt, now_ms, terms = self._pages.formatter(request), self._ports.clock.now_ms(), event.spec.payment
         limiting_occurrence = _limiting_occurrence(bookable, is_course=is_course)
         page_view = _booking_event_view(bookable[0], event, language, now_ms, limiting_occurrence)
         tickets = _selected_tickets(values, event.spec, page_view)
         selected = _selected_occurrences(values, bookable)
         course = Course.beginning_with(min(bookable, key=_starts_ms).event.spec) if is_course else None
-        selection_errors = (
-            _selection_errors(selected, tickets, page_view.seats_most, language) if orders else []
-        )
+        selection_errors = _selection_errors(selected, tickets, page_view.seats_most, fmt) if orders else []
         # After a POST, keep the filled-in order form; it shows which occurrence was refused.
         orders = orders and bool(selected and tickets) and (request.method == "POST" or not selection_errors)
         selection = _selection(values, [ticket.key for ticket in tickets], event.spec, language)
@@ -712,28 +711,45 @@ class BookingPages:
         details = await self._issuer_details.offered(organizer)
         return self._pages.render_form(
             request,
-            "dates.html",
+            "booking_details.html" if orders else "dates.html",
             values,
             problem,
             event=page_view,
             here=_series_path(request),
             dates=choices,
-            chosen=[choice for choice in choices if choice.chosen],
-            counts=Counter(ticket.key for ticket in tickets or page_view.on_sale[:1]),
+            **_choice_context(request, choices, tickets or page_view.on_sale[:1], language),
             seats=_seat_forms(values, tickets, event.spec, page_view, problem, language),
             missing=selection_errors,
             whole=is_course,
             prices=booking_prices(page_view, bookable if is_course else bookable[:1], language, now_ms),
             changed=changed,
-            **_total_context(quotes.values(), page_view, language),
+            **_total_context(quotes.values(), page_view, fmt),
             orders=orders,
             ways=_payment_options(page_view, event.spec, language, now_ms, whole=is_course),
             caution=await self._accounts.caution(organizer) if terms and terms.online else "",
             key=values.get("key") or self._pages.new_idempotency_key(),
             invoices=None if details is None else details.buyer_form,
-            address_above=limits.INVOICE_ADDRESS_ABOVE_MINOR,
-            words=texts(language, "invoices")["page"],
         )
+
+
+def _choice_context(
+    request: HttpRequest, choices: Sequence[OccurrenceChoice], tickets: Sequence[CategoryView], language: str
+) -> dict[str, Any]:
+    """Template variables for what was chosen. `policy` is the refund policy, if all occurrences share it."""
+    chosen, counts = (
+        [choice for choice in choices if choice.chosen],
+        Counter(ticket.key for ticket in tickets),
+    )
+    selection = {QUANTITY_PREFIX + key: str(count) for key, count in counts.items()}
+    selection |= {_OCCURRENCE_PREFIX + choice.event: choice.seen for choice in chosen}
+    query = urlencode({"lang": language, _CHANGE_FIELD: "1"} | selection)
+    return {
+        "chosen": chosen,
+        "counts": counts,
+        "selection": selection,
+        "policy": common_value([choice.returning for choice in chosen]),
+        "back": f"{_series_path(request)}/dates?{query}",
+    }
 
 
 def _series_path(request: HttpRequest) -> str:

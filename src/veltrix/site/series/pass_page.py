@@ -32,13 +32,10 @@ from veltrix.domain.registration import PaymentState, Registration, Registration
 from veltrix.domain.statement import holder_statement, if_withdrawn, refunds_previous_holder
 from veltrix.formatting.email_addresses import canonical_email
 from veltrix.formatting.formats import (
-    amount,
     format_instant,
-    format_local_datetime,
-    format_long_day,
     language_of,
-    local_day,
 )
+from veltrix.formatting.formatter import Formatter
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import DirectMailer
 from veltrix.ports.queries import EventView, Queries
@@ -199,24 +196,24 @@ class PassPart:
             offers = await self._bookable_occurrences(series, ticket, begins_ms, until_ms, taken, after)
         shown_offers = offers[:_OFFERED_MAX]
         name = series.ticket_name(ticket) if series else None
-        zone = spec.time_zone
+        zone, fmt = spec.time_zone, self._pages.formatter(request)
         return PassSectionView(
             left,
             visits_of(spec, visit_pass),
-            _format_day(until_ms - 1, zone, language),
+            fmt.day(until_ms - 1, zone),
             now_ms < until_ms,
             [
                 BookableOccurrence(
                     offer.event.id,
-                    format_local_datetime(offer.event.spec.starts_local, language),
+                    fmt.when(offer.event.spec.starts_ms(), zone),
                     free_seats_for(offer, ticket),
                 )
                 for offer in shown_offers
             ],
-            [await self._visit(visit, visit_pass, language) for visit in reversed(booked)],
-            [await self._visit(visit, visit_pass, language) for visit in visits if visit not in booked],
-            _format_day(begins_ms, zone, language) if begins_ms and left else "",
-            _format_day(withdrawal_ends_ms(spec, visit_pass) - 1, zone, language)
+            [await self._visit(visit, visit_pass, fmt) for visit in reversed(booked)],
+            [await self._visit(visit, visit_pass, fmt) for visit in visits if visit not in booked],
+            fmt.day(begins_ms, zone) if begins_ms and left else "",
+            fmt.day(withdrawal_ends_ms(spec, visit_pass) - 1, zone)
             if may_withdraw(spec, visit_pass, now_ms)
             else "",
             paid,
@@ -256,11 +253,11 @@ class PassPart:
                 break
         return offers
 
-    async def _visit(self, record: Record[Visit], visit_pass: Registration, language: str) -> BookedVisit:
+    async def _visit(self, record: Record[Visit], visit_pass: Registration, fmt: Formatter) -> BookedVisit:
         spec = (await self._event_cache.find(record.value.date)).event.spec
         ticket = await self._passes.visits.holder_ticket(record.value, visit_pass)
         link = "" if ticket is None else self._signer.link(ticket.id, ticket.holder)
-        return BookedVisit(format_local_datetime(spec.starts_local, language), link)
+        return BookedVisit(fmt.when(spec.starts_ms(), spec.time_zone), link)
 
 
 class PassPages:
@@ -351,7 +348,7 @@ class PassPages:
         defaults = {} if person is None else {"name": person.name, "email": person.email}
         admitted = await self._passes.visits.checked_in_early(event.organizer, visit_pass)
         withdrawn = if_withdrawn(event, visit_pass, now_ms, admitted)
-        statement = holder_statement([(event, withdrawn)])
+        statement, fmt = holder_statement([(event, withdrawn)]), self._pages.formatter(request)
         return self._pages.render_form(
             request,
             "withdraw.html",
@@ -359,10 +356,8 @@ class PassPages:
             problem,
             title=spec.title.best(language),
             link=subject.link,
-            back=amount(statement.refundable_minor, statement.currency, language)
-            if statement.paid_minor
-            else "",
-            kept=amount(statement.fee_minor, statement.currency, language) if statement.fee_minor else "",
+            refund=fmt.money(statement.refundable_minor, statement.currency) if statement.paid_minor else "",
+            kept=fmt.money(statement.fee_minor, statement.currency) if statement.fee_minor else "",
             refunds_others=refunds_previous_holder(event, withdrawn),
             key=(values or {}).get("key") or self._pages.new_idempotency_key(),
         )
@@ -390,7 +385,3 @@ class PassPages:
         deduplication_key = f"{subject.registration.id} withdrawn"
         if await self._mail_limit.admit(Allowance.ADDRESSES, contact.email, deduplication_key):
             await self._mailer.send(event.organizer, contact.email, "", mail, once=deduplication_key)
-
-
-def _format_day(at_ms: int, zone: str, language: str) -> str:
-    return format_long_day(local_day(at_ms, zone), language)

@@ -15,7 +15,6 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import EventStatus
 from veltrix.domain.registration import ACTIVE
 from veltrix.domain.statement import if_decided, statement_of
-from veltrix.formatting.formats import amount, format_local_datetime, format_short_weekday_instant
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.ports.vault import Vault
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
@@ -78,17 +77,17 @@ class RebookingPart:
             )  # as in a course
             why = "" if perhaps_later else texts(language, "pages")["date_not"]
             return {"dates": [], "instead": None, "why": why, "series": series}
-        zone = subject.entry.event.spec.time_zone
+        zone, fmt = event.spec.time_zone, self._pages.formatter(request)
         dates = [
             (
                 occurrence.event.id,
-                format_short_weekday_instant(occurrence.event.spec.starts_ms(), zone, language),
+                fmt.when(occurrence.event.spec.starts_ms(), zone, short=True),
                 occupancy_of(occurrence).free,
             )
             for occurrence in alternatives
         ]
         due_minor = due_again_minor(event, subject.registration)
-        due = amount(due_minor, subject.registration.seats[0].currency, language) if due_minor else ""
+        due = fmt.money(due_minor, subject.registration.seats[0].currency) if due_minor else ""
         from_ms = await self._rebookings.replacements.refunds_from_ms(
             subject.registration, subject.entry.event
         )
@@ -121,14 +120,14 @@ class RebookingPart:
         if replacement is None or not await is_same_person(self._vault, subject.registration, replacement):
             return None
         spec = (await self._event_cache.find(replacement.event)).event.spec
-        when = format_local_datetime(spec.starts_local, self._pages.language(request))
+        when = self._pages.formatter(request).when(spec.starts_ms(), spec.time_zone)
         return when, self._signer.link(replacement.id, replacement.holder)
 
     async def refund_section(self, request: HttpRequest, subject: RegistrationAccess) -> str:
         """The formatted refund that can be claimed for a cancelled occurrence; empty if there is none."""
         minor = await self.claim_minor(subject)
         return (
-            amount(minor, subject.registration.seats[0].currency, self._pages.language(request))
+            self._pages.formatter(request).money(minor, subject.registration.seats[0].currency)
             if minor
             else ""
         )

@@ -131,7 +131,7 @@ async def test_the_page_of_a_series_says_what_cannot_be_practised():
         assert (await house.organizer.put("/v1/payment-account", json={"provider": "practice"})).is_success
         body = {"event": await a_course(house, payment={"online": {}}), "rule": "FREQ=WEEKLY;COUNT=2"}
         series = (await house.organizer.post("/v1/series", json=body)).json()["id"]
-        assert "test passes book none" in await ada.open(f"/console/series/{series}")
+        assert "practice passes book none" in await ada.open(f"/console/series/{series}")
 
 
 async def test_a_rule_that_the_form_cannot_show_ends_as_it_says():

@@ -44,7 +44,7 @@ async def test_what_an_invoice_lacks_is_said_only_at_its_fields():
         form |= {f"d.{each}": "1" for each in events} | {"invoice.vat_id": "DE1"}
         page = (await house.public.post(f"/e/acme/{series}/dates", data=form)).text
         assert re.search(r'id="invoice\.\w+-error">\w', page)
-        assert 'role="alert">Please check the marked fields.</div>' in page
+        assert re.search(r"<p>\s*Please check the marked fields.\s*</p>", page)
 
 
 async def test_a_banks_file_pays_for_all_dates_once():
@@ -206,7 +206,7 @@ async def test_a_course_that_nobody_can_pay_for_has_no_button():
     """It is too late for a transfer, and there is no other way."""
     async with a_house() as house:
         series, _ = await a_course(house, payment={"transfer": ACCOUNT | {"ends_days": 3}})
-        assert "Book the whole course" in (await house.public.get(f"/e/acme/{series}")).text
+        assert "Book the course" in (await house.public.get(f"/e/acme/{series}")).text
         house.clock.now_ms = lambda: instant_ms(TIMES["starts_at"], "Europe/Berlin") - limits.DAY_MS
         page = (await house.public.get(f"/e/acme/{series}")).text
-        assert ("Book the whole course" in page, "Please ask the organizer" in page) == (False, True)
+        assert ("Book the course" in page, "Please ask the organizer" in page) == (False, True)

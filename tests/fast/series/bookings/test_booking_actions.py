@@ -135,11 +135,11 @@ async def test_a_course_is_sold_and_given_back_only_as_a_whole():
             True,
             True,
         )
-        assert "Book the whole course" in (await house.public.get(f"/e/acme/{series}")).text
+        assert "Book the course" in (await house.public.get(f"/e/acme/{series}")).text
         page = f"/e/acme/{series}/dates"
         shown = (await house.public.get(page)).text
         assert (re.findall(r'name="d\.(\w+)"', shown), "checkbox" in shown) == (events, False)
-        assert "€150.00" in shown, "the price of the course"
+        assert "€150" in shown, "the price of the course"
         form = {"ticket": "std", "key": strong_key(), "name": "Ada", "email": "ada@example.org"}
         form |= {f"d.{each}": "1" for each in events}
         booked = await house.public.post(page, data=form | {"payment": "at_door"})

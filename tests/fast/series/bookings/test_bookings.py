@@ -214,12 +214,12 @@ async def test_people_know_the_terms_before_they_book_several_dates():
         series = await a_series(house, event=event)
         dates = [each["event"] for each in await dates_of(house, series)]
         page = f"/e/acme/{series}/dates?lang=en"
-        assert "Please choose" not in (await house.public.get(page)).text
-        assert "Please choose at least one date." in (await house.public.get(f"{page}&ticket=std")).text
+        assert "Choose at least" not in (await house.public.get(page)).text
+        assert "Choose at least one date." in (await house.public.get(f"{page}&ticket=std")).text
         shown = (await house.public.get(f"{page}&ticket=std&d.{dates[0]}=1&d.{dates[1]}=1")).text
         shown = shown.replace("\xa0", " ")
-        assert "50% of the price until Sunday, 16 March 2031, 19:00" in shown
-        assert "50% of the price until Sunday, 23 March 2031, 19:00" in shown
+        assert "50% refund until 16 March 2031, 19:00" in shown
+        assert "50% refund until 23 March 2031, 19:00" in shown
         assert "only for practice" not in shown
         assert (await house.organizer.delete("/v1/payment-account")).status_code == 204
         answer = await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
@@ -234,16 +234,19 @@ async def test_people_book_a_course_on_its_page():
         series = await a_series(house, event=event)
         dates = [each["event"] for each in await dates_of(house, series)]
         page = f"/e/acme/{series}/dates"
-        assert f"{page}?lang=en" in (await house.public.get(f"/e/acme/{series}")).text
+        link = re.search(r'href="([^"]+/dates)\?lang=en', (await house.public.get(f"/e/acme/{series}")).text)[
+            1
+        ]
+        assert (await house.public.get(link)).status_code == 200
         chosen = await house.public.get(
             f"{page}?all=1&ticket=std&" + "&".join(f"d.{each}=1" for each in dates)
         )
-        assert "€150.00" in chosen.text
+        assert "€150" in chosen.text
         assert "Buy now" in chosen.text
         form = {"key": strong_key(), "ticket": "std", "name": "Ada", "email": "ada@example.org"}
         form |= {f"d.{each}": "1" for each in dates}
         wrong = await house.public.post(page, data=form | {"email": "ada"})
-        assert (wrong.status_code, "€150.00" in wrong.text) == (422, True)
+        assert (wrong.status_code, "€150" in wrong.text) == (422, True)
         booked = await house.public.post(page, data=form)
         assert booked.status_code == 303, booked.text
         shown = await house.public.get(booked.headers["location"])

@@ -36,12 +36,12 @@ async def test_the_total_is_what_dates_with_different_prices_cost():
         series, events = await a_course(house)
         await priced(house, events[-1], 10000)
         page = f"/e/acme/{series}/dates"
-        assert "€225.00" in (await house.public.get(page)).text, "the price of the course"
+        assert "€225" in (await house.public.get(page)).text, "the price of the course"
         chosen = {"ticket": "std"} | {f"d.{each}": "1" for each in events}
         shown = (await house.public.get(page, params=chosen)).text
-        assert re.search(r"Total: <strong>([^<]+)", shown)[1] == "€225.00"
-        assert re.findall(r"\d × [^<]+", shown) == ["5 × Standard, €25.00", "1 × Standard, €100.00"]
-        assert re.findall(r"<li>([^<]+): <strong>€100.00", shown) == ["Tuesday, 22\xa0April 2031, 19:00"]
+        assert re.search(r"Total</span>\s*<strong>([^<]+)", shown)[1] == "€225"
+        assert re.findall(r"\d × [^<]+", shown) == ["5 × Standard, €25", "1 × Standard, €100"]
+        assert re.findall(r"<li>\s*([^<]+) · €100", shown) == ["Tuesday 22\xa0April 2031, 19:00"]
         booked = await house.public.post(page, data=hidden(shown) | ADA)
         assert "€225.00" in (await house.public.get(booked.headers["location"])).text
 
@@ -57,11 +57,11 @@ async def test_nobody_orders_more_than_they_have_seen():
         await settled(house, series)
         asked = await house.public.post(page, data=form)
         assert (asked.status_code, "Nothing is booked yet." in asked.text) == (409, True)
-        assert re.search(r"Total: <strong>([^<]+)", asked.text)[1] == "€175.00"
+        assert re.search(r"Total</span>\s*<strong>([^<]+)", asked.text)[1] == "€175"
         form = hidden(asked.text) | ADA
         await priced(house, events[0], 3000)
         asked = await house.public.post(page, data=form)
-        assert re.search(r"Total: <strong>([^<]+)", asked.text)[1] == "€180.00"
+        assert re.search(r"Total</span>\s*<strong>([^<]+)", asked.text)[1] == "€180"
         booked = await house.public.post(page, data=hidden(asked.text) | ADA | {"key": strong_key()})
         assert booked.status_code == 303, booked.text
 
@@ -82,7 +82,7 @@ async def test_nobody_books_the_only_date_of_a_course_that_is_open():
         assert (alone.status_code, alone.json()["type"][-13:]) == (409, "only_together")
         assert (await house.register(events[0])).status_code == 409
         page = (await house.public.get(f"/e/acme/{series}")).text
-        assert ("cannot be booked yet" in page, "Book the whole course" in page) == (True, False)
+        assert ("not on sale yet" in page, "Book the course" in page) == (True, False)
 
 
 async def test_nobody_books_a_course_without_its_first_date():
@@ -93,7 +93,7 @@ async def test_nobody_books_a_course_without_its_first_date():
         assert (some.status_code, some.json()["type"][-13:]) == (409, "only_together")
         assert (await book(house, booking(events, payment="at_door"))).status_code == 409
         assert (await house.organizer.post(f"/v1/events/{events[0]}/open")).is_success
-        assert "Book the whole course" in (await house.public.get(f"/e/acme/{series}")).text
+        assert "Book the course" in (await house.public.get(f"/e/acme/{series}")).text
         made = await book(house, booking(events, "Bo", payment="at_door"))
         assert len(made.json()["dates"]) == len(events), made.text
 
@@ -109,9 +109,9 @@ async def test_a_course_promises_refunds_only_until_it_begins():
         own = re.findall(r'href="(/r/\w+)', (await house.public.get(booked.headers["location"])).text)
         for page in (f"/e/{events[0]}", f"/e/{events[-1]}", *set(own)):
             shown = (await house.public.get(f"{page}?all=1")).text
-            promised = set(re.findall(r"the whole price until \w+, ([^,]+), 19:00", shown))
+            promised = set(re.findall(r"Full refund until ([^,]+), 19:00", shown))
             assert promised == {"18\xa0March 2031"}, page
-        assert order.count("the whole price until") == 1
+        assert order.count("Full refund until") == 1
 
 
 async def test_one_mail_tells_of_all_refunds_of_a_course():
@@ -242,14 +242,14 @@ async def test_a_parent_books_several_dates_with_a_child():
         ]
         chosen = {"n.std": "1", "n.child": "1", f"d.{events[1]}": "1", f"d.{events[2]}": "1"}
         for other, said in (
-            ({f"d.{events[0]}": "1"}, "Not enough room on Tuesday, 18\xa0March 2031, 19:00: 1 left."),
+            ({f"d.{events[0]}": "1"}, "Tuesday 18\xa0March 2031, 19:00: only 1 left."),
             ({"n.std": "0", "n.child": ""}, "Please choose a ticket."),
         ):
             shown = (await house.public.get(page, params=chosen | other)).text
             assert (said in shown, 'name="email"' in shown) == (True, False)
         shown = (await house.public.get(page, params=chosen)).text
-        assert re.findall(r"\d × [^<]+", shown) == ["2 × Std, €25.00", "2 × Child, €10.00"]
-        assert re.search(r"Total: <strong>([^<]+)", shown)[1] == "€70.00"
+        assert re.findall(r"\d × [^<]+", shown) == ["2 × Std, €25", "2 × Child, €10"]
+        assert re.search(r"Total</span>\s*<strong>([^<]+)", shown)[1] == "€70"
         booked = await house.public.post(page, data=hidden(shown) | ADA)
         assert "All dates together: €70.00" in (await house.public.get(booked.headers["location"])).text
 
@@ -268,7 +268,7 @@ async def test_refunds_for_a_course_count_from_its_first_date():
             order,
             *[(await house.public.get(each)).text for each in (f"/e/{events[-1]}", f"/r/{links[-1]}")],
         ):
-            assert re.findall(r"price until \w+, (\d+)\sMarch", shown) == ["11", "17"]
+            assert re.findall(r"refund until (\d+)\sMarch", shown) == ["11", "17"]
         ids = [(await registration(house, each))["id"] for each in links]
         paid = await house.organizer.post(
             f"/v1/registrations/{ids[0]}/dates/payments", json={"amount_minor": 15000}
@@ -348,11 +348,11 @@ async def test_the_page_of_a_course_says_what_it_costs():
         series, events = await a_course(house)
         await priced(house, events[-1], 10000)
         page = (await house.public.get(f"/e/acme/{series}")).text
-        assert re.findall(r"(\w+)</span>: <strong>([^<]+)", page) == [
-            ("Standard", "€225.00"),
-            ("VIP", "€594.00"),
+        assert re.findall(r'"big">([^<]+)</span> (\w+)', page) == [
+            ("€225", "Standard"),
+            ("€594", "VIP"),
         ]
-        assert "Price for all 6 dates" in page
+        assert "for all 6 dates" in page
 
 
 async def a_season(house):

@@ -219,7 +219,7 @@ async def test_who_is_in_already_pays_for_that_visit_when_they_withdraw():
             f"/v1/events/{events[0]}/check-ins", json={"ticket": ticket, "scan_id": "one"}
         )
         assert came.is_success, came.text
-        assert "You get €20.00 back." in (await house.public.get(f"/r/{link}/withdraw")).text
+        assert "You get €20 back." in (await house.public.get(f"/r/{link}/withdraw")).text
         assert (await act(house, link, "withdraw")).json()["registration"]["payment"]["due_minor"] == -2000
 
         async def only_the_first():
@@ -249,7 +249,7 @@ async def test_people_choose_their_dates_on_the_page_of_the_card():
     """Each with two taps. Then the page says what is left, and leads to the date."""
     async with a_house() as house:
         series, sale = await a_sale(house)
-        assert "3 visits for €30.00" in (await house.public.get(f"/e/acme/{series}?lang=en")).text
+        assert re.search(r"(?s)>3 visits<.*>€30<", (await house.public.get(f"/e/acme/{series}?lang=en")).text)
         link = await a_card(house, sale)
         page = (await house.public.get(f"/r/{link}?lang=en")).text.replace("\xa0", " ")
         assert "3 of 3 visits left" in page
@@ -286,7 +286,7 @@ async def test_a_card_promises_no_more_dates_than_there_are():
         now_ms = house.clock.now_ms
         ahead_ms = instant_ms("2031-04-10T12:00", "UTC") - now_ms()
         house.clock.now_ms = lambda: now_ms() + ahead_ms
-        assert "Dates still planned: 2." in (await house.public.get(page)).text
+        assert "Only 2 more dates are planned" in (await house.public.get(page)).text
         ahead_ms += 20 * limits.DAY_MS
         shown = (await house.public.get(f"/r/{link}")).text
         assert ("No further dates are planned" in shown, "Choose your dates" in shown) == (True, False)
@@ -323,7 +323,7 @@ async def test_no_card_is_sold_for_cancelled_dates():
         assert ("Quay 12" in moved, "full price" in moved) == (True, False)
         assert "The visit comes back to your card." in await told(event=dates[2], what="cancel")
         for page in (f"/e/acme/{series}", f"/e/{sale}"):
-            assert "Dates still planned: 2." in (await house.public.get(page)).text
+            assert "Only 2 more dates are planned" in (await house.public.get(page)).text
         await told(event=dates[0], what="cancel")
         assert sale not in (await house.public.get(f"/e/acme/{series}")).text
         for page in (f"/r/{link}", f"/e/{sale}"):
@@ -411,7 +411,7 @@ async def test_people_withdraw_in_two_steps():
         assert "Se rétracter du contrat ici" in (await house.public.get(f"/r/{link}?lang=fr")).text
         page = await house.public.get(f"/r/{link}/withdraw?lang=en")
         assert "Confirm withdrawal" in page.text
-        assert "You get €30.00 back." in page.text
+        assert "You get €30 back." in page.text
         key = re.search(r'name="key" value="(\w+)"', page.text)[1]
         form = {"key": key, "name": "Ada", "email": "ada"}
         assert (await house.public.post(f"/r/{link}/withdraw?lang=en", data=form)).status_code == 422

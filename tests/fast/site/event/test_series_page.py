@@ -24,10 +24,10 @@ async def test_the_page_shows_free_dates_and_a_month():
             assert (await house.register(found[1], person("Ada"))).status_code == 201
         page = (await house.public.get(f"/e/acme/{series}")).text
         first, calendar = page.split('id="month"')
-        assert re.findall(r'href="/e/(evt_\w+)', first) == [found[0], *found[2:]]
-        assert re.findall(r'href="/e/(evt_\w+)', calendar) == found[:2], "March"
+        assert re.findall(r'href="/e/(evt_\w+)', first) == [found[0], *found[2:4]]
+        assert re.findall(r'href="/e/(evt_\w+)', calendar) == [*found[:2], found[0]], "March, and the button"
         april = (await house.public.get(f"/e/acme/{series}?month=2031-04&lang=de")).text
-        assert re.findall(r'href="/e/(evt_\w+)', april.split('id="month"')[1]) == found[2:]
+        assert re.findall(r'href="/e/(evt_\w+)', april.split('id="month"')[1]) == [*found[2:], found[0]]
         assert "Jeden Dienstag, 19:00" in april
         assert f'href="/e/acme/{series}?lang=en"' in (await house.public.get(f"/e/{found[2]}?lang=en")).text
         assert (await house.public.get(f"/e/other/{series}")).status_code == 404
@@ -41,7 +41,7 @@ async def test_the_page_says_when_and_where_the_next_dates_are():
 
         async def said():
             page = (await house.public.get(f"/e/acme/{series}?lang=en")).text.split('id="month"')[0]
-            text = " ".join(re.sub(r"<[^>]+>", " ", page.split("</h1>")[1]).split())
+            text = " ".join(re.sub(r"<[^>]+>", " ", page.split("</h1>")[1] + ">").split())
             return text.split(" Next dates ")
 
         async def move(each):
@@ -54,8 +54,8 @@ async def test_the_page_says_when_and_where_the_next_dates_are():
             await move(each)
         head, following = await said()
         assert head == "Every Tuesday"
-        assert following.startswith("Tuesday, 18 March 2031, 19:00")
-        assert "Tuesday, 25 March 2031, 18:30 · The old mill" in following
+        assert following.startswith("Tue 18 Mar 2031, 19:00")
+        assert "Tue 25 Mar 2031, 18:30 · The old mill" in following
         await move(found[0])
         head, following = await said()
         assert head == "Every Tuesday, 18:30 · The old mill"

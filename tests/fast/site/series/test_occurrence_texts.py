@@ -63,23 +63,23 @@ async def test_a_course_says_that_it_has_begun_or_is_over():
         for local in ("2031-03-19T12:00", "2031-04-22T20:00"):
             wait_until(house, local)
             page = await read(house, f"/e/acme/{series}")
-            assert ("The course has begun" in page, " left<" in page) == (True, False)
+            assert ("The course has already started" in page, " left<" in page) == (True, False)
         wait_until(house, "2031-06-01T12:00")
         page = await read(house, f"/e/acme/{series}")
-        assert ("no more dates" in page, "has begun" in page, "planned" in page) == (True, False, False)
+        assert ("no more dates" in page, "already started" in page, "planned" in page) == (True, False, False)
         assert "at the door" not in await read(house, f"/r/{link}?all=1")
 
 
 async def test_the_calendar_of_a_series_without_dates_begins_with_what_comes_next():
-    """That is the next cancelled date, and afterwards the present month."""
+    """That is the next cancelled date, and afterwards there is no calendar."""
     async with a_house() as house:
         series, events = await single_dates(house)
         for each in events[1:]:
             assert (await house.organizer.post(f"/v1/events/{each}/cancel")).is_success
-        for local, month in (("2031-03-19T12:00", "March 2031"), ("2031-06-01T12:00", "June 2031")):
+        for local, month in (("2031-03-19T12:00", ["March 2031"]), ("2031-06-01T12:00", [])):
             wait_until(house, local)
             page = await read(house, f"/e/acme/{series}")
-            assert re.search(r'id="month">([^<]+)', page)[1].replace("\xa0", " ") == month
+            assert re.findall(r'(?s)id="month".*?<h2>([^<]+)', page.replace("\xa0", " ")) == month
 
 
 async def test_people_take_their_money_back_for_a_cancelled_date():
