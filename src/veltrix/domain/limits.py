@@ -474,6 +474,8 @@ MAIL_ATTEMPTS_MAX: Final = 8
 MAIL_RETRY_S: Final = (0.0, 5.0, 30.0, 120.0, 600.0, 3_600.0, 14_400.0, 43_200.0)
 # Later mails of an order wait for one whose next attempt is this near, unless it was claimed this often.
 # `notification_claims.sql` repeats both numbers.
+PAYMENT_REQUEST_DELAY_MS: Final = 300_000  # who pays online within this time gets no "Please pay"
+PAYMENT_REQUEST_HOLD_PARTS: Final = 3  # of a short hold, it waits only the first of so many parts
 MAIL_ORDER_WAIT_MS: Final = 900_000
 MAIL_ORDER_CLAIMS_MAX: Final = 120
 MAIL_ORDER_POLL_MS: Final = 250  # while earlier mails of the order may not be planned yet

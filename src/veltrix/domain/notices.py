@@ -69,6 +69,7 @@ from veltrix.domain.registration import (
     Seat,
 )
 from veltrix.domain.rules.billing import invoices_of
+from veltrix.domain.rules.bookings import awaits_payment
 
 
 class NoticeKind(StrEnum):
@@ -443,6 +444,23 @@ def expires_ms(fact: Fact) -> int | None:
     if fact.kind is not FactKind.EVENT_REMINDED or fact.event_after is None:
         return None
     return fact.event_after.spec.starts_ms()
+
+
+def delays_payment_request(fact: Fact) -> bool:
+    """Whether the contact's notice of this fact asks for an online payment that they are probably making
+    right now. It is sent later, and only if the order is still unpaid."""
+    registration = fact.registration
+    return (
+        registration is not None
+        and awaits_payment(registration)
+        and (fact.kind is FactKind.REGISTRATION_HELD or fact.reason == TICKET_ADDED)
+    )
+
+
+def payment_request_ms(registration: Registration, held_ms: int) -> int:
+    """When to ask for the online payment of what was held at `held_ms`: well before the hold ends."""
+    remaining_ms = max(0, (registration.hold_deadline_ms or 0) - held_ms)
+    return held_ms + min(limits.PAYMENT_REQUEST_DELAY_MS, remaining_ms // limits.PAYMENT_REQUEST_HOLD_PARTS)
 
 
 def payment_reminder_ms(registration: Registration, spec: EventSpec) -> int | None:

@@ -17,14 +17,22 @@ from veltrix.domain.facts import ADDRESS_CORRECTED, Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.orders import BuyerContact, buyer_in, order_of, orders_of_person
 from veltrix.domain.notices import FOR_PAYER, NoticeKind, awaits_transfer, buyer_notices, is_receipt
-from veltrix.domain.registration import ACTIVE, EncryptedPayload, Registration, RegistrationStatus, Seat
+from veltrix.domain.registration import (
+    ACTIVE,
+    EncryptedPayload,
+    PaymentMethod,
+    Registration,
+    RegistrationStatus,
+    Seat,
+)
+from veltrix.domain.rules.bookings import awaits_payment
 from veltrix.domain.state import seats_skipped
 from veltrix.domain.statement import holder_statement, statement_of
 from veltrix.encoding.encryption import DecryptionError, Person, decrypt_payload
 from veltrix.formatting.email_addresses import same_email
 from veltrix.notification.previous_holders import find_previous_holder
 from veltrix.notification.sender import NoMessage
-from veltrix.ports.notification.notices import BOOKED_TOGETHER, Claimed, Notice, NoticeStatus
+from veltrix.ports.notification.notices import BOOKED_TOGETHER, NOTHING_TO_PAY, Claimed, Notice, NoticeStatus
 from veltrix.ports.notification.receipts import WithheldReceipts
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
@@ -310,7 +318,7 @@ class NoticeDataLoader:
         if kind is NoticeKind.TRANSFERRED_EVENT_CANCELLED:
             return await self._for_payer_of_cancelled_event(notice, numbered)
         if registration is None:
-            if kind in PRESENT:
+            if kind in PRESENT or notice.is_delayed_request:
                 registration = await self.queries.registration(notice.registration)
             else:
                 registration = registration_for(numbered.fact, kind)
@@ -324,7 +332,10 @@ class NoticeDataLoader:
         event = await self.events.get(notice.event)
         if event is None:
             return _later(f"event {notice.event} cannot be read")
-        outdated = _why_outdated(kind, numbered, registration, event)
+        if notice.is_delayed_request:
+            outdated = _why_not_requested(numbered.fact, registration, event)
+        else:
+            outdated = _why_outdated(kind, numbered, registration, event)
         if outdated:
             return NoMessage(NoticeStatus.SUPPRESSED, outdated)
         return await self._with_related(_Encrypted(numbered, registration, payload, event), kind)
@@ -443,8 +454,13 @@ def named(seat: Seat) -> bool:
 
 
 def is_new(fact: Fact) -> bool:
-    """Whether somebody registered, so that an earlier registration of theirs is worth mentioning."""
-    return fact.kind in _NEW and fact.registration is not None and fact.registration.version == 1
+    """Whether this may be the first mail about a registration, so that an earlier registration of the same
+    person is worth mentioning. Who pays online at once gets no mail before the confirmation."""
+    registration = fact.registration
+    if fact.kind not in _NEW or registration is None:
+        return False
+    is_paid_online = registration.payment is not UNSET and registration.payment.method is PaymentMethod.ONLINE
+    return registration.version == 1 or (is_paid_online and registration.booking is UNSET)
 
 
 def registration_for(fact: Fact, kind: NoticeKind) -> Registration | None:
@@ -558,11 +574,21 @@ def _why_not_reminded(numbered: NumberedFact, registration: Registration, event:
     return ""
 
 
+def _why_not_requested(held: Fact, registration: Registration, event: Event) -> str:
+    """Why the delayed request for an online payment is not needed; empty if it is."""
+    assert held.registration is not None, "it held a registration"
+    if not awaits_payment(registration) or event.status is EventStatus.CANCELLED:
+        return NOTHING_TO_PAY
+    if any(seat.addon is UNSET for seat in registration.seats[len(held.registration.seats) :]):
+        return "a ticket was added since, with its own request"
+    return ""
+
+
 def _why_not_due(numbered: NumberedFact, registration: Registration) -> str:
     """Why nobody needs to be reminded of this payment; empty if they do."""
     held = numbered.fact.registration
     if not awaits_transfer(registration):
-        return "it was paid, or nothing is held any more"
+        return NOTHING_TO_PAY
     if held is None or registration.hold_number != held.hold_number:
         return "it has another deadline now, with its own reminder"
     return ""

@@ -24,10 +24,12 @@ from veltrix.domain.notices import (
     NoticeKind,
     addressees,
     awaits_transfer,
+    delays_payment_request,
     erased,
     expires_ms,
     fan_out,
     payment_reminder_ms,
+    payment_request_ms,
     thread_of,
 )
 from veltrix.domain.registration import Registration
@@ -100,6 +102,12 @@ class NoticeMaker:
         )
         self.recent.put(notice.id, numbered, registration)
         return notice
+
+    def delay_payment_request(self, notice: Notice, registration: Registration) -> None:
+        """Make it a follow-up, whose due time outlasts a restart."""
+        self.recent.take(notice.id)
+        notice.partition = follow_up_partition(notice.partition)
+        notice.created_ms = payment_request_ms(registration, notice.created_ms)
 
     def payment_reminders(self, numbered: NumberedFact, due_ms: int) -> Iterator[Notice]:
         """A reminder for the contact by each channel, at this time. There is one for each hold: a later fact
@@ -195,6 +203,8 @@ class Planner:
     _unread: set[int] = field(default_factory=set)
     _planned_elsewhere: dict[int, int | None] = field(default_factory=dict)
     _upgraded: set[int] = field(default_factory=set)
+    _pinned: set[int] = field(default_factory=set)
+    """Partitions that were found not to be upgraded during the present run of facts."""
     _swept_s: float = 0.0
     _wake: asyncio.Event = field(default_factory=asyncio.Event)
     _stopping: bool = False
@@ -357,6 +367,7 @@ class Planner:
                 theirs += await ids_of_erased_mails(self.endpoints.notification_settings, organizer, channels)
             await self.forget(theirs, await _notices_naming(self.queries, self.notices, *person))
         planned = Planned()
+        self._pinned.clear()
         began_s = self.clock.monotonic_s()
         if self.endpoints is not None:
             await (
@@ -391,7 +402,12 @@ class Planner:
         if previous_holders := await previous_holder_addressees(self.queries, fact, people):
             planned.notices += await self.maker.for_people(numbered, previous_holders, planned.notices)
         if people:
-            planned.notices += await self.maker.for_people(numbered, people, planned.notices)
+            made = await self.maker.for_people(numbered, people, planned.notices)
+            if delays_payment_request(fact) and await self._is_upgraded(numbered.partition):
+                for notice in made:
+                    if notice.kind == NoticeKind.HELD:
+                        self.maker.delay_payment_request(notice, people[0].registration)
+            planned.notices += made
             if fact.registration is not None and awaits_transfer(fact.registration):
                 await self._plan_payment_reminder(numbered, fact.registration, planned)
             return
@@ -409,11 +425,14 @@ class Planner:
             )
 
     async def _is_upgraded(self, partition: int) -> bool:
-        """Until then an operator may go back to release 0.7.0, which cannot send the changes of a fact."""
-        if partition not in self._upgraded:
+        """Until then an operator may go back to release 0.7.0, which cannot send the changes of a fact,
+        and would send a delayed request to pay even after the payment."""
+        if partition not in self._upgraded and partition not in self._pinned:
             head = await self.queries.head(partition)
             if head is not None and head.rules_version >= JOURNAL_RULES:
                 self._upgraded.add(partition)
+            else:
+                self._pinned.add(partition)
         return partition in self._upgraded
 
     async def _plan_payment_reminder(

@@ -171,7 +171,11 @@ class Checker:
         for numbered in facts:
             for registration in {each.registration.id for each in addressees(numbered.fact)}:
                 noticed = await self.notices.of_registration(registration)
-                seqs = {notice.seq for notice, *_ in noticed if notice.partition == numbered.partition}
+                seqs = {
+                    notice.seq
+                    for notice, *_ in noticed
+                    if notice.partition == numbered.partition or notice.is_delayed_request
+                }
                 missing = numbered.seq not in seqs and await self._is_of_this_release(numbered)
                 self._found(
                     "decisions_have_notices",

@@ -57,6 +57,7 @@ class Booking(msgspec.Struct):
     or has the events that were `sold_out` as its final result.
 
     `paid` has the registrations that a payment confirmed before the booking was confirmed.
+    `payment_requested`: it stayed unpaid for some minutes, and the mail that asks to pay is queued.
     """
 
     dates: list[BookingEntry]
@@ -67,6 +68,7 @@ class Booking(msgspec.Struct):
     retried: bool = False
     sold_out: list[str] = []
     paid: list[str] = []
+    payment_requested: bool = False
 
     def registrations(self) -> list[BookingEntry]:
         """The entries that have a registration."""

@@ -41,12 +41,13 @@ from veltrix.domain.facts import (
 from veltrix.domain.journal import EntryKind
 from veltrix.domain.notices import NoticeKind, awaits_transfer
 from veltrix.domain.registration import Registration
+from veltrix.domain.rules.bookings import awaits_payment
 from veltrix.domain.statement import recorded_amounts
 from veltrix.encoding.wire import WireError, decode_command
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import PortError
 from veltrix.ports.log import Log
-from veltrix.ports.notification.notices import Deliveries, Delivery, NoticeStatus, Wanted
+from veltrix.ports.notification.notices import NOTHING_TO_PAY, Deliveries, Delivery, NoticeStatus, Wanted
 from veltrix.ports.queries import Queries
 from veltrix.records.audit_log import CHECK_IN, UNDO, AuditLog, AuditLogRecord
 from veltrix.records.notes import NoteChange, NoteStore
@@ -333,12 +334,15 @@ def _legacy_check_ins(
 
 
 def _is_hidden_notice(delivery: Delivery, registration: Registration, event: Event) -> bool:
-    """Whether to leave a notice out of the history: it is a webhook, or a scheduled reminder of a payment
-    that is no longer due."""
-    notice = delivery.notice
-    is_scheduled_reminder = delivery.status is NoticeStatus.PENDING and notice.kind == NoticeKind.PAYMENT_DUE
-    is_due = awaits_transfer(registration) and event.status is not EventStatus.CANCELLED
-    return notice.to_endpoint or (is_scheduled_reminder and not is_due)
+    """Whether to leave a notice out of the history: it is a webhook, or a request or reminder to pay that
+    is not needed."""
+    notice, is_on = delivery.notice, event.status is not EventStatus.CANCELLED
+    is_scheduled = delivery.status is NoticeStatus.PENDING
+    if notice.is_delayed_request:
+        is_due = is_on and awaits_payment(registration)
+        return delivery.detail == NOTHING_TO_PAY or (is_scheduled and not is_due)
+    is_due = is_on and awaits_transfer(registration)
+    return notice.to_endpoint or (is_scheduled and notice.kind == NoticeKind.PAYMENT_DUE and not is_due)
 
 
 def _mail_entry(delivery: Delivery) -> tuple[int, HistoryEntry]:

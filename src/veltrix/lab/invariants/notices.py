@@ -10,7 +10,7 @@ from typing import Final
 from veltrix.domain import limits
 from veltrix.domain.facts import Fact, NumberedFact
 from veltrix.domain.money.orders import order_of
-from veltrix.domain.notices import addressees, buyer_notices, fan_out
+from veltrix.domain.notices import addressees, buyer_notices, delays_payment_request, fan_out
 from veltrix.ports.notification.notice_partitions import FOLLOW_UPS
 from veltrix.ports.notification.notices import Claimed, Notice, NoticeStatus, Result
 
@@ -41,11 +41,15 @@ def wrong_notice_counts(
 ) -> Iterator[str]:
     """Find facts without exactly one notice for each recipient and channel."""
     found: dict[Place, Counter[str]] = defaultdict(Counter)
+    delayed: set[Place] = set()
     for state in states:
-        notice = state.notice
-        if notice.partition < 0:  # a reminder to pay, or from an admin action
+        notice, partition = state.notice, state.notice.partition
+        if notice.is_delayed_request:
+            partition = FOLLOW_UPS - partition
+            delayed.add((partition, notice.seq))
+        elif partition < 0:  # a reminder to pay, or from an admin action
             continue
-        found[notice.partition, notice.seq][notice.recipient, notice.channel] += 1  # type: ignore[index]  # a pair
+        found[partition, notice.seq][notice.recipient, notice.channel] += 1  # type: ignore[index]  # a pair
     known: set[Place] = set()
     facts = list(facts)
     holders = {
@@ -62,6 +66,8 @@ def wrong_notice_counts(
             for count in ours.values()
             if count > 1
         )
+        if place in delayed and not delays_payment_request(fact.fact):
+            yield f"fact {place[0]}-{place[1]}: its notice was delayed, but asks for no online payment"
         if fan_out(fact.fact) is not None:
             continue  # to whom depends on who was there when each page was made
         told = _recipient_count(fact.fact, holders) * channels

@@ -19,7 +19,7 @@ MESSAGE_PARTITION: Final = -3
 message."""
 
 FOLLOW_UPS: Final = -16
-"""This or less: it is sent some time after a fact, such as a reminder to pay."""
+"""This or less: it is sent some time after a fact, such as a request or a reminder to pay."""
 
 _CHANGE_STEP: Final = 10_000
 """More than there can be partitions."""

@@ -12,8 +12,9 @@ from enum import StrEnum
 from typing import Any, Final, Protocol
 
 from veltrix.domain.circuit_breakers import Target
+from veltrix.domain.notices import NoticeKind
 from veltrix.ports.notification.channel import Sent
-from veltrix.ports.notification.notice_partitions import fact_partition_of
+from veltrix.ports.notification.notice_partitions import FOLLOW_UPS, fact_partition_of
 
 HELD = "held: it may have been sent before the restore"
 """Detail of a notice that is UNKNOWN without a next attempt: an operator decides whether it is sent."""
@@ -23,6 +24,8 @@ HELD_UNKNOWN: Final = "held: it may have arrived"
 """The same after an attempt with unknown outcome, if `on_unknown` is `hold`."""
 BOOKED_TOGETHER: Final = "another mail lists all dates that were booked together"
 """Detail of a notice about a single one of these dates, which is not sent."""
+NOTHING_TO_PAY: Final = "it was paid, or nothing is held any more"
+"""Detail of a request or reminder to pay that was not needed when it became due."""
 WEBHOOK: Final = "webhook"
 """The channel to organizers' endpoints. Ask `Notice.to_endpoint` instead of comparing with it."""
 EMAIL: Final = "email"
@@ -126,6 +129,11 @@ class Notice:
     def fact_partition(self) -> int | None:
         """The partition of its fact; None if an admin action created it."""
         return fact_partition_of(self.partition)
+
+    @property
+    def is_delayed_request(self) -> bool:
+        """Whether it is its fact's own notice, which asks for an online payment some minutes later."""
+        return self.partition <= FOLLOW_UPS and self.kind == NoticeKind.HELD
 
     @property
     def first_due_ms(self) -> int:

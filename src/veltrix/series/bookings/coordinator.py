@@ -23,6 +23,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Cancel, ConfirmHold, Envelope, ReleaseHold, ReturnMoney
 from veltrix.domain.credentials import Signer
 from veltrix.domain.identifiers import partition_of
+from veltrix.domain.notices import payment_request_ms
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import Registration, RegistrationStatus
 from veltrix.domain.rules.billing import wished_order
@@ -131,14 +132,12 @@ class BookingCoordinator:
             due_ms = await self._step(record, booking)
             if booking.stage is stage:
                 break
-        notifies = (
-            booking.stage in (BookingStage.HELD, BookingStage.CONFIRMED)
-            and booking.stage is not record.value.stage
-        )
+        confirms = booking.stage is BookingStage.CONFIRMED and booking.stage is not record.value.stage
+        notifies = confirms or booking.payment_requested != record.value.payment_requested
         if notifies and self._mails is not None:  # before saving, so that a crash cannot lose the mail
             await self._mails.notify_booked(record.document.organizer, record.id, booking)
         changed = await self.records.change(record, booking, due_ms=due_ms)
-        if notifies and booking.stage is BookingStage.CONFIRMED:
+        if confirms:
             await self._invoices.issue_wished(booking.dates[0].registration)
         return changed or await self.reload(record)
 
@@ -193,7 +192,8 @@ class BookingCoordinator:
 
     async def _check_payment(self, booking: Booking, now_ms: int) -> int:
         """Confirm the booking once it is paid, or release it if a hold has expired. Occurrences that are
-        cancelled or transferred are ignored, unless all are."""
+        cancelled or transferred are ignored, unless all are. The payment is requested by mail only after
+        some minutes."""
         registrations = await self._registrations(booking)
         own = [registration for registration in registrations if not registration.is_passed_on]
         registrations = await without_cancelled_events(self._event_cache, own) or registrations
@@ -202,6 +202,11 @@ class BookingCoordinator:
             booking.stage = BookingStage.RELEASING
         elif not unpaid:
             booking.stage = BookingStage.CONFIRMING
+        elif not booking.payment_requested:
+            request_ms = min(payment_request_ms(held, held.decided_ms) for held in unpaid)
+            if now_ms < request_ms:
+                return request_ms
+            booking.payment_requested = True
         return (
             max([now_ms, *(registration.hold_deadline_ms or 0 for registration in unpaid)])
             + _DEADLINE_GRACE_MS

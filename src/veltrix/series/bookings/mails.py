@@ -81,7 +81,7 @@ class BookingMails:
         self._mailer = mailer
 
     async def notify_booked(self, organizer: str, booking_id: str, booking: Booking) -> None:
-        """Send the payment request while the booking is held, and later the confirmation, each once. A
+        """Send the payment request if the booking is unpaid, else the confirmation, each once. A
         confirmed booking of one occurrence gets the ordinary confirmation instead."""
         loaded = [await self._queries.registration(occurrence.registration) for occurrence in booking.dates]
         registrations = [

@@ -18,8 +18,8 @@ from veltrix.domain.money.pricing import AppliedCode, first_step, price_steps, p
 from veltrix.formatting.formats import format_amount_input, format_percents
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.number_parsing import amount_rules
+from veltrix.formatting.venues import may_attend_remotely
 from veltrix.ports.queries import EventView, PoolView
-from veltrix.site.common.event_summary import may_attend_remotely
 from veltrix.texts import texts
 
 

@@ -14,8 +14,9 @@ from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.event import Event, EventStatus
 from veltrix.formatting.formats import format_iso_local
 from veltrix.formatting.markdown import markdown_to_text
+from veltrix.formatting.venues import Attendance, attendance_at
 from veltrix.ports.branding import Branding
-from veltrix.site.common.event_summary import Attendance, attendance_at, event_time_and_venue
+from veltrix.site.common.event_summary import event_time_and_venue
 from veltrix.site.common.event_view import EventPageView
 from veltrix.site.common.ticket_types import CategoryAvailability, CategoryView
 from veltrix.web.links import Links
