@@ -1,51 +1,53 @@
-"""Renders direct mails: those that a feature or page sends itself, because no fact causes them.
-
-Each is a template in `texts/LANGUAGE/mails` that extends the layout in `templates`. It fills the blocks
-`subject`, `lead`, `body` and `note`, and may replace `greeting`. The body is a sequence of the layout's
-macros `button` and `paragraph`; the lines of `subject`, `lead` and `note` are joined.
-"""
+"""Renders direct mails: those that a feature or page sends itself, because no fact causes them."""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import cache
 from typing import ClassVar, Final
 
 from jinja2 import Environment
-from jinja2.ext import Extension
-from jinja2.lexer import TOKEN_DATA, TOKEN_STRING, Token, TokenStream
 
-from veltrix.formatting.mail_environment import mail_environment
+from veltrix.formatting.mail_environment import mail_environment, one_line, without_blank_lines
 from veltrix.ports.branding import NO_BRANDING, Branding
+from veltrix.ports.notification.mail_branding import branding_values
 from veltrix.ports.notification.previews import CalendarEntry, Letter
-from veltrix.texts import texts, with_no_break_spaces
+from veltrix.texts import texts
 
-_LINE_BREAK: Final = re.compile(r" *\n[ \n]*")
+_OPTIONAL: Final = ("url", "card", "amount", "amount_label")
 
 
 @dataclass(frozen=True)
 class DirectMail:
     """Each kind of mail is a subclass. Its fields are the variables of its template, with amounts and times
-    already formatted in `language`. The entries of `calendar` are attached."""
+    already formatted in `language`. The entries of `calendar` are attached, and the branding is that of
+    `event`, if there is one.
+
+    The layout shows these attributes, if a mail has them: the `url` of the button, an event's `card`, and a
+    large `amount` if there is an `amount_label`, which is a name in `words.j2`.
+    """
 
     template: ClassVar[str]
+    with_cover: ClassVar[bool] = False
     language: str
     calendar: Sequence[CalendarEntry] = field(default=(), kw_only=True)
+    event: str = field(default="", kw_only=True)
 
 
-def render_mail(mail: DirectMail, name: str, branding: Branding = NO_BRANDING) -> Letter:
-    """`name` is the recipient's, and may be empty. The footer has the contact and imprint of `branding`."""
+def render_mail(mail: DirectMail, name: str, branding: Branding = NO_BRANDING, base_url: str = "") -> Letter:
+    """`name` is the recipient's, and may be empty. The images of `branding` are below `base_url`."""
     path = f"{mail.language}/mails/{mail.template}.j2"
-    values = {**vars(mail), "name": name, "branding": branding}
-    values["colon"] = texts(mail.language, "formats")["colon"]
+    values = branding_values(branding, base_url, with_cover=mail.with_cover) | vars(mail)
+    values |= {attribute: getattr(mail, attribute, "") for attribute in _OPTIONAL}
+    values |= {"name": name, "colon": texts(mail.language, "formats")["colon"]}
+    values["all_tickets"] = f"{base_url}/tickets" if mail.event else ""
     text = _environment(autoescape=False).get_template(path)
     html = _environment(autoescape=True).get_template(path)
     return Letter(
-        _one_line("".join(text.blocks["subject"](text.new_context(values)))),
-        text.render(values, layout="layout.txt.j2"),
-        html.render(values, layout="layout.html.j2"),
+        one_line("".join(text.blocks["subject"](text.new_context(values)))),
+        text.render(values, layout="mail.txt.j2"),
+        without_blank_lines(html.render(values, layout="mail.html.j2")),
         mail.language,
         name,
         mail.calendar,
@@ -55,22 +57,4 @@ def render_mail(mail: DirectMail, name: str, branding: Branding = NO_BRANDING) -
 
 @cache
 def _environment(*, autoescape: bool) -> Environment:
-    environment = mail_environment("veltrix.messaging", autoescape=autoescape)
-    environment.add_extension(_NoBreakSpaces)
-    environment.filters["one_line"] = _one_line
-    return environment
-
-
-def _one_line(text: str) -> str:
-    """Join the lines with spaces. Text that was already escaped (`Markup`) keeps its type."""
-    return type(text)(_LINE_BREAK.sub(" ", text).strip(" "))
-
-
-class _NoBreakSpaces(Extension):
-    """Gives the wording of a template the no-break spaces that other texts get. Values stay as they are."""
-
-    def filter_stream(self, stream: TokenStream) -> Iterator[Token]:
-        """Called by Jinja when it compiles a template."""
-        for token in stream:
-            is_wording = token.type in (TOKEN_DATA, TOKEN_STRING)
-            yield token._replace(value=with_no_break_spaces(token.value)) if is_wording else token
+    return mail_environment(autoescape=autoescape)

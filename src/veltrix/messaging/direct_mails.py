@@ -132,8 +132,8 @@ class DirectMailer:
         )
 
     async def _render(self, organizer: str, mail: DirectMail, name: str) -> Letter:
-        branding = await self._brandings.find(organizer, "")
-        return render_mail(mail, name, branding.with_absolute_links(self._base_url))
+        branding = await self._brandings.find(organizer, mail.event)
+        return render_mail(mail, name, branding, self._base_url)
 
     async def status(self, number: int | None) -> NoticeStatus:
         """The delivery status of the mail whose number `send` returned."""

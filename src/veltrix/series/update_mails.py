@@ -11,7 +11,8 @@ from msgspec import UNSET
 
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.statement import statement_of
-from veltrix.formatting.formats import format_event_time, format_instant, format_local_datetime
+from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.mail_cards import EventCard, event_card, event_deadline
 from veltrix.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import DirectMailer, mail_language
@@ -39,6 +40,14 @@ class SeriesChangedMail(DirectMail):
     title: str
     occurrences: Sequence[ChangedOccurrence]
 
+    @property
+    def url(self) -> str:
+        return self.occurrences[0].url
+
+    @property
+    def card(self) -> EventCard:
+        return EventCard(self.title)
+
 
 class CancelledOccurrence(NamedTuple):
     """`booked_with_pass`: the visit returns to the recipient's pass. `transferred`: they only paid for it."""
@@ -57,6 +66,14 @@ class SeriesCancelledMail(DirectMail):
     title: str
     occurrences: Sequence[CancelledOccurrence]
     refunded: bool
+
+    @property
+    def url(self) -> str:
+        return self.occurrences[0].url
+
+    @property
+    def card(self) -> EventCard:
+        return EventCard(self.title)
 
 
 class SeriesUpdateMails:
@@ -84,6 +101,7 @@ class SeriesUpdateMails:
         spec = occurrences[0].view.event.spec
         language = mail_language(locale, spec)
         title = spec.title.best(language)
+        fmt = Formatter(language, self._clock.now_ms(), read_later=True)
         mail: DirectMail
         if what is What.CANCEL:
             refunded = any(
@@ -91,42 +109,42 @@ class SeriesUpdateMails:
                 for occurrence in occurrences
             )
             mail = SeriesCancelledMail(
-                language, title, [_cancelled(occurrence, language) for occurrence in occurrences], refunded
+                language, title, [_cancelled(occurrence, fmt) for occurrence in occurrences], refunded
             )
         else:
-            now_ms = self._clock.now_ms()
             mail = SeriesChangedMail(
-                language, title, [_changed(occurrence, language, now_ms) for occurrence in occurrences]
+                language, title, [_changed(occurrence, fmt) for occurrence in occurrences]
             )
         entries = [occurrence.calendar_entry for occurrence in occurrences if occurrence.calendar_entry]
-        mail = replace(mail, calendar=entries)
+        mail = replace(mail, calendar=entries, event=occurrences[0].view.event.id)
         order = order_of(occurrences[0].registration)
         await self._mailer.send(organizer, email, name, mail, once=f"{once} series", order=order)
 
 
-def _cancelled(occurrence: AttendeeOccurrence, language: str) -> CancelledOccurrence:
+def _cancelled(occurrence: AttendeeOccurrence, fmt: Formatter) -> CancelledOccurrence:
     return CancelledOccurrence(
         occurrence.link,
-        format_local_datetime(occurrence.before, language),
+        fmt.when(occurrence.before, occurrence.view.event.spec.time_zone),
         occurrence.holds_pass,
         occurrence.transferred,
     )
 
 
-def _changed(occurrence: AttendeeOccurrence, language: str, now_ms: int) -> ChangedOccurrence:
+def _changed(occurrence: AttendeeOccurrence, fmt: Formatter) -> ChangedOccurrence:
     spec, payment = occurrence.view.event.spec, occurrence.registration.payment
     offer, full_refund_until, paid_by_other = spec.full_refund, "", False
     statement = statement_of(occurrence.view.event, occurrence.registration)
-    if offer is not None and now_ms < offer.until_ms and payment is not UNSET and statement.total_minor:
-        full_refund_until = format_instant(offer.until_ms, spec.time_zone, language)
+    if offer is not None and fmt.now_ms < offer.until_ms and payment is not UNSET and statement.total_minor:
+        full_refund_until = event_deadline(offer.until_ms, spec, fmt)
         paid_by_other = occurrence.guest or any(
             line.by_previous_holder and line.held_minor for line in statement.payments
         )
+    card = event_card(spec, fmt.language, fmt)
     return ChangedOccurrence(
         url=occurrence.link,
-        when=format_event_time(spec, language),
-        venue=spec.venue.best(language) if spec.venue else "",
-        moved_from=format_local_datetime(occurrence.before, language)
+        when=card.when,
+        venue=card.venue,
+        moved_from=fmt.when(occurrence.before, spec.time_zone)
         if spec.starts_local != occurrence.before
         else "",
         full_refund_until=full_refund_until,

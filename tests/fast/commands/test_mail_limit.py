@@ -168,7 +168,9 @@ async def test_a_new_address_gets_few_mails_and_no_chosen_greeting():
         responses = [await act(house, link, "address", email=ADA) for link in links * 3]
         assert refusals(responses) == {"ok": FEW, "too_many_mails": 9 - FEW}
         texts = [mail.get_body(("plain",)).get_content() for _, mail in direct_mails(house)]
-        assert [text.startswith("Hello,") and "Spam" not in text for text in texts] == [True] * FEW
+        assert [text.startswith("Is this your new address?") and "Spam" not in text for text in texts] == [
+            True
+        ] * FEW
         base = house.service.base
         other_process = MailLimit(base.ports, base.settings, base.signer)
         assert not await other_process.admit(Allowance.ADDRESSES, ADA, "another request")

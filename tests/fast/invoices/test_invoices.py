@@ -228,7 +228,7 @@ async def test_nobody_is_sent_to_the_door_of_an_event_that_is_over(monkeypatch):
         ((invoice, said),) = await house.service.features.invoices.read(found)
         sheet = str(sheet_of(invoice, said).data)
         assert ("Please pay €119.00." in sheet, "DE02 1203" in sheet) == (True, True)
-        assert not balance_of(found, entry.event, "en", later_ms).at_door
+        assert not balance_of(found, entry.event, later_ms).at_door
 
 
 async def test_people_get_their_invoice_on_their_page():

@@ -282,7 +282,7 @@ async def test_a_mail_describes_the_event_as_it_is(stage):
     await stage.ask(ChangeEvent(event_spec(venue=event_spec().title), 2), event)
     await stage.publish()
     await stage.parts().run()
-    assert "Where: Autumn Conference & Fair" in opened(stage.mails()[0].content).text
+    assert "18:00\r\nAutumn Conference & Fair" in opened(stage.mails()[0].content).text
 
 
 async def test_everyone_gets_the_word_of_a_cancelled_event(stage):
@@ -677,7 +677,7 @@ async def test_mails_go_out_in_order(stage):
     await stage.publish()
     await stage.parts().run()
     subjects = [opened(mail.content).message["subject"].partition(":")[0] for mail in stage.mails()]
-    assert subjects == ["You are registered", "Registration cancelled"]
+    assert subjects == ["You are registered", "Order cancelled"]
 
 
 class Gated(MemoryMailbox):

@@ -50,19 +50,19 @@ TICKETS = [SIGNER.ticket(EVENT, seat.number, seat.holder) for seat in SEATS]
 @pytest.mark.parametrize("person", [ADA, ANNA], ids=["en", "de"])
 @pytest.mark.parametrize("kind", TEMPLATED)
 def test_every_kind_in_every_language(kind, person):
-    """Each kind has a text in each language: greeting, event, when and where, and nothing left blank."""
+    """Each kind has a text in each language: event, when and where, no id or offset, nothing left blank."""
     parsed = rendered(notice_data(kind, person))
     german = person is ANNA
     title = "Herbsttagung & Messe" if german else "Autumn Conference & Fair"
-    when = "Freitag, 1. Oktober 2027, 10:00–18:00 Uhr" if german else "Friday, 1 October 2027, 10:00–18:00"
+    when = "Freitag, 1. Oktober, 10:00 bis 18:00 Uhr" if german else "Friday 1 October, 10:00 to 18:00"
     assert title in parsed.message["subject"]
     assert parsed.message["content-language"] == ("de" if german else "en")
     for shown in (parsed.text, parsed.seen.replace("\u00a0", " ")):
-        assert f"{'Guten Tag' if german else 'Hello'} {person.name}" in shown
         assert title in shown
         assert when in shown
         assert ("Alte Brauerei" if german else "Old Brewery") in shown
-        assert not re.search(r"[{}\ue000\ue001]|None|undefined", shown)
+        assert not re.search(r"[{}\ue000\ue001]|None|undefined|reg_|UTC", shown)
+    assert "http" not in parsed.seen
     if LAYOUTS[kind].link and kind is not NoticeKind.TICKET:  # it went to somebody without a link
         assert LINK in parsed.text
         assert parsed.links[0] == LINK
@@ -140,7 +140,7 @@ def test_a_confirmation_has_all_that_one_comes_with():
     parsed = rendered(notice_data(NoticeKind.CONFIRMED, person))
     assert parsed.message["subject"] == "You are registered: Autumn Conference & Fair"
     for shown in (parsed.text, parsed.seen):
-        for expected in ("Ticket 1", "Standard", "€49.00", "Ticket 2", "Student", "€19.50", "Grace Hopper"):
+        for expected in ("Standard", "€49.00", "Student", "€19.50", "Grace Hopper"):
             assert expected in shown
         assert "€68.50" in shown
         assert all(ticket in shown for ticket in TICKETS)
@@ -212,7 +212,7 @@ async def test_mails_look_like_the_organizer():
     logo = '<img class="logo" src="https://tickets.example/images/org_1/a-640x160.png"'
     assert f'{logo} alt="Müller &amp; Söhne" width="220" height="55"' in parsed.html
     assert f"background:{shades_of('#ffee00').light};color:#ffffff" in parsed.html
-    for link in (branding.contact, branding.imprint, branding.privacy):
+    for link in (branding.imprint, branding.privacy, "Questions? Just reply."):
         assert link in parsed.text
         assert link.replace("&", "&amp;") in parsed.html
     renderer.brandings = MailBrandings()
@@ -220,13 +220,13 @@ async def test_mails_look_like_the_organizer():
 
 
 CANCELLED_DATE = {
-    "en": ("Friday, 1 October 2027, 10:00", "The other dates are not affected", "you can take another date"),
+    "en": ("Friday 1 October, 10:00", "The other dates are not affected", "you can take another date"),
     "de": (
-        "Freitag, 1. Oktober 2027, 10:00 Uhr",
+        "Freitag, 1. Oktober, 10:00 Uhr",
         "Die anderen Termine sind nicht betroffen",
         "einen anderen Termin",
     ),
-    "fr": ("vendredi 1er octobre 2027 à 10:00", "Les autres dates ne sont pas concernées", "une autre date"),
+    "fr": ("vendredi 1er octobre à 10:00", "Les autres dates ne sont pas concernées", "une autre date"),
 }
 
 
@@ -241,7 +241,7 @@ def test_only_one_date_of_a_series_is_cancelled(language):
     assert day in parsed.message["subject"]
     for shown in (parsed.text, parsed.seen):
         lead = " ".join(shown.replace("\u00a0", " ").split())
-        assert lead.count(day) >= 1
+        assert re.match(r"\w+,? \S+ \w+", day)[0] in lead
         assert others in lead
         assert another in lead
     guest = rendered(notice_data(NoticeKind.EVENT_CANCELLED, reader, of=of, single=True, about=WITH_GUEST))
@@ -270,9 +270,9 @@ def test_a_date_of_a_series_that_moved_is_named_as_people_know_it(language):
 @pytest.mark.parametrize(
     ("language", "words", "others"),
     [
-        ("en", "back to your card", "as long as there is room"),
-        ("de", "auf Ihre Karte zurück", "solange Platz ist"),
-        ("fr", "revient sur votre carnet", "tant qu’il y a de la place"),
+        ("en", "back to your pass", "as long as there is room"),
+        ("de", "Ihrer Karte gutgeschrieben", "solange Platz ist"),
+        ("fr", "recréditée sur votre carnet", "tant qu’il y a de la place"),
     ],
 )
 def test_a_visit_goes_back_to_its_card(language, words, others):
@@ -291,9 +291,9 @@ def said(kind, about=None, person=ADA, **changes):
 
 def test_mails_about_a_visit_speak_of_its_card_and_not_of_money():
     """It only goes back if the date was given back in time."""
-    visit, back = CardVisit("vis_1", "reg_card"), "visit goes back to your card"
-    assert "If you have paid" not in said(NoticeKind.EVENT_CANCELLED, registration(visit=visit))
-    assert "with your card" in said(NoticeKind.EVENT_CHANGED, registration(visit=visit))
+    visit, back = CardVisit("vis_1", "reg_card"), "visit goes back to your pass"
+    assert "If you’ve paid" not in said(NoticeKind.EVENT_CANCELLED, registration(visit=visit))
+    assert "with your pass" in said(NoticeKind.EVENT_CHANGED, registration(visit=visit))
     gone = [
         registration(RegistrationStatus.CANCELLED, visit=each) for each in (visit, replace(visit, spent=True))
     ]
@@ -307,20 +307,20 @@ def test_mails_promise_no_visit_to_whoever_has_transferred_the_pass(kind):
     about = registration(status, visit=CardVisit("vis_1", "reg_card"))
     data = notice_data(kind, ADA, about, of=event(series=OfSeries("srs_1")))
     mails = [rendered(replace(data, pass_is_gone=is_gone)).text for is_gone in (False, True)]
-    assert ["your card" in " ".join(mail.split()) for mail in mails] == [True, False]
+    assert ["your pass" in " ".join(mail.split()) for mail in mails] == [True, False]
 
 
 def test_mails_about_a_date_that_moved_or_is_cancelled_name_both_ways():
     """Another date, or the money."""
     for kind in (NoticeKind.EVENT_CHANGED, NoticeKind.EVENT_CANCELLED):
-        assert re.search("take another date.* money", said(kind))
+        assert re.search("take another date.* refund", said(kind))
 
 
 @pytest.mark.parametrize("kind", [NoticeKind.CONFIRMED, NoticeKind.HELD])
 def test_the_mail_about_another_date_names_the_one_before(kind):
     """No other mail tells that it is gone."""
     moved = Person("Ada", "ada@example.org", instead_of=DateBefore("2027-09-24T10:00", booked=False))
-    assert "replaces the one on Friday, 24 September 2027, 10:00." in said(kind, person=moved)
+    assert "replaces the one on Friday 24 September, 10:00." in said(kind, person=moved)
 
 
 @pytest.mark.parametrize("method", [PaymentMethod.TRANSFER, PaymentMethod.AT_DOOR])
@@ -329,7 +329,7 @@ def test_no_mail_asks_for_the_price_of_one_date_of_several(method):
     terms = PaymentTerms(transfer=BankTransfer("Acme", "DE02120300000000202051", days=7), at_door=True)
     about = registration(booking="bok_1", payment=Payment(method))
     told = said(NoticeKind.REMINDER, about, payment=terms)
-    assert ("68.50" in told, "reference" in told, "for all dates" in told) == (False, False, True)
+    assert ("68.50" in told, "Reference" in told, "for all dates" in told) == (False, False, True)
     moved = Person("Ada", "ada@example.org", instead_of=DateBefore("2027-09-24T10:00", booked=False))
     assert "68.50" in said(NoticeKind.REMINDER, about, moved, payment=terms)
 
@@ -384,8 +384,8 @@ def test_a_hold_says_until_when():
     """The deadline stands in the event's zone; whoever may confirm is asked to."""
     parsed = rendered(notice_data(NoticeKind.HELD))
     for shown in (parsed.text, parsed.seen.replace("\u00a0", " ")):
-        assert "Friday, 15 January 2027, 09:15 (UTC+01:00)" in shown
-        assert "Confirm your registration" in shown
+        assert "until 15 January, 09:15." in shown
+        assert "Confirm your order" in shown
         assert TICKETS[0] not in shown
     assert parsed.message["subject"].startswith("Please confirm")
     assert parsed.calendar is None
@@ -397,21 +397,21 @@ def test_a_hold_that_the_organizer_confirms():
     parsed = rendered(notice_data(NoticeKind.HELD, of=of))
     assert parsed.message["subject"].startswith("Tickets reserved")
     assert "Confirm" not in parsed.text
-    assert "The organizer confirms your registration" in parsed.text
+    assert "The organizer still has to confirm it" in parsed.text
 
 
 def test_a_hold_outlasts_the_event_s_holds():
     """An event that holds no seats any more still has holds from before: who has one may confirm it."""
     parsed = rendered(notice_data(NoticeKind.HOLD_EXTENDED, of=event(holds=None)))
-    assert "Confirm your registration" in parsed.text
+    assert "Confirm your order" in parsed.text
 
 
 def test_free_seats_have_no_total():
-    """What costs nothing is said to be free, once a seat."""
+    """What costs nothing has no price."""
     of = event(categories=(Category("std", text("Standard"), ("main",)),))
     seats = (Seat(1, "std", 0, "EUR"), Seat(2, "std", 0, "EUR"))
     parsed = rendered(notice_data(NoticeKind.CONFIRMED, about=registration(seats=seats), of=of))
-    assert parsed.text.count("free") == 2
+    assert "€" not in parsed.text
     assert "Total" not in parsed.text
 
 
@@ -422,7 +422,7 @@ def test_a_seat_that_was_passed_on_is_anothers():
     parsed = rendered(notice_data(NoticeKind.CONFIRMED, person, about))
     guests = SIGNER.ticket(EVENT, 18, 2)
     for shown in (parsed.text, parsed.seen):
-        assert "passed on to someone else" in shown
+        assert "passed on" in shown
         assert guests not in shown
         assert TICKETS[1] not in shown
         assert "Grace Hopper" not in shown
@@ -433,7 +433,7 @@ def test_the_holder_of_a_single_seat_sees_only_that():
     """Their ticket, and no link: it is the contact's, and could cancel everyone's seats. No price either."""
     parsed = rendered(notice_data(NoticeKind.TICKET, Person("Bob", "bob@example.org")))
     assert SIGNER.ticket(EVENT, 18, 2) in parsed.text
-    assert "Ticket 1" not in parsed.text
+    assert "Standard" not in parsed.text
     assert "€" not in parsed.text + parsed.seen
     assert parsed.calendar is not None
     assert parsed.calendar["uid"] == f"{REGISTRATION}-18"
@@ -449,7 +449,7 @@ def test_a_seat_that_was_cancelled_is_marked():
         seat=18,
     )
     parsed = rendered(of)
-    assert "Ticket 2: Student, €19.50 (cancelled)" in parsed.text
+    assert "- Student, €19.50 (cancelled)" in parsed.text
     assert TICKETS[1] not in parsed.text
     assert "Total: €49.00" in parsed.text
 
@@ -457,7 +457,7 @@ def test_a_seat_that_was_cancelled_is_marked():
 def test_a_seat_that_was_moved_is_marked():
     """The seat that has another category now is pointed out."""
     of = notice_data(NoticeKind.MOVED, fact=FactKind.REGISTRATION_MOVED, seat=17)
-    assert "Ticket 1: Standard, €49.00 (changed)" in rendered(of).text
+    assert "- Standard, €49.00 (changed)" in rendered(of).text
 
 
 @pytest.mark.parametrize(
@@ -490,13 +490,10 @@ def test_what_calendars_are_told(kind, status, method):
 
 
 def test_an_event_over_a_change_of_clocks():
-    """A mail has each end's offset, and the calendar file the very instants, on the night of the change."""
+    """A mail has the local times, and the calendar file the very instants, on the night of the change."""
     night = event(starts_local="2027-10-30T20:00", ends_local="2027-10-31T04:00")
     parsed = rendered(notice_data(NoticeKind.CONFIRMED, ANNA, of=night))
-    when = (
-        "Samstag, 30. Oktober 2027, 20:00 Uhr (UTC+02:00) – Sonntag, 31. Oktober 2027, 04:00 Uhr (UTC+01:00) "
-        "(Europe/Berlin)"
-    )
+    when = "Sa., 30. Okt. 2027, 20:00 bis 04:00 Uhr"
     assert when in parsed.text
     assert when in parsed.seen.replace("\u00a0", " ")
     assert parsed.calendar is not None
@@ -513,7 +510,7 @@ def test_copied_text_in_a_mail():
     assert parsed.calendar is not None
     shown = parsed.message["subject"], parsed.text, parsed.seen, str(parsed.calendar["summary"])
     assert all("Donaudampfschiff" in each for each in shown)
-    assert "Hello Anna," in parsed.text
+    assert "You’re going, Anna\r\n" in parsed.text
     assert parsed.calendar["location"] == "Halle 3"
 
 
@@ -615,14 +612,14 @@ def test_no_title_breaks_a_mail(title):
     parsed = rendered(notice_data(NoticeKind.CONFIRMED, of=of))
     assert parsed.message["bcc"] is None
     assert "<script" not in parsed.html
-    assert parsed.links == [LINK]
+    assert [link for link in parsed.links if link != title] == [LINK]
     assert "49" in parsed.text
 
 
 def test_a_nameless_person_is_called_by_their_address():
     """A name that is empty once cleaned leaves no hole in the greeting."""
     assert (
-        "Hello ada@example.org,"
+        "You’re going, ada@example.org"
         in rendered(notice_data(NoticeKind.CONFIRMED, Person("\u202e", "ada@example.org"))).text
     )
 
@@ -701,8 +698,18 @@ def test_a_ticket_can_be_kept_in_a_wallet():
     assert "/wallet" not in rendered(notice_data(NoticeKind.CONFIRMED)).text
 
 
-@pytest.mark.parametrize("kind", sorted(TEMPLATED))
-def test_a_german_mail_goes_on_in_small_letters_after_the_greeting(kind):
-    """Unless it begins with a noun, a name, or the polite address."""
-    first = rendered(notice_data(kind, ANNA)).text.splitlines()[2].split()[0].rstrip(",")
-    assert first.islower() or first in {"Sie", "Ihr", "Ihre", "Geld", "Ada", "Anna"}
+def test_an_online_event_has_its_time_zone_and_a_link():
+    """Its address is not written out in the HTML."""
+    url = "https://meet.example.org/room/1?key=a&b"
+    parsed = rendered(notice_data(NoticeKind.HELD, of=event(venue=text(url))))
+    assert url in parsed.text and url in parsed.links
+    assert "10:00 to 18:00 Berlin time (UTC+2) meet.example.org" in parsed.seen
+    assert "09:15 Berlin time (UTC+1)" in parsed.seen
+
+
+def test_a_date_has_its_year_by_the_day_of_its_notice():
+    """A process that has written mails for months gives each notice the same mail as a new one."""
+    renderer, recent = Renderer(SENDER, SIGNER, TEXTS), notice_data(NoticeKind.CONFIRMED)
+    early = replace(recent, notice=replace(recent.notice, created_ms=NOW_MS - 200 * 24 * 3_600_000))
+    assert "1 October 2027, 10:00" in rendered(early, renderer).text
+    assert rendered(recent, renderer).raw == rendered(recent).raw

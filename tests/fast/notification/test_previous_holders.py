@@ -15,6 +15,7 @@ from veltrix.invoices.content import title_of
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 BOTH_WAYS = pytest.mark.parametrize("way", ["seat", "all"])
+MAILED_TO_PAYER = "What someone else paid is refunded to them."
 TO_PAYER = "The refund of what somebody else paid goes to them, not to you."
 
 
@@ -40,7 +41,7 @@ async def test_the_payer_follows_a_cancelled_occurrence_and_its_rebooking(way):
         _, (scene.event, other_date, *_) = await a_course(scene.house, **EVENT)
         _, adas, bos = await transferred(scene, way)
         assert (await scene.house.organizer.post(f"/v1/events/{scene.event}/cancel")).is_success
-        assert "The organizer has cancelled" in await mail_to_ada(scene, adas)
+        assert "A date you paid for is cancelled" in await mail_to_ada(scene, adas)
         body = {"action": "return_money", "at_once": True}
         path, headers = f"/v1/events/{scene.event}/actions", {"idempotency-key": strong_key()}
         assert (await scene.house.organizer.post(path, json=body, headers=headers)).is_success
@@ -49,11 +50,11 @@ async def test_the_payer_follows_a_cancelled_occurrence_and_its_rebooking(way):
             return "You get back" in await scene.page("ada", adas)
 
         await eventually(is_owed)
-        assert "You get back: €40.00" in await mail_to_ada(scene, adas)
+        assert "To be refunded: €40" in await mail_to_ada(scene, adas)
         await take(scene.house, bos, other_date)
         sent = await scene.mails()
         assert "This date replaces the one on" in sent["bo"]
-        assert ("pays for tickets again" in sent["ada"], link_in(sent["ada"])) == (True, adas)
+        assert ("covers tickets again" in sent["ada"], link_in(sent["ada"])) == (True, adas)
 
 
 @BOTH_WAYS
@@ -75,7 +76,7 @@ async def test_a_buyer_who_kept_a_ticket_gets_only_the_holders_mail_about_a_canc
         await transferred(scene, "all")
         await scene.register("std", invoice=False)
         await scene.house.organizer.post(f"/v1/events/{scene.event}/cancel")
-        assert "Your registration ends with it" in (await scene.mails())["ada"]
+        assert "Your tickets are no longer valid" in (await scene.mails())["ada"]
     async with a_scene() as scene:
         await transferred(scene, "all", 0)
         await scene.house.organizer.post(f"/v1/events/{scene.event}/cancel")
@@ -89,8 +90,8 @@ async def test_the_payer_is_notified_of_undecided_money_and_the_holder_of_who_ge
         _, adas, bos = await transferred(scene, way)
         await scene.post(bos, "cancel")
         sent = await scene.mails()
-        assert ("Not decided yet: €40.00" in sent["ada"], link_in(sent["ada"])) == (True, adas)
-        assert (TO_PAYER in sent["bo"], TO_PAYER in sent["ada"]) == (True, False)
+        assert ("Refund not decided yet: €40" in sent["ada"], link_in(sent["ada"])) == (True, adas)
+        assert (MAILED_TO_PAYER in sent["bo"], MAILED_TO_PAYER in sent["ada"]) == (True, False)
         assert TO_PAYER in await scene.page("bo", bos)
 
 
@@ -101,7 +102,7 @@ async def test_the_payer_is_notified_of_their_later_payment(way):
         registration, link = await scene.register("std")
         _, adas, _ = await scene.pass_on(way, link)
         await scene.post(registration, "payments", {"amount_minor": 4000})
-        assert "A payment was recorded" in await mail_to_ada(scene, adas)
+        assert "We’ve received a payment" in await mail_to_ada(scene, adas)
 
 
 @BOTH_WAYS
@@ -139,13 +140,13 @@ async def test_a_transferred_pass_is_called_a_card_and_its_refund_goes_to_the_pa
         await eventually(scene.has_sent_all)
         scene.mailbox.sent.clear()
         _, adas, bos = await scene.pass_on("all", scene.house.signer.read_link(link).registration)
-        assert "has passed a card on to you" in scene.seen["bo"][-1]
-        assert "ticket code" not in scene.seen["bo"][-1] + scene.seen["ada"][-1]
+        assert "has given you a pass" in scene.seen["bo"][-1]
+        assert "QR code" not in scene.seen["bo"][-1] + scene.seen["ada"][-1]
         page = await scene.page("ada", adas)
         assert ("2031" in page, "ickets" in page) == (False, False), page
         assert TO_PAYER in (await scene.house.public.get(f"/r/{bos}/withdraw?lang=en")).text
         await scene.house.public.post(f"/r/{bos}/withdraw", data=BO | {"key": strong_key()})
-        assert TO_PAYER in (await scene.mails())["bo"]
+        assert MAILED_TO_PAYER in (await scene.mails())["bo"]
 
 
 async def my_tickets(house, person):
@@ -183,10 +184,10 @@ async def test_an_invoice_calls_the_fee_for_a_cheaper_ticket_so():
 
         async def titles():
             invoice = (await scene.house.ledger.registration(registration)).invoices[-1]
-            return [title_of(line, "en") for line in invoice.lines]
+            return [title_of(line, None, "en") for line in invoice.lines]
 
         await scene.post(link, "move", {"seat": 1, "category": "std"})
-        assert "Of that, kept as a fee: €17.00" in (await scene.mails())["ada"]
+        assert "Including a fee of: €17.00" in (await scene.mails())["ada"]
         assert await titles() == ["Standard", "Standard (fee for changing to a cheaper ticket)"]
         await scene.post(link, "cancel")
         assert await titles() == ["Standard (cancelled, amount kept)"]

@@ -5,12 +5,23 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from dataclasses import replace
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
-from tests.support.notification.mails import ParsedMail, opened
-from tests.support.notification.stage import ORGANIZER, SIGNER, Stage, address_of, event_spec, person_of, text
+from tests.support.notification.mails import ParsedMail, notice_data, opened, rendered
+from tests.support.notification.stage import (
+    ORGANIZER,
+    SENDER,
+    SIGNER,
+    TEXTS,
+    Stage,
+    address_of,
+    event_spec,
+    person_of,
+    text,
+)
 from tests.support.rules_versions import TICKETING, VERSION_7, VERSION_8
 from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain.account import RefundStatus
@@ -51,12 +62,16 @@ from veltrix.domain.event import (
 )
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.money.payment_reference import payment_reference, transfer_code
+from veltrix.domain.notices import NoticeKind
 from veltrix.domain.registration import MoneySource, PaymentMethod, Registration
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.qr_codes import qr_code
 from veltrix.notification.admin_actions import AdminActionRunner
+from veltrix.notification.mail.custom_texts import CustomText
+from veltrix.notification.mail.renderer import Renderer
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.notification.notices import NoticeStatus, Wanted
+from veltrix.ports.notification.previews import Draft
 
 DAY_MS = 24 * 3_600_000
 ACCOUNT = BankTransfer(
@@ -137,6 +152,12 @@ def shown(mail: ParsedMail) -> list[str]:
     return [" ".join(mail.text.split()), mail.seen.replace("\u00a0", " ")]
 
 
+def has_lines(mail: ParsedMail, *lines: str) -> bool:
+    """Whether the text has these whole lines, in this order."""
+    remaining = iter(mail.text.splitlines())
+    return all(line in remaining for line in lines)
+
+
 async def test_a_ticket_and_its_addons_have_one_code(desk):
     """Add-ons stand with their ticket, whose code is valid for all. What waits is said to wait."""
     await desk.register("First", "rust")
@@ -145,11 +166,10 @@ async def test_a_ticket_and_its_addons_have_one_code(desk):
     assert mail.message["subject"] == "You are registered: Autumn Conference & Fair"
     assert len(mail.pictures) == 1
     for each in shown(mail):
-        assert re.search(r"Conference.*\+ Workshop Rust.*on the waitlist.*\+ Dinner, free.*Ticket", each)
-        assert "We write to you as soon as there is a place in Workshop Rust" in each
+        assert re.search(r"Conference.*\+ Workshop Rust.*on the waitlist.*\+ Dinner.*T1", each)
+        assert "We’ll let you know when there’s a place in Workshop Rust" in each
         assert SIGNER.ticket(desk.event, made.seats[0].number, 1) in each
-        assert "Total €49.00" in each.replace(":", "")
-        assert "Please pay at the door €49.00" in each.replace(":", "")
+        assert "To pay at the door €49 " in each.replace(":", "")
 
 
 async def test_attendees_get_their_own_ticket(desk):
@@ -165,7 +185,7 @@ async def test_attendees_get_their_own_ticket(desk):
     link = f"https://tickets.example/r/{SIGNER.seat_link(made.id, made.seats[1].number, 1)}"
     assert guest.links == [link]
     for each in shown(guest):
-        assert "Ada has a ticket for you." in each
+        assert "Ada has a ticket for you" in each
         assert tickets[1] in each
         assert tickets[0] not in each
         assert "€" not in each
@@ -179,7 +199,7 @@ async def test_a_guest_who_waits_is_promised_no_ticket(desk):
     guest = (await desk.mails())["Grace"]
     assert guest.message["subject"] == "You are on the waitlist: Autumn Conference & Fair"
     for each in shown(guest):
-        assert "Ada has a place on the waitlist for you." in each
+        assert "Ada has put you on the waitlist" in each
         assert not re.search("ticket for you|Reserved", each)
 
 
@@ -209,7 +229,7 @@ async def test_who_pays_online_is_asked_for_no_transfer():
         assert "Please pay online by then." in each
         assert "Pay now" in each
         assert "IBAN" not in each
-        assert "organizer confirms" not in each
+        assert "has to confirm" not in each
 
 
 async def test_a_mail_about_one_date_of_a_booking_leads_to_the_sum_for_all(desk):
@@ -228,11 +248,10 @@ async def test_how_to_pay_by_transfer(desk):
     mail = (await desk.mails())["Anna"]
     assert mail.message["subject"] == "Bitte bezahlen: Herbsttagung & Messe"
     for each in shown(mail):
-        assert "Bitte überweisen Sie 69,00 € bis Freitag, 29. Januar 2027, 09:00 Uhr (UTC+01:00)" in each
-        assert "Kontoinhaber: Friends of Autumn IBAN: DE02 1203 0000 0000 2020 51 BIC: BYLADEM1001" in each
-        assert f"Verwendungszweck: {payment_reference(made)} Danke." in each
-        assert "inkl. 19 % USt." in each
-        assert "inkl. 7,5 % USt." in each
+        assert "Bitte überweisen Sie 69 € bis zum 29. Januar, 09:00 Uhr auf dieses Konto" in each
+        account = each.replace(":", "")
+        assert "Kontoinhaber Friends of Autumn IBAN DE02 1203 0000 0000 2020 51 BIC BYLADEM1001" in account
+        assert f"Verwendungszweck {payment_reference(made)} Danke." in account
         assert "bestätigen Sie" not in each
 
 
@@ -251,21 +270,21 @@ async def test_a_payment_confirms_what_it_pays_for(desk):
     await desk.mails()
     await desk.ask(RecordPayment(made.id, person_of("Ada"), 1900))
     part = (await desk.mails())["Ada"]
-    assert part.message["subject"] == "Payment recorded: Autumn Conference & Fair"
-    assert "Total: €49.00\r\nPaid: €19.00\r\nStill to pay: €30.00" in part.text
-    assert "Please transfer €30.00" in part.text
+    assert part.message["subject"] == "Payment received: Autumn Conference & Fair"
+    assert has_lines(part, "To pay: €30", "Total: €49.00", "Paid: €19.00")
+    assert "Please transfer €30 " in part.text
     await desk.ask(RecordPayment(made.id, person_of("Ada"), 4000))
     whole = (await desk.mails())["Ada"]
     assert whole.message["subject"].startswith("You are registered")
-    assert "Paid: €59.00\r\nYou get back: €10.00" in whole.text
+    assert has_lines(whole, "To be refunded: €10", "Paid: €59.00")
     assert "Please transfer" not in whole.text
-    assert "If there is none yet, please enter it there" in " ".join(whole.text.split())
+    assert "check that your order has your bank details" in " ".join(whole.text.split())
     await desk.ask(Cancel(made.id))
     cancelled = (await desk.mails())["Ada"]
-    assert "Paid: €59.00\r\nYou get back: €10.00\r\nNot decided yet: €49.00" in cancelled.text
+    assert has_lines(cancelled, "To be refunded: €10", "Paid: €59.00", "Refund not decided yet: €49.00")
     said = " ".join(cancelled.text.split())
-    assert "The organizer still has to decide what comes back." in said
-    assert "You get it by bank transfer" not in said, "nobody promises what is not decided"
+    assert "The organizer will decide on a refund." in said
+    assert "comes by bank transfer" not in said, "nobody promises what is not decided"
 
 
 async def test_a_place_in_a_workshop_after_waiting(desk):
@@ -295,14 +314,14 @@ async def test_only_the_unpaid_addon_is_given_back(desk):
     await desk.ask(ChooseAddOn(made.id, made.seats[0].number, "rust"))
     chosen = (await desk.mails())["Ada"]
     assert chosen.message["subject"] == "Workshop Rust reserved: Autumn Conference & Fair"
-    assert "Workshop Rust, €20.00 (incl. 7.5% tax) (reserved until it is paid)" in chosen.text
-    assert "Please transfer €20.00" in chosen.text
+    assert "Workshop Rust, €20.00 (not paid yet)" in chosen.text
+    assert "Please transfer €20 " in chosen.text
     desk.stage.clock.ms += 15 * DAY_MS
     await desk.ask(ExpireHold(made.id, 2), actor=Actor.SYSTEM)
     lost = (await desk.mails())["Ada"]
     assert lost.message["subject"] == "Workshop Rust not paid in time: Autumn Conference & Fair"
     assert "(not paid in time)" in lost.text
-    assert "Your tickets stay as they are" in lost.text
+    assert "Your ticket stays valid" in lost.text
 
 
 async def test_french_colons_have_a_space_before_them(desk):
@@ -321,15 +340,15 @@ async def test_a_mail_about_a_refund_says_how_much_it_is(desk):
     await desk.ask(RecordPayment(made.id, person_of("Ada"), 4900))
     await desk.mails()
     await desk.ask(RecordPayment(made.id, person_of("Ada"), -1000))
-    first = (await desk.mails())["Ada"].text
-    assert "Sent back: €10.00" in first
-    assert "This refund" not in first
+    first = (await desk.mails())["Ada"]
+    assert first.message["subject"] == "€10 refund: Autumn Conference & Fair"
+    assert has_lines(first, "€10") and "so far" not in first.text
     await desk.ask(CancelEvent())
     await desk.mails()
     desk.stage.clock.ms += DAY_MS
     await desk.ask(RecordPayment(made.id, person_of("Ada"), -3900))
     second = (await desk.mails())["Ada"]
-    assert "Sent back: €49.00\r\nThis refund: €39.00" in second.text
+    assert has_lines(second, "€39", "Refunded so far: €49.00")
     assert "Ticket code:" not in second.text
 
 
@@ -347,8 +366,8 @@ async def test_under_old_rules_the_new_holder_names_the_account_for_a_bank_trans
     await desk.ask(Cancel(received_id(made.id, made.seats[0].number)))
     text = " ".join((await desk.mails())["Bob"].text.split())
     is_asked = source is not MoneySource.PROVIDER
-    assert ("it goes to the account that you can enter on the page" in text) == is_asked
-    assert ("Not decided yet: €49.00" in text) == is_asked
+    assert ("You can already add your bank details" in text) == is_asked
+    assert ("Refund not decided yet: €49" in text) == is_asked
 
 
 async def test_a_previous_holder_is_notified_when_the_hold_expires():
@@ -366,8 +385,8 @@ async def test_a_previous_holder_is_notified_when_the_hold_expires():
     stage.clock.ms += 15 * DAY_MS
     await desk.ask(ExpireHold(made.id, 1), actor=Actor.SYSTEM)
     mails = await desk.mails()
-    assert "Not decided yet: €10.00" in mails["Ada"].text
-    assert "€10.00" not in mails["Bob"].text
+    assert "Refund not decided yet: €10" in mails["Ada"].text
+    assert "€10" not in mails["Bob"].text
 
 
 @pytest.mark.parametrize("whole", [True, False])
@@ -385,7 +404,7 @@ async def test_an_online_refund_is_announced_to_its_payer_alone(whole):
     await desk.mails()
     bobs = made.id if whole else received_id(made.id, made.seats[0].number)
     await desk.ask(Cancel(bobs))
-    assert "Not decided yet: €49.00" in (await desk.mails())["Ada"].text
+    assert "Refund not decided yet: €49" in (await desk.mails())["Ada"].text
     await desk.ask(ReturnMoney(bobs))
     refund = {"registration": bobs, "person": person_of("Bob"), "refund": "ref_1"}
     refund |= {"amount_minor": 4900, "source": MoneySource.PROVIDER, "reference": payment}
@@ -393,13 +412,13 @@ async def test_an_online_refund_is_announced_to_its_payer_alone(whole):
     assert await desk.mails() == {}
     link = (SIGNER.order_link if whole else SIGNER.link)(made.id, 1)
     for status, line in (
-        (RefundStatus.SENT, "Sent back: €49.00"),
-        (RefundStatus.FAILED, "You get back: €49.00"),
+        (RefundStatus.SENT, "Your refund is on its way"),
+        (RefundStatus.FAILED, "To be refunded: €49"),
     ):
         await desk.ask(EndRefund(**refund, status=status))
         ((name, mail),) = (await desk.mails()).items()
         assert (name, mail.links) == ("Ada", [f"https://tickets.example/r/{link}"])
-        assert line in mail.text
+        assert has_lines(mail, line) and "€49" in mail.text
         assert "Bob" not in mail.text + mail.html
 
 
@@ -413,7 +432,7 @@ async def test_a_mail_about_all_the_money_has_no_total(desk):
     await desk.mails()
     await desk.ask(RecordPayment(made.id, person_of("Ada"), -9800))
     refund = (await desk.mails())["Ada"].text
-    assert "Sent back: €98.00" in refund
+    assert "€98" in refund
     assert "Total" not in refund
 
 
@@ -431,15 +450,15 @@ async def test_a_mail_says_what_is_kept_and_asks_for_the_account():
     for seat, lines in (
         (
             made.seats[0].number,
-            "Total: €73.50\r\nOf that, kept as a fee: €24.50\r\nPaid",
+            ("Total: €73.50", "Including a fee of: €24.50", "Paid: €98.00"),
         ),
-        (None, "The organizer keeps: €49.00\r\nPaid: €98.00\r\nYou get back: €49.00"),
+        (None, ("To be refunded: €49", "Fee: €49.00", "Paid: €98.00")),
     ):
         await desk.ask(Cancel(made.id, seat), actor=Actor.REGISTRANT)
         mail = (await desk.mails())["Ada"]
-        assert lines in mail.text
+        assert has_lines(mail, *lines)
         for part in shown(mail):
-            assert "You get it by bank transfer, to the account on the page" in part
+            assert "The refund comes by bank transfer." in part
 
 
 @pytest.mark.parametrize("called_off", [True, False])
@@ -455,9 +474,9 @@ async def test_mails_about_money_offer_no_tickets_that_are_gone(called_off):
         await desk.ask(command)
         mail = (await desk.mails())["Ada"]
     for part in shown(mail):
-        assert "The organizer gives back money" in part
-        assert "Your former tickets" in part and "View your registration" in part
-        assert "change or cancel" not in part
+        assert "You’re getting a refund" in part
+        assert "Show your order" in part
+        assert "Show your ticket" not in part
 
 
 async def test_dates_that_another_mail_lists_have_none(desk):
@@ -479,17 +498,52 @@ async def test_a_practice_ticket_says_so(desk):
     await desk.ask(RecordPayment(made.id, person_of("Ada"), 4900, practice=True))
     mail = (await desk.mails())["Ada"]
     for part in (mail.text, mail.seen):
-        assert "practice ticket, not valid at the door" in " ".join(part.split()), part
+        assert "test ticket" in " ".join(part.split()), part
 
 
 async def test_a_discount_is_shown(desk):
-    """The mail has the lower price and the one that it replaces."""
+    """The mail has the lower price."""
     assert find_code(SPEC, "c" * 32) is not None
     await desk.register("Ada", code="c" * 32, guests=["Grace"])
     mails = await desk.mails()
-    assert "€39.20 (instead of €49.00, incl. 19% tax)" in mails["Ada"].text
-    assert "instead of €49.00 incl. 19% tax" in mails["Ada"].seen
+    assert all("€39.20" in part and "€49" not in part for part in shown(mails["Ada"]))
     assert "€" not in mails["Grace"].text
+
+
+async def test_an_organizer_s_template_keeps_all_that_seats_had(desk):
+    """Numbers, codes, discounts, taxes, sums, the account and the refund terms, and times in full."""
+    source = "{{ when }} ({{ zone }}) {{ deadline }} {{ registration }}\n{{ seats }}"
+    custom = CustomText(Draft("held", "en", "{{ title }}", source))
+    await desk.stage.ask(AdoptRules(NEWEST_RULES))
+    desk.event = await desk.stage.event(
+        replace(SPEC, slug="b", returning=True, refund_steps=(RefundStep(0, 50),))
+    )
+    made = await desk.register("Ada", "dinner", guests=[None], code="c" * 32, payment=PaymentMethod.TRANSFER)
+    renderer = Renderer(SENDER, SIGNER, TEXTS, SimpleNamespace(find=lambda *_: custom))
+    mail = rendered(notice_data(NoticeKind.HELD, about=made, of=await desk.stage.view(desk.event)), renderer)
+    assert has_lines(
+        mail,
+        "Friday, 1 October 2027, 10:00–18:00 (Europe/Berlin, UTC+02:00) "
+        f"Friday, 29 January 2027, 09:00 (UTC+01:00) {made.id}",
+        "- Ticket 1: Conference, €39.20 (instead of €49.00, incl. 19% VAT)",
+        "  + Dinner, free",
+        "Total: €78.40",
+        "  IBAN: DE02 1203 0000 0000 2020 51",
+    )
+    assert all("50%" in part and "instead of €49.00, incl. 19% VAT" in part for part in shown(mail))
+    assert "50%" not in (await desk.mails())["Ada"].text
+
+
+async def test_the_confirmation_is_short(desk):
+    """With its subject, it has at most 57 words. The one button comes before the codes."""
+    made = await desk.register("Ada", guests=["Grace"], payment=PaymentMethod.TRANSFER)
+    await desk.mails()
+    await desk.ask(RecordPayment(made.id, person_of("Ada"), 9800))
+    mail = (await desk.mails())["Ada"]
+    assert len(f"{mail.message['subject']} {mail.seen}".split()) <= 57
+    assert mail.html.count('<a class="fill"') == 1
+    assert mail.html.index("Show 2 tickets") < mail.html.index("cid:")
+    assert not re.search("reg_|UTC|http", mail.seen)
 
 
 async def test_a_friend_learns_who_passed_a_ticket_on(desk):
@@ -500,14 +554,14 @@ async def test_a_friend_learns_who_passed_a_ticket_on(desk):
     await desk.ask(Transfer(made.id, person_of("Bob"), box, made.seats[0].number))
     mails = await desk.mails()
     assert mails.keys() == {"Ada", "Bob"}
-    assert "Ada has passed a ticket on to you." in mails["Bob"].text
+    assert "Ada has passed a ticket on to you" in mails["Bob"].text
     assert "+ Dinner" in mails["Bob"].text
     assert len(mails["Bob"].pictures) == 1
     assert mails["Ada"].message["subject"] == "Ticket passed on: Autumn Conference & Fair"
-    assert "passed on to someone else" in mails["Ada"].text
-    codes = [re.findall(r"T1\w+", mail.text) for mail in mails.values()]
-    assert all(codes)
-    assert not set(codes[0]) & set(codes[1])
+    assert "(passed on)" in mails["Ada"].text
+    (code,) = re.findall(r"T1\w+", mails["Bob"].text)
+    assert code not in mails["Ada"].text + mails["Ada"].html
+    assert not set(mails["Ada"].links) & set(mails["Bob"].links)
 
 
 async def test_a_guest_who_passes_their_ticket_on(desk):
@@ -522,7 +576,7 @@ async def test_a_guest_who_passes_their_ticket_on(desk):
         "Ada": "Ticket passed on",
         "Grace": "Ticket passed on",
     }
-    assert "Grace has passed a ticket on to you." in mails["Bob"].text
+    assert "Grace has passed a ticket on to you" in mails["Bob"].text
 
 
 async def test_the_contact_passes_on_the_ticket_of_a_guest(desk):
@@ -531,7 +585,7 @@ async def test_the_contact_passes_on_the_ticket_of_a_guest(desk):
     await desk.mails()
     box = await desk.stage.box(desk.event, Person("Bob", address_of("Bob"), of_contact=True))
     await desk.ask(Transfer(made.id, person_of("Bob"), box, made.seats[1].number))
-    assert "Ada has passed a ticket on to you." in (await desk.mails())["Bob"].text
+    assert "Ada has passed a ticket on to you" in (await desk.mails())["Bob"].text
 
 
 async def test_an_erased_giver_is_not_named(desk):
@@ -541,7 +595,7 @@ async def test_an_erased_giver_is_not_named(desk):
     box = await desk.stage.box(desk.event, Person("Bob", address_of("Bob")))
     await desk.ask(Transfer(made.id, person_of("Bob"), box, made.seats[0].number))
     await desk.stage.vault.destroy([made.box.key_id])
-    assert "Someone has passed a ticket on to you." in (await desk.mails())["Bob"].text
+    assert "Someone has passed a ticket on to you" in (await desk.mails())["Bob"].text
 
 
 async def test_a_reminder_to_pay(desk):
@@ -557,7 +611,7 @@ async def test_a_reminder_to_pay(desk):
     mails = await desk.mails()
     assert mails.keys() == {"Ada"}
     assert mails["Ada"].message["subject"] == "Please pay soon: Autumn Conference & Fair"
-    assert "Please transfer €50.00 to this account by Friday, 29 January 2027" in mails["Ada"].text
+    assert "Please transfer €50 by 29 January, 09:00 to this account" in mails["Ada"].text
     desk.stage.clock.ms += DAY_MS
     assert await desk.mails() == {}
 
@@ -616,11 +670,11 @@ async def test_tickets_are_sent_again(desk):
 async def test_who_registers_again_is_reminded_of_the_first_time(desk):
     """The second mail leads to the earlier registration, as long as that is active."""
     first = await desk.register("Ada")
-    assert "registered for this event before" not in (await desk.mails())["Ada"].text
+    assert "already have an order" not in (await desk.mails())["Ada"].text
     await desk.register("Ada", guests=["Grace"])
     mails = await desk.mails()
     link = f"https://tickets.example/r/{SIGNER.link(first.id, 1)}"
-    assert f"please cancel one of them:\r\n{link}" in mails["Ada"].text
+    assert f"please cancel one.\r\n{link}" in mails["Ada"].text
     assert link in mails["Ada"].links
     assert link not in mails["Grace"].text
     await desk.ask(Cancel(first.id))
@@ -672,7 +726,7 @@ async def test_nobody_pays_for_a_cancelled_event(desk):
     assert mails.keys() == {"Ada", "Bob"}
     for mail in mails.values():
         assert mail.message["subject"].startswith("Cancelled")
-        assert not re.search("Please (transfer|pay)|You get back", mail.text)
+        assert not re.search("Please (transfer|pay)|To pay|To be refunded", mail.text)
         assert mail.pictures == {}
     desk.stage.clock.ms += 12 * DAY_MS
     assert await desk.mails() == {}
@@ -691,10 +745,10 @@ async def test_the_mail_about_a_cancelled_event_has_the_lower_price(desk):
     await desk.ask(ReturnMoney(made.id, percent=20))
     await desk.mails()
     await desk.ask(CancelEvent())
-    text = (await desk.mails())["Ada"].text
-    assert "Total: €39.20\r\nPaid: €49.00\r\nYou get back: €9.80" in text
-    assert "please enter it there" in " ".join(text.split())
-    assert "do not need to do anything" not in " ".join(text.split())
+    mail = (await desk.mails())["Ada"]
+    assert has_lines(mail, "To be refunded: €9.80", "Total: €39.20", "Paid: €49.00")
+    assert "check that your order has your bank details" in mail.text
+    assert "need to do anything" not in mail.text
 
 
 async def test_practice_mails_do_not_send_people_to_the_entrance(desk):
@@ -704,8 +758,8 @@ async def test_practice_mails_do_not_send_people_to_the_entrance(desk):
     await desk.mails()
     await desk.ask(RecordPayment(made.id, person_of("Ada"), 4900, practice=True))
     text = " ".join((await desk.mails())["Ada"].text.split())
-    assert "This is for practice" in text
-    assert "at the entrance" not in text
+    assert "This is a test order" in text
+    assert "aren’t valid at the door" in text
 
 
 async def test_calendar_entries_count_on_after_a_restore():

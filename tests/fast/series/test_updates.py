@@ -58,7 +58,7 @@ async def test_the_mail_about_later_dates_offers_the_full_price_back():
             await settled(house, series)
             ((_, subject, text),) = letters(house)[before:]
             assert subject.startswith("New time or place")
-            assert text.count("you get the full price back") == offered, venue
+            assert text.count("cancel for a full refund") == offered, venue
 
 
 async def test_one_mail_tells_of_a_date_and_the_later_ones():
@@ -136,7 +136,7 @@ async def test_the_rest_of_a_series_is_cancelled_with_one_mail():
         assert not any(each["extra"] for each in now)
         ((_, subject, text),) = letters(house)
         assert (subject, text.count("/r/r1")) == ("Cancelled: Party", 2)
-        assert ("money that you have paid" in " ".join(text.split()), "give your ticket" in text) == (
+        assert ("a refund of what you paid" in " ".join(text.split()), "give your ticket" in text) == (
             True,
             False,
         )
@@ -177,7 +177,7 @@ async def test_online_refunds_for_the_rest_of_a_series_have_no_mail_each(monkeyp
         facts = await house.ledger.facts(0, 0, 1000)
         assert NoticeKind.REFUNDED not in {told.kind for each in facts for told in addressees(each.fact)}
         text = " ".join(letters(house)[-1][2].split())
-        assert "What was paid for these dates goes back, unless your bank has already taken it" in text
+        assert "What you paid will be refunded, unless your bank has already reversed it" in text
 
 
 async def test_cash_that_goes_back_for_the_rest_of_a_series_has_no_mail_each():

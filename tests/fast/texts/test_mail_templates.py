@@ -7,13 +7,17 @@ import pytest
 from jinja2 import Environment, nodes
 
 from tests.support.notification.mails import notice_data, rendered
+from tests.support.notification.stage import NOW_MS, event_spec, text
 from veltrix.console.access.low_booking_alerts import LowBookingsMail
 from veltrix.console.access.sign_in_mails import InvitationMail, SignInMail
 from veltrix.domain.event import BankTransfer
 from veltrix.domain.notices import TEMPLATED
 from veltrix.encoding.encryption import Person
+from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.mail_cards import EventCard, ListedDate, dates_card
 from veltrix.messaging.direct_mail_rendering import render_mail
 from veltrix.messaging.mail_accounts import AccountTestMail
+from veltrix.notification.mail.built_in_texts import SHARED_TEMPLATES
 from veltrix.payments.online import payer_mails
 from veltrix.ports.branding import Branding
 from veltrix.series import update_mails
@@ -26,15 +30,15 @@ from veltrix.site.tickets.my_tickets import ListedRegistration, MyTicketsMail
 from veltrix.texts import LANGUAGES, with_no_break_spaces
 
 FOLDER = files("veltrix.texts")
-INCLUDED = {"words", "booking_details"}
 TITLE, URL, DAY, AMOUNT = "Rock & <Roll>", "https://example.org/r/1", "4 May, 10:00", "€5.00"
 ACCOUNT = BankTransfer(account_holder="Club", iban="DE02120300000000202051", bic="BYLADEM1001", days=7)
 TRANSFER = BankTransferView("Please pay.", ACCOUNT, ACCOUNT.iban, "RF18", "Be quick.")
-DETAILS = booking.BookingDetails(["Hall"], True, TRANSFER, [booking.OccurrenceTerms(DAY, "No refunds.")])
-OCCURRENCE = booking.ConfirmedOccurrence(URL, DAY, TITLE, "Hall")
-REFUND = booking.RefundSummary(AMOUNT, "The rest is refunded.")
-PAYMENT = booking.BookingPaymentMail("en", TITLE, [DAY], AMOUNT, AMOUNT, False, False, URL)
-LINK = booking.NewLink(URL, DAY, TITLE, is_pass=False, confirmed=True)
+CARD = EventCard(TITLE, DAY, "Hall", month="May", day="4")
+COURSE = CARD._replace(date_count=2, months=[("May", [ListedDate("4", URL), ListedDate("11", "")])])
+CONFIRMED = booking.BookingConfirmedMail("en", TITLE, COURSE, DAY, AMOUNT, "due", AMOUNT, True, TRANSFER, URL)
+REFUND = booking.RefundSummary(AMOUNT, AMOUNT, "The rest is refunded.")
+PAYMENT = booking.BookingPaymentMail("en", TITLE, CARD, AMOUNT, AMOUNT, "due", False, False, URL)
+LINK = booking.NewLink(URL, DAY, TITLE, is_pass=False)
 CHANGED = update_mails.ChangedOccurrence(URL, DAY, "Hall", DAY, DAY, paid_by_other=False)
 CANCELLED = update_mails.CancelledOccurrence(URL, DAY, booked_with_pass=True)
 EXAMPLES = [
@@ -48,21 +52,19 @@ EXAMPLES = [
     PassWithdrawalMail("en", TITLE, DAY, URL),
     SignInMail("en", URL),
     AccountTestMail("en"),
-    booking.BookingCancelledMail("en", TITLE, [DAY], REFUND, URL),
-    booking.BookingCancelledMail("en", TITLE, [DAY], booking.RefundSummary(), URL),
-    booking.BookingConfirmedMail("en", TITLE, [OCCURRENCE], "", True, DETAILS),
-    booking.BookingConfirmedMail("en", TITLE, [OCCURRENCE], AMOUNT, False, DETAILS),
-    booking.BookingConfirmedMail("en", TITLE, [OCCURRENCE, OCCURRENCE], AMOUNT, False, DETAILS),
-    booking.BookingHeldMail("en", TITLE, [DAY], DAY, AMOUNT, URL, DETAILS),
+    booking.BookingCancelledMail("en", TITLE, REFUND, URL, COURSE),
+    booking.BookingCancelledMail("en", TITLE, booking.RefundSummary(), URL, CARD),
+    CONFIRMED,
+    replace(CONFIRMED, card=CARD._replace(dates=[ListedDate(DAY, URL, TITLE)]), bank_transfer=None),
+    booking.BookingHeldMail("en", TITLE, COURSE, DAY, AMOUNT, URL),
     booking.BookingLinksMail("en", TITLE, [LINK, LINK._replace(is_pass=True)]),
     booking.BookingRefundDecidedMail("en", TITLE, REFUND, URL),
+    booking.BookingRefundDecidedMail("en", TITLE, booking.RefundSummary(AMOUNT), URL),
     booking.BookingRefundedMail("en", TITLE, AMOUNT, URL),
     PAYMENT,
     replace(PAYMENT, reversed=True),
-    replace(PAYMENT, cancelled=True, due=""),
-    *(payer_mails.PayerRefundMail("en", TITLE, AMOUNT, practice) for practice in (False, True)),
-    *(payer_mails.PayerRefundFailedMail("en", TITLE, AMOUNT, practice) for practice in (False, True)),
-    *(payer_mails.PayerRefundOtherwiseMail("en", TITLE, AMOUNT, practice) for practice in (False, True)),
+    replace(PAYMENT, cancelled=True, amount_label=""),
+    *(payer_mails.PayerRefundMail("en", TITLE, AMOUNT, True, how) for how in ("", "failed", "otherwise")),
     update_mails.SeriesCancelledMail("en", TITLE, [CANCELLED], refunded=True),
     update_mails.SeriesCancelledMail("en", TITLE, [CANCELLED], refunded=False),
     update_mails.SeriesCancelledMail("en", TITLE, [CANCELLED._replace(booked_with_pass=False)], False),
@@ -83,18 +85,18 @@ def wording(language, template):
 def test_every_template_is_a_notice_or_has_an_example(language):
     """No template is missing, and none escapes the tests."""
     templates = [path.name.removesuffix(".j2") for path in (FOLDER / language / "mails").iterdir()]
-    assert sorted(templates) == sorted([*TEMPLATED, *DIRECT, *INCLUDED])
+    assert sorted(templates) == sorted([*(set(TEMPLATED) - SHARED_TEMPLATES.keys()), *DIRECT, "words"])
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
 @pytest.mark.parametrize("kind", TEMPLATED)
 def test_mails_of_notices_are_rendered_in_every_language(kind, language):
-    """Each has a subject and greets its recipient in both parts."""
+    """Each has a subject, the same heading in both parts, and at most one button."""
     mail = rendered(notice_data(kind, Person("Ada", "ada@example.org", language)))
     assert mail.message["subject"]
     assert mail.message["content-language"] == language
-    assert "Ada" in mail.text
-    assert "Ada" in mail.html
+    assert " ".join(mail.seen.split()).startswith(mail.text.splitlines()[0])
+    assert mail.html.count('<a class="fill"') <= 1
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
@@ -103,29 +105,57 @@ def test_direct_mails_show_all_their_wording(template, language):
     """Each sentence appears in both parts of some example, so each was rendered with the values it needs."""
     examples = [replace(example, language=language) for example in EXAMPLES if example.template == template]
     letters = [render_mail(example, name) for example in examples for name in ("Ada", "")]
-    text = "".join(letter.subject + letter.text for letter in letters)
+    plain = "".join(letter.subject + letter.text for letter in letters)
     html = "".join(letter.html for letter in letters)
-    assert [piece for piece in wording(language, template) if piece not in text or piece not in html] == []
+    assert [piece for piece in wording(language, template) if piece not in plain or piece not in html] == []
     assert all(letter.subject and "\n" not in letter.subject for letter in letters)
     assert TITLE not in html
-    assert "&amp;" not in text + html.replace("Rock &amp; &lt;Roll&gt;", "")
+    assert all(
+        letter.html.count('<a class="fill"') <= 1 and "\n\n\n" not in letter.text for letter in letters
+    )
+    assert "&amp;" not in plain + html.replace("Rock &amp; &lt;Roll&gt;", "")
 
 
 def test_french_wording_gets_no_break_spaces_and_values_do_not():
     """A line never breaks before a colon of ours, and an organizer's title stays as it was typed."""
     mail = booking.BookingRefundedMail("fr", "Yoga !", AMOUNT, URL)
-    assert render_mail(mail, "").subject == "Remboursement effectué\u00a0: Yoga !"
+    assert render_mail(mail, "").subject == "Remboursement de €5.00\u00a0: Yoga !"
 
 
-def test_the_layout_has_greeting_lead_body_note_and_footer():
-    """The plain text of a whole mail. Names are escaped only in HTML."""
-    branding = Branding(contact="help@example.org", imprint="https://example.org/imprint")
-    letter = render_mail(SignInMail("en", URL), "Ada O'Neill", branding)
-    assert letter.text == (
-        "Hello Ada O'Neill,\n\n"
-        "this link signs you in to Veltrix. It works once, for 15 minutes.\n\n"
-        f"{URL}\n\n"
-        "If you did not ask for it, ignore this mail. Give the link to nobody.\n\n"
-        "-- \nQuestions? Write to help@example.org\nImprint: https://example.org/imprint\n"
+def test_a_course_has_its_amount_first_and_one_button():
+    """The plain text of a whole mail, and the organizer's logo and colour in its HTML."""
+    branding = Branding(
+        "Club", "/logo.png", 80, 40, "#aa0000", "help@example.org", "https://example.org/imprint"
     )
-    assert "Hello Ada O&#39;Neill," in letter.html
+    days = ("2027-01-21", "2027-01-28", "2027-02-04")
+    specs = [
+        event_spec(title=text("Clay"), starts_local=f"{day}T18:00", ends_local=f"{day}T20:00") for day in days
+    ]
+    card = dates_card([(spec, URL) for spec in specs], Formatter("en", NOW_MS, read_later=True))
+    mail = booking.BookingConfirmedMail(
+        "en", "Clay", card, "21 January", "€75", "at_door", "", False, None, URL
+    )
+    letter = render_mail(mail, "Ada", branding, "https://example.org")
+    assert letter.text == (
+        "See you on 21 January\n\nTo pay at the door: €75\n\n"
+        "Clay\n3 dates, Thursdays 18:00 to 20:00\nOld Brewery, Hall 3\nJanuary: 21, 28\nFebruary: 4\n\n"
+        f"Show your tickets:\n{URL}\n\n"
+        "-- \nQuestions? Just reply.\nImprint: https://example.org/imprint\n"
+    )
+    assert 'src="https://example.org/logo.png"' in letter.html
+    assert "background:#aa0000" in letter.html
+
+
+@pytest.mark.parametrize(
+    ("changes", "second"),
+    [
+        ({"starts_local": "2027-10-08T11:00"}, ("Friday 8 October, 11:00 to 18:00", "")),
+        ({"venue": text("Barn")}, ("Friday 8 October, 10:00 to 18:00", "Barn")),
+    ],
+)
+def test_dates_that_differ_are_listed_one_by_one(changes, second):
+    """No line claims the same hours or venue for all."""
+    later = event_spec(**{"starts_local": "2027-10-08T10:00", "ends_local": "2027-10-08T18:00", **changes})
+    card = dates_card([(event_spec(), ""), (later, "")], Formatter("en", NOW_MS, read_later=True))
+    assert (card.when, card.months, bool(card.venue)) == ("", (), "venue" not in changes)
+    assert (card.dates[1].label.replace("\u00a0", " "), card.dates[1].detail) == second

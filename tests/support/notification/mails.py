@@ -7,6 +7,7 @@ import email.policy
 from dataclasses import dataclass, replace
 from email.message import EmailMessage
 from html.parser import HTMLParser
+from types import SimpleNamespace
 from typing import Any
 
 import icalendar
@@ -17,9 +18,11 @@ from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.notices import NoticeKind
 from veltrix.domain.registration import EncryptedPayload, Registration, RegistrationStatus, Seat
 from veltrix.encoding.encryption import Person
+from veltrix.notification.mail.custom_texts import CustomText
 from veltrix.notification.mail.renderer import Renderer
 from veltrix.notification.notice_data import NoticeData
 from veltrix.ports.notification.notices import Notice
+from veltrix.ports.notification.previews import Draft
 
 EVENT = "evt_0000000000000000" + "0" * 16
 REGISTRATION = "reg_" + "ab" * 16
@@ -165,6 +168,15 @@ def rendered(of: NoticeData, renderer: Renderer | None = None) -> ParsedMail:
     """The mail, parsed by the standard library and icalendar."""
     mail = (renderer or Renderer(SENDER, SIGNER, TEXTS)).mail(of)
     return opened(mail.content)
+
+
+def mail_text(kind: NoticeKind, about: Registration, of: Event, at_ms: int, template: str = "") -> str:
+    """The text of a notice at this time, with an organizer's template if one is given."""
+    custom = CustomText(Draft(kind, "en", "Subject", template)) if template else None
+    renderer = Renderer(SENDER, SIGNER, TEXTS, SimpleNamespace(find=lambda *_: custom))
+    data = notice_data(kind, about=about, of=of)
+    data.notice.created_ms = at_ms
+    return rendered(data, renderer).text.strip()
 
 
 def opened(content: bytes) -> ParsedMail:

@@ -56,7 +56,7 @@ class Scene:
                 self._read.add(notice)
                 name, parsed = mail.recipient.partition("@")[0], opened(mail.content)
                 self.seen.setdefault(name, []).append(" ".join(parsed.text.split()))
-                if not parsed.message["subject"].startswith("Documents for your books"):
+                if not parsed.message["subject"].startswith("Your invoice"):
                     assert name not in texts, parsed.message["subject"]
                     texts[name] = self.seen[name][-1]
         return texts

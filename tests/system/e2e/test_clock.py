@@ -61,7 +61,7 @@ async def test_all_is_well_after_a_correction(wrong: WrongPlatform, restarted: b
     def mails() -> str:
         return "\n".join(path.read_text(encoding="utf-8") for path in wrong.mails())
 
-    await until(lambda: "Subject: It is your turn" in mails(), "a hold for who waited")
+    await until(lambda: "Subject: Your turn" in mails(), "a hold for who waited")
     statuses = [each["status"] for each in await wrong.export(key, held)]
     assert statuses[0] == "expired"
     assert restarted or any("clock_jumped" in line for line in wrong.tail)

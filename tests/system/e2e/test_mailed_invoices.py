@@ -165,4 +165,4 @@ async def test_who_is_to_pay_reads_how_and_gets_the_invoice(shared_platform: Pla
         assert sent.status_code == 201, sent.text
         _, reminded = await mails_to(shared_platform, "person4717@", 2)
         assert list(files_of(reminded)) == ["PARTY-0002.pdf"]
-        assert "Please transfer €119.00" in reminded.get_body(("plain",)).get_content()
+        assert "Please transfer €119 " in reminded.get_body(("plain",)).get_content()

@@ -122,5 +122,5 @@ async def test_the_mail_with_an_invoice_for_several_dates_is_about_all():
     data = notice_data(NoticeKind.INVOICE, about=registration, of=event)
     mail = opened(Renderer(SENDER, SIGNER, TEXTS).mail(data, attached).content)
     for said in (mail.text, mail.seen):
-        assert "over €75.00 is for: " in said
-        assert [each for each in ("€25.00", "When:", "Where:", "Your tickets") if each in said] == []
+        assert "for €75.00 covers: " in said
+        assert [each for each in ("€25.00", "10:00", "Standard") if each in said] == []

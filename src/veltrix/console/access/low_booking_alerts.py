@@ -9,11 +9,13 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.console.access.sign_in_mails import SignInMails
 from veltrix.console.common.sessions import SignIns
 from veltrix.domain.event import Text
-from veltrix.formatting.formats import format_local_datetime, language_of
+from veltrix.formatting.formats import language_of
+from veltrix.formatting.formatter import Formatter
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.ports.members import Role
 from veltrix.ports.notification.notices import TRANSACTIONAL
 from veltrix.ports.queries import EventView
+from veltrix.ports.system import Clock
 
 
 @dataclass(frozen=True)
@@ -29,7 +31,8 @@ class LowBookingsMail(DirectMail):
 class SeriesWarnings:
     """Writes these mails. `warn` may be repeated: nobody gets the same warning twice."""
 
-    def __init__(self, settings: LiveSettings, sign_ins: SignIns, mails: SignInMails) -> None:
+    def __init__(self, clock: Clock, settings: LiveSettings, sign_ins: SignIns, mails: SignInMails) -> None:
+        self._clock = clock
         self._settings = settings
         self._sign_ins = sign_ins
         self._mails = mails
@@ -38,7 +41,8 @@ class SeriesWarnings:
         """Warn everybody who can decide whether these dates take place."""
         language = language_of(title.default)
         url = f"{self._settings.current.base_url}/console/series/{series}"
-        days = [format_local_datetime(view.event.spec.starts_local, language) for view in dates]
+        fmt = Formatter(language, self._clock.now_ms(), read_later=True)
+        days = [fmt.when(view.event.spec.starts_ms(), view.event.spec.time_zone) for view in dates]
         mail = LowBookingsMail(language, title.best(language), days, url)
         once = f"few {series} {' '.join(each.event.id for each in dates)}"
         for member in await self._sign_ins.members.members(organizer):

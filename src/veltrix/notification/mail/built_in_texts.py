@@ -1,7 +1,7 @@
-"""Veltrix's own texts of mails, from the folder `mails` of each language, in the layout of `templates/`.
+"""Veltrix's own texts of mails, from the folder `mails` of each language, in the layout of all mails.
 
 A template is rendered once for all recipients, with a blank for each personal value (name, link, deadline,
-seats, registration): it can place a blank but not read it. Using an unknown name is an error when the
+amount, seats): it can place a blank but not read it. Using an unknown name is an error when the
 template is prepared. The event's title, times and prices are filled in after that, so that many events share
 one rendering.
 """
@@ -12,23 +12,39 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
-from jinja2.sandbox import ImmutableSandboxedEnvironment
-from markupsafe import Markup, escape
+from markupsafe import escape
 
 from veltrix.domain.notices import NoticeKind
 from veltrix.formatting.formats import NO_BREAK
-from veltrix.formatting.mail_environment import mail_environment
+from veltrix.formatting.mail_environment import mail_environment, one_line, without_blank_lines
 from veltrix.notification.mail.mime import EncodedTemplate, blank, filled
 from veltrix.texts import texts
 
-PERSONAL: Final = ("name", "link", "deadline", "seats", "registration", "unsubscribe", "giver", "earlier")
+_PERSONAL: Final = (
+    "name",
+    "link",
+    "deadline",
+    "amount",
+    "payment",
+    "seats",
+    "unsubscribe",
+    "giver",
+    "earlier",
+)
+SHARED_TEMPLATES: Final = {
+    NoticeKind.PROMOTED: NoticeKind.CONFIRMED,
+    NoticeKind.PROMOTED_HELD: NoticeKind.HELD,
+    NoticeKind.HOLD_EXTENDED: NoticeKind.HELD,
+}
+"""The kinds that use the template of another."""
 _SEAT: Final = ("number", "attendee", "ticket", "picture", "addons")
 _TOTAL: Final = ("total",)
 _TRANSFER: Final = ("due", "deadline", "reference", "picture")
 _EVENT_VALUES: Final = frozenset(
     {
         *("title", "venue", "when", "zone", "date", "time", "end_date", "end_time", "addon", "series_date"),
-        *("brand", "logo", "logo_width", "logo_height", "contact", "imprint", "privacy"),
+        *("venue_url", "month", "day"),
+        *("brand", "logo", "logo_width", "logo_height", "cover", "imprint", "privacy"),
         *("all_tickets", "instead_of"),
         *("category", "price", "full", "tax", "holder", "iban", "bic", "note"),
     }
@@ -48,8 +64,8 @@ class BuiltInTexts:
     """The templates of every kind of notice and language."""
 
     def __init__(self) -> None:
-        self._text = _environment(autoescape=False)
-        self._html = _environment(autoescape=True)
+        self._text = mail_environment(__package__, autoescape=False)
+        self._html = mail_environment(__package__, autoescape=True)
         self._rendered: dict[tuple[object, ...], tuple[str, str, str]] = {}
         self._loaded = False
 
@@ -67,9 +83,17 @@ class BuiltInTexts:
 
     def mail(self, kind: NoticeKind, language: str, values: Mapping[str, Any]) -> MailText:
         """The text of a kind of mail; `values` are the same for all recipients."""
-        return self._text_of(
-            f"{language}/mails/{kind}.j2", f"{language}/mails/{kind}.j2", language, values, PERSONAL
-        )
+        path = f"{language}/mails/{SHARED_TEMPLATES.get(kind, kind)}.j2"
+        layout_values = {
+            "kind": kind.value,
+            "url": blank("link") if values["has_link"] else "",
+            "calendar": (),
+        }
+        return self._text_of(path, path, language, {**values, **layout_values}, _PERSONAL)
+
+    def words(self, language: str) -> Any:
+        """The words and macros of `words.j2`, as attributes."""
+        return self._text.get_template(f"{language}/mails/words.j2").module
 
     def seat(self, language: str, values: Mapping[str, Any]) -> MailText:
         """The lines of one ticket."""
@@ -83,9 +107,9 @@ class BuiltInTexts:
         """A line with an amount of money. `label` is a name in `words.j2`, such as `total` or `paid`."""
         return self._text_of("total.txt.j2", "total.html.j2", language, {"label": label}, _TOTAL)
 
-    def terms(self, language: str) -> MailText:
-        """What comes back for tickets that are given back."""
-        return self._text_of("terms.txt.j2", "terms.html.j2", language, {}, ("terms",))
+    def sentence(self, language: str) -> MailText:
+        """A paragraph among the lines."""
+        return self._text_of("sentence.txt.j2", "sentence.html.j2", language, {}, ("sentence",))
 
     def file(self, language: str) -> MailText:
         """The link of an invoice."""
@@ -119,24 +143,17 @@ class BuiltInTexts:
     def _render(self, text: str, html: str, values: dict[str, Any]) -> tuple[str, str, str]:
         """Subject, text and HTML, with a blank for each value of a person or an event."""
         plain = self._text.get_template(text)
-        context = {**values, "layout": "layout.txt.j2"}
+        context = {**values, "layout": "notice.txt.j2"}
         subject = plain.blocks.get("subject")
         said = "" if subject is None else "".join(subject(plain.new_context(context)))
-        rich = self._html.get_template(html).render({**values, "layout": "layout.html.j2"})
-        return said, plain.render(context), _dense(rich)
+        rich = self._html.get_template(html).render({**values, "layout": "notice.html.j2"})
+        return one_line(said), plain.render(context), without_blank_lines(rich)
 
 
 @lru_cache(maxsize=1)
 def built_in_texts() -> BuiltInTexts:
     """The texts, compiled once for all services of this process."""
     return BuiltInTexts()
-
-
-def _environment(*, autoescape: bool) -> ImmutableSandboxedEnvironment:
-    environment = mail_environment("veltrix.notification.mail", autoescape=autoescape)
-    environment.filters["paragraphs"] = _html_paragraphs if autoescape else _text_paragraphs
-    environment.filters["first_paragraph"] = _first_paragraph
-    return environment
 
 
 def _shared(name: str) -> bool:
@@ -148,31 +165,6 @@ def _blanks(names: tuple[str, ...]) -> dict[str, str]:
     return {name: blank(name) for name in names}
 
 
-def _split(text: str) -> list[str]:
-    """The paragraphs, which blank lines separate. Line ends inside a paragraph become spaces."""
-    return [" ".join(each.split()) for each in text.replace("\n\n", "\0").split("\0") if each.strip()]
-
-
-def _text_paragraphs(text: str) -> str:
-    return "\n\n".join(_split(text))
-
-
-def _html_paragraphs(text: Markup) -> Markup:
-    return Markup("\n").join(
-        Markup(f'<p style="margin:0 0 12px">{each}</p>')  # noqa: S704 - as above
-        for each in _split(str(text))
-    )
-
-
-def _first_paragraph(text: Markup) -> Markup:
-    return Markup(next(iter(_split(str(text))), ""))  # noqa: S704 - as above
-
-
 def _plain(text: str) -> str:
     """Without no-break spaces, which are in the way when people search or copy plain text."""
     return text.replace(NO_BREAK, " ")
-
-
-def _dense(html: str) -> str:
-    """Without the blank lines that template statements leave."""
-    return "\n".join(line for line in html.splitlines() if line.strip()) + "\n"

@@ -12,26 +12,31 @@ from typing import Final, NamedTuple
 
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.languages import best_tag
+from veltrix.domain.money.refunds import may_return_moved
 from veltrix.domain.notices import NoticeKind, category_of, choice_in
-from veltrix.domain.registration import ACTIVE, RegistrationStatus
+from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.formatting.email_addresses import mailable_email
 from veltrix.formatting.formats import (
     NO_BREAK,
+    format_instant,
     format_iso_local,
     format_local_datetime,
     format_time_span,
     language_of,
     zone_label,
 )
+from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.mail_cards import event_card, event_deadline
+from veltrix.formatting.refund_terms import refund_terms_for
 from veltrix.notification.mail import mime
-from veltrix.notification.mail.branding import branding_values
 from veltrix.notification.mail.built_in_texts import BuiltInTexts
 from veltrix.notification.mail.calendar import CANCEL, REQUEST, Entry, Invite
 from veltrix.notification.mail.custom_texts import CustomText
-from veltrix.notification.mail.mime import clean, in_both, measured
-from veltrix.notification.mail.seat_lines import RELATED, Balance, SeatLine, SeatLines, ascii_of
+from veltrix.notification.mail.mime import clean, in_both
+from veltrix.notification.mail.seat_lines import RELATED, Balance, Lines, SeatLine, SeatLines, ascii_of
 from veltrix.ports.branding import NO_BRANDING, Branding
 from veltrix.ports.notification.attachments import Attachment
+from veltrix.ports.notification.mail_branding import branding_values
 
 _CONFIRMED: Final = RegistrationStatus.CONFIRMED
 
@@ -42,56 +47,63 @@ _ALTERNATIVE: Final = "=_veltrix_alternative"
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """What a kind of notice shows: its colour, the seats, the link, a hold's deadline, a calendar file.
+    """What a kind of notice shows: the seats, the link, a hold's deadline, a calendar file. `ended`: its
+    tickets are gone. A `REQUEST` is only attached for confirmed registrations.
 
-    A `REQUEST` is only attached for confirmed registrations.
+    An organizer's template gets all of `seats`. Veltrix's text lists the `tickets` only where they are the
+    news, has their `codes` where people look for them, and the `sums` where money has moved or is open.
     """
 
-    tone: str
+    ended: bool = False
+    tickets: bool = False
+    codes: bool = False
+    sums: bool = True
     seats: bool = True
     link: bool = True
     deadline: bool = False
     method: str | None = None
 
 
+_WITH_CODES: Final = Layout(tickets=True, codes=True, method=REQUEST)
+_HELD: Final = Layout(tickets=True, deadline=True)
 LAYOUTS: Final[Mapping[NoticeKind, Layout]] = {
-    NoticeKind.CONFIRMED: Layout("good", method=REQUEST),
-    NoticeKind.HELD: Layout("wait", deadline=True),
-    NoticeKind.WAITLISTED: Layout("wait"),
-    NoticeKind.PROMOTED: Layout("good", method=REQUEST),
-    NoticeKind.PROMOTED_HELD: Layout("wait", deadline=True),
-    NoticeKind.CANCELLED: Layout("ended", method=CANCEL),
-    NoticeKind.SEAT_CANCELLED: Layout("news"),
-    NoticeKind.EXPIRED: Layout("ended"),
-    NoticeKind.RELEASED: Layout("ended"),
-    NoticeKind.HOLD_EXTENDED: Layout("wait", deadline=True),
-    NoticeKind.MOVED: Layout("news", method=REQUEST),
-    NoticeKind.CHANGED: Layout("news"),
-    NoticeKind.RECEIVED: Layout("news", deadline=True, method=REQUEST),
-    NoticeKind.HANDED_OVER: Layout("news", seats=False, link=False, method=CANCEL),
-    NoticeKind.SEAT_HANDED_OVER: Layout("news"),
-    NoticeKind.TICKET: Layout("good", method=REQUEST),
-    NoticeKind.TICKET_WITHDRAWN: Layout("ended", link=False, method=CANCEL),
-    NoticeKind.EVENT_CHANGED: Layout("news", method=REQUEST),
-    NoticeKind.EVENT_CANCELLED: Layout("ended", method=CANCEL),
-    NoticeKind.TRANSFERRED_EVENT_CANCELLED: Layout("ended", seats=False),
-    NoticeKind.REMINDER: Layout("news", method=REQUEST),
-    NoticeKind.ADDON_CHOSEN: Layout("news"),
-    NoticeKind.ADDON_PROMOTED: Layout("good"),
-    NoticeKind.ADDON_EXPIRED: Layout("ended"),
-    NoticeKind.PAYMENT_RECORDED: Layout("news"),
-    NoticeKind.PAYMENT_TAKEN_BACK: Layout("wait"),
-    NoticeKind.REFUND_OWED: Layout("news"),
-    NoticeKind.REFUND_UNDECIDED: Layout("wait"),
-    NoticeKind.REFUND_CANCELLED: Layout("news"),
-    NoticeKind.REFUNDED: Layout("news"),
-    NoticeKind.REFUND_FAILED: Layout("wait"),
-    NoticeKind.MONEY_KEPT: Layout("news"),
-    NoticeKind.WITHDRAWN: Layout("ended", deadline=True),
-    NoticeKind.INVOICE: Layout("news"),
-    NoticeKind.PAYMENT_DUE: Layout("wait"),
-    NoticeKind.TICKETS: Layout("news", deadline=True, method=REQUEST),
-    NoticeKind.MESSAGE: Layout("news", deadline=True),
+    NoticeKind.CONFIRMED: _WITH_CODES,
+    NoticeKind.HELD: _HELD,
+    NoticeKind.WAITLISTED: Layout(tickets=True),
+    NoticeKind.PROMOTED: _WITH_CODES,
+    NoticeKind.PROMOTED_HELD: _HELD,
+    NoticeKind.CANCELLED: Layout(ended=True, method=CANCEL),
+    NoticeKind.SEAT_CANCELLED: Layout(tickets=True),
+    NoticeKind.EXPIRED: Layout(ended=True),
+    NoticeKind.RELEASED: Layout(ended=True),
+    NoticeKind.HOLD_EXTENDED: _HELD,
+    NoticeKind.MOVED: Layout(tickets=True, method=REQUEST),
+    NoticeKind.CHANGED: Layout(sums=False),
+    NoticeKind.RECEIVED: replace(_WITH_CODES, deadline=True),
+    NoticeKind.HANDED_OVER: Layout(seats=False, link=False, method=CANCEL),
+    NoticeKind.SEAT_HANDED_OVER: Layout(tickets=True, sums=False),
+    NoticeKind.TICKET: _WITH_CODES,
+    NoticeKind.TICKET_WITHDRAWN: Layout(ended=True, tickets=True, link=False, method=CANCEL),
+    NoticeKind.EVENT_CHANGED: Layout(sums=False, method=REQUEST),
+    NoticeKind.EVENT_CANCELLED: Layout(ended=True, method=CANCEL),
+    NoticeKind.TRANSFERRED_EVENT_CANCELLED: Layout(ended=True, seats=False),
+    NoticeKind.REMINDER: replace(_WITH_CODES, sums=False),
+    NoticeKind.ADDON_CHOSEN: Layout(tickets=True),
+    NoticeKind.ADDON_PROMOTED: Layout(tickets=True),
+    NoticeKind.ADDON_EXPIRED: Layout(ended=True, tickets=True),
+    NoticeKind.PAYMENT_RECORDED: Layout(),
+    NoticeKind.PAYMENT_TAKEN_BACK: Layout(),
+    NoticeKind.REFUND_OWED: Layout(),
+    NoticeKind.REFUND_UNDECIDED: Layout(),
+    NoticeKind.REFUND_CANCELLED: Layout(),
+    NoticeKind.REFUNDED: Layout(),
+    NoticeKind.REFUND_FAILED: Layout(),
+    NoticeKind.MONEY_KEPT: Layout(),
+    NoticeKind.WITHDRAWN: Layout(ended=True, deadline=True),
+    NoticeKind.INVOICE: Layout(),
+    NoticeKind.PAYMENT_DUE: Layout(),
+    NoticeKind.TICKETS: replace(_WITH_CODES, deadline=True),
+    NoticeKind.MESSAGE: Layout(deadline=True),
 }
 # Notices that also come when the tickets are gone.
 _AFTERWARDS: Final = frozenset(
@@ -147,8 +159,8 @@ class Details(NamedTuple):
     `linked`: an attendee with a link to their ticket. `addon` is the category of the add-on that the notice
     is about, and `addon_status` its status. `has_giver`: it is known who registered the reader or passed the
     ticket on. `by_transfer`, `by_online`: how the registration is paid. `has_earlier`: the reader had
-    registered for the event before. `ticket_count`: how many tickets they received. `practises`: no
-    money moved, and the tickets open no door. `renewed`: the reader's ticket got a new code.
+    registered for the event before. `practises`: no money moved, and the tickets open no door.
+    `renewed`: the reader's ticket got a new code.
     """
 
     linked: bool = False
@@ -158,7 +170,6 @@ class Details(NamedTuple):
     by_transfer: bool = False
     by_online: bool = False
     has_earlier: bool = False
-    ticket_count: int = 1
     practises: bool = False
     renewed: bool = False
 
@@ -174,12 +185,14 @@ class Variant(NamedTuple):
     `with_others`: the date was booked with others; if their hold ends too, they have no mail of their own.
     `visit_back`: the reader's card gets the visit back. `instead_of` is the local time of the date that they
     gave up for this one. `transferred`: the reader has transferred the tickets, and sees only their order.
+    Dates have a year if they are far from `today_ms`. `amount_label` names the main amount, if there is one.
     """
 
     kind: NoticeKind
     status: RegistrationStatus
     single: bool
     locale: str
+    today_ms: int
     details: Details | None = None
     moved_from: str = ""
     by_card: bool = False
@@ -188,11 +201,13 @@ class Variant(NamedTuple):
     visit_back: bool = False
     instead_of: str = ""
     transferred: bool = False
+    ticket_count: int = 1
+    amount_label: str = ""
 
 
 @dataclass(slots=True)
 class PersonalValues:
-    """What is filled in for one recipient. `link` is a URL or empty, `deadline` a text.
+    """What is filled in for one recipient. `link` is a URL or empty. `deadline_ms` may be 0.
 
     `unsubscribe` is the URL to choose whether to get optional mails; it may be empty. `giver` is the name of
     who registered them or passed the ticket on, `earlier` the URL of an earlier registration. `file_urls` has
@@ -205,7 +220,7 @@ class PersonalValues:
     email: str
     registration: str
     link: str
-    deadline: str
+    deadline_ms: int
     seats: Sequence[SeatLine]
     entry: Entry | None
     unsubscribe: str = ""
@@ -238,6 +253,10 @@ class PreparedTemplate:
         self.language = language_of(custom.draft.locale if custom else locale, spec.title.default)
         self._text_language = custom.draft.locale if custom else self.language
         self._event = event
+        self._texts = texts
+        self._kind = variant.kind
+        self._is_custom = custom is not None
+        self._fmt = Formatter(self.language, variant.today_ms, read_later=True)
         self._optional = bool(category_of(variant.kind))
         self._locale = locale
         self._domain = sender.domain
@@ -245,32 +264,35 @@ class PreparedTemplate:
             texts,
             event,
             locale,
-            self.language,
+            self._fmt,
             sender.domain,
             sender.base_url,
             priced=not variant.single,
             by_card=variant.by_card,
+            itemized=self._is_custom,
         )
-        method = layout.method
-        if method == REQUEST and variant.status is not _CONFIRMED:
-            method = None
-        if spec.sells_cards:
-            method = None  # it takes place whenever its visits do
-        if method == CANCEL and variant.status not in _IN_CALENDAR:
-            method = None
+        method = _calendar_method(layout, variant.status, event)
         page_url = f"{sender.base_url}/e/{event.id}"
         organizer = (sender.name, sender.address)
         self.invite = Invite(event, locale, method, organizer, page_url) if method else None
         details = variant.details or _NO_DETAILS
         self.has_link = variant.transferred or (layout.link and (details.linked or not variant.single))
-        values = self._values(variant, details) | branding_values(branding, sender.base_url)
+        values = self._values(variant, details)
+        values |= branding_values(branding, sender.base_url, with_cover=layout.codes)
+        values |= {
+            "brand": clean(branding.name),
+            "all_tickets": f"{sender.base_url}/tickets" if self.has_link else "",
+        }
         ticketed = variant.status is _CONFIRMED and not values["gone"] and not variant.transferred
         values["has_wallet"] = sender.wallet and self.has_link and ticketed
-        self._text = custom.rendered(values) if custom else texts.mail(variant.kind, self.language, values)
+        if custom is None:
+            self._text = texts.mail(variant.kind, self.language, values | self._card_values(variant))
+        else:
+            self._text = custom.rendered(values)
         self._before = f"From: {mime.mailbox(sender.name, sender.address)}\r\n"
         if sender.reply_to is not None:
             self._before += f"Reply-To: {sender.reply_to}\r\n"
-        self._after = self._headers(files=self.invite is not None)
+        self._after = self._headers(self._text.subject, files=self.invite is not None)
 
     def _values(self, variant: Variant, details: Details) -> dict[str, object]:
         spec = self._event.spec
@@ -289,7 +311,8 @@ class PreparedTemplate:
             "end_date": ends[:10],
             "end_time": ends[11:16],
             "single": variant.single,
-            "tone": self.layout.tone,
+            "amount_label": variant.amount_label,
+            "has_codes": self.layout.codes,
             "gone": self._is_gone(variant),
             "status": str(variant.status),
             "ticketed": variant.status is _CONFIRMED,
@@ -302,15 +325,13 @@ class PreparedTemplate:
             "has_invite": self.invite is not None,
             "has_unsubscribe": bool(choice_in(variant.kind)),
             "optional": self._optional,
-            "withdrawn": self.layout.method == CANCEL,
             "addon": "" if addon is None else clean(addon.title.best(self._locale)),
             "addon_status": details.addon_status,
             "has_giver": details.has_giver,
             "by_transfer": details.by_transfer,
             "by_online": details.by_online,
             "has_earlier": details.has_earlier,
-            "linked": details.linked,
-            "ticket_count": details.ticket_count,
+            "ticket_count": variant.ticket_count,
             "practises": details.practises,
             "renewed": details.renewed,
             "series_date": self._series_date(variant),
@@ -318,15 +339,38 @@ class PreparedTemplate:
             "by_card": variant.by_card,
             "visit_back": variant.visit_back,
             "with_others": variant.with_others,
-            "for_dates": variant.for_dates,
             "transferred": variant.transferred,
             "may_take_other": spec.series is not None and not variant.single and variant.status in ACTIVE,
         }
 
+    def _card_values(self, variant: Variant) -> dict[str, object]:
+        """The event for Veltrix's text. An invoice for several dates shows none of them."""
+        card = event_card(self._event.spec, self._locale, self._fmt)
+        fields = ("when", "venue", "venue_url", "month", "day")
+        values = {name: "" if variant.for_dates else getattr(card, name) for name in fields}
+        return {**values, "venue": clean(values["venue"]), "venue_url": clean(values["venue_url"])}
+
+    def refund_terms(self, registration: Registration, balance: Balance, now_ms: int) -> str:
+        """Organizers' templates have them in `seats`. Veltrix's text has only the offer after a move."""
+        spec = self._event.spec
+        if not self._is_custom and self._kind is not NoticeKind.EVENT_CHANGED:
+            return ""
+        offer = spec.full_refund if may_return_moved(spec, registration, now_ms) else None
+        if self._event.status is EventStatus.CANCELLED or (offer is None and now_ms >= spec.ends_ms()):
+            return ""
+        if self._is_custom:
+            return refund_terms_for(spec, registration, now_ms, self.language)
+        if offer is None:
+            return ""
+        words = self._texts.words(self.language)
+        terms = str(words.full_refund(event_deadline(offer.until_ms, spec, self._fmt)))
+        names_payer = balance.statement.others_minor and not balance.refunds_others
+        return f"{terms} {words.refund_to_payer}" if names_payer else terms
+
     def _is_gone(self, variant: Variant) -> bool:
         """Whether the tickets in the mail are gone. Those of a cancelled event keep their status."""
         if variant.kind not in _AFTERWARDS:
-            return self.layout.tone == "ended"
+            return self.layout.ended
         return variant.status not in ACTIVE or self._event.status is EventStatus.CANCELLED
 
     def _series_date(self, variant: Variant) -> str:
@@ -337,14 +381,14 @@ class PreparedTemplate:
         return self._in_words(variant.moved_from or spec.starts_local)
 
     def _in_words(self, local: str) -> str:
-        return format_local_datetime(local, self.language).replace(NO_BREAK, " ")
+        return self._fmt.when(local, self._event.spec.time_zone)
 
-    def _headers(self, *, files: bool) -> str:
+    def _headers(self, subject: str, *, files: bool) -> str:
         """The headers after those of the recipient, and the begin of the content."""
         inner = f'Content-Type: multipart/alternative; boundary="{_ALTERNATIVE}"\r\n\r\n'
         outer = f'Content-Type: multipart/mixed; boundary="{_MIXED}"\r\n\r\n--{_MIXED}\r\n{inner}'
         return (
-            f"Subject: {mime.unstructured(self._text.subject)}\r\n"
+            f"Subject: {mime.unstructured(subject)}\r\n"
             f"Auto-Submitted: auto-generated\r\n"
             f"X-Auto-Response-Suppress: OOF, AutoReply\r\n"
             f"Content-Language: {self._text_language}\r\n"
@@ -356,21 +400,19 @@ class PreparedTemplate:
         """The mail of one recipient, as RFC 5322 bytes with CRLF."""
         name = clean(personal.name) or personal.email
         pictures: list[str] = []
-        text, html = "", ""
-        if self.layout.seats:
-            ended = self.layout.tone == "ended"
-            text, html = self._lines.write(
-                personal.seats, personal.balance, personal.notice, pictures, ended=ended
-            )
-            more = self._lines.files(personal.files, personal.file_urls)
-            text, html = text + more[0], html + more[1]
+        amount = self._main_amount(personal.balance)
         attached = [each for each in personal.files if each.content]
         invited = self.invite is not None and personal.entry is not None
-        plain: dict[str, mime.Encoded] = {
-            "registration": ascii_of(personal.registration),
-            "seats": measured(text),
-        }
-        rich = {**plain, "seats": measured(html)}
+        plain = {"registration": ascii_of(personal.registration)}
+        rich = dict(plain)
+        payment, seats = Lines(), Lines()
+        if self.layout.seats and self._is_custom:
+            self._all_lines(seats, personal, pictures)
+        elif self.layout.seats:
+            self._short_lines(payment, seats, personal, pictures)
+        plain["payment"], rich["payment"] = payment.encoded()
+        plain["seats"], rich["seats"] = seats.encoded()
+        plain["amount"], rich["amount"] = in_both(amount, amount.replace(NO_BREAK, " "))
         plain["name"], rich["name"] = in_both(name, mime.isolated(name))
         plain["link"], rich["link"] = in_both(personal.link)
         plain["unsubscribe"], rich["unsubscribe"] = in_both(personal.unsubscribe)
@@ -380,15 +422,18 @@ class PreparedTemplate:
         if personal.giver:
             giver = clean(personal.giver)
             plain["giver"], rich["giver"] = in_both(giver, mime.isolated(giver))
-        deadline = personal.deadline
+        deadline = self._deadline(personal.deadline_ms) if personal.deadline_ms else ""
         plain["deadline"], rich["deadline"] = in_both(deadline, deadline.replace(NO_BREAK, " "))
+        headers, subject = self._after, self._text.subject
+        if mime.OPEN in subject or (attached and not invited):
+            headers = self._headers(mime.filled(subject, {"amount": amount}), files=invited or bool(attached))
         parts = [
             self._before,
             f"To: {mime.mailbox(name, personal.email)}\r\n",
             f"Date: {mime.date_header(personal.created_ms // 1000)}\r\n",
             f"Message-ID: <{personal.notice}@{self._domain}>\r\n",
             _unsubscribe_headers(personal.unsubscribe) if self._optional and personal.unsubscribe else "",
-            self._after if invited or not attached else self._headers(files=True),
+            headers,
             _PLAIN,
             self._text.text.fill(plain),
             _HTML_WITH_PICTURES if pictures else _HTML,
@@ -404,6 +449,53 @@ class PreparedTemplate:
         if invited or attached:
             parts.append(f"--{_MIXED}--\r\n")
         return "".join(parts).encode("utf-8", "replace")
+
+    def _main_amount(self, balance: Balance | None) -> str:
+        label, minor = ("", 0) if balance is None else balance.main_amount(self._kind)
+        return self._fmt.money(minor, balance.statement.currency) if balance and label else ""
+
+    def _deadline(self, at_ms: int) -> str:
+        """For a withdrawal, it is the time of its arrival, in full because the mail is a legal record."""
+        spec = self._event.spec
+        if self._is_custom:
+            return format_instant(at_ms, spec.time_zone, self.language)
+        if self._kind is NoticeKind.WITHDRAWN:
+            return format_local_datetime(format_iso_local(at_ms, spec.time_zone)[:16], self.language)
+        return event_deadline(at_ms, spec, self._fmt)
+
+    def _all_lines(self, lines: Lines, personal: PersonalValues, pictures: list[str]) -> None:
+        """The variable `seats` of organizers' templates."""
+        balance = personal.balance
+        self._lines.tickets(lines, personal.seats, personal.notice, pictures)
+        if balance is not None:
+            self._lines.sums(lines, balance.sums(), balance.statement.currency)
+            self._lines.payment(lines, balance, personal.notice, pictures)
+        if not self.layout.ended and not (balance and balance.has_money):
+            self._lines.costs(lines, personal.seats)
+        self._lines.files(lines, personal.files, personal.file_urls)
+
+    def _short_lines(self, above: Lines, below: Lines, personal: PersonalValues, pictures: list[str]) -> None:
+        """What Veltrix's text has above and below its button."""
+        layout, balance = self.layout, personal.balance
+        if balance is not None:
+            self._lines.payment(above, balance, personal.notice, pictures)
+        if layout.tickets and not layout.codes:
+            seats = [seat._replace(ticket="") for seat in personal.seats]
+            self._lines.tickets(below, seats, personal.notice, pictures)
+        if balance is not None and balance.has_money:
+            sums = balance.other_sums(*balance.main_amount(self._kind)) if layout.sums else {}
+            self._lines.sums(below, sums, balance.statement.currency)
+        elif layout.tickets and layout.sums and not layout.ended:
+            self._lines.costs(below, personal.seats)
+        if layout.codes:  # they take much room
+            self._lines.tickets(below, personal.seats, personal.notice, pictures)
+        self._lines.files(below, personal.files, personal.file_urls)
+
+
+def _calendar_method(layout: Layout, status: RegistrationStatus, event: Event) -> str | None:
+    """A pass has no calendar entry: it takes place whenever its visits do."""
+    has_entry = status is _CONFIRMED if layout.method == REQUEST else status in _IN_CALENDAR
+    return layout.method if has_entry and not event.spec.sells_cards else None
 
 
 def locale_of(event: Event, locale: str) -> str:

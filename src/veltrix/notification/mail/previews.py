@@ -20,7 +20,6 @@ from veltrix.domain.notices import TEMPLATED, NoticeKind, category_of
 from veltrix.domain.registration import Registration, RegistrationStatus
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.email_addresses import mailable_email
-from veltrix.formatting.formats import format_instant
 from veltrix.notification.mail.branding import MailBrandings
 from veltrix.notification.mail.built_in_texts import BuiltInTexts
 from veltrix.notification.mail.calendar import Entry, calendar_files
@@ -165,9 +164,7 @@ class TemplatePreviews:
             email=checked,
             registration=_REGISTRATION,
             link=f"{base_url}/r/r1sample" if template.layout.link else "",
-            deadline=format_instant(
-                about.spec.starts_ms() - limits.DAY_MS, about.spec.time_zone, template.language
-            ),
+            deadline_ms=about.spec.starts_ms() - limits.DAY_MS,
             seats=[
                 SeatLine(1, 1, category.key, category.price_minor, category.currency, "", "", _TICKET),
                 SeatLine(2, 2, category.key, category.price_minor, category.currency, "", "Robin", _TICKET),
@@ -208,7 +205,9 @@ class TemplatePreviews:
         self, draft: Draft, event: Event, custom: CustomText | None, branding: Branding = NO_BRANDING
     ) -> PreparedTemplate:
         kind = NoticeKind(draft.kind)
-        variant = Variant(kind, status_of(kind), False, locale_of(event, draft.locale))
+        variant = Variant(
+            kind, status_of(kind), False, locale_of(event, draft.locale), _MADE_MS, ticket_count=2
+        )
         return PreparedTemplate(self.texts, event, variant, self.sender, custom, branding)
 
 

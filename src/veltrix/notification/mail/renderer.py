@@ -9,6 +9,7 @@ from urllib.parse import quote
 
 from msgspec import UNSET
 
+from veltrix.domain import limits
 from veltrix.domain.account import RefundStatus
 from veltrix.domain.codes import find_code
 from veltrix.domain.credentials import Signer
@@ -30,7 +31,6 @@ from veltrix.domain.registration import (
 from veltrix.domain.statement import statement_of
 from veltrix.encoding.encryption import AddressHashes
 from veltrix.formatting.email_addresses import canonical_email, mailable_email
-from veltrix.formatting.formats import format_instant
 from veltrix.notification.mail.branding import MailBrandings
 from veltrix.notification.mail.built_in_texts import BuiltInTexts
 from veltrix.notification.mail.calendar import Entry
@@ -38,6 +38,7 @@ from veltrix.notification.mail.custom_text_language import TemplateFault
 from veltrix.notification.mail.custom_texts import CustomText, CustomTextCache
 from veltrix.notification.mail.messages import MessageTexts
 from veltrix.notification.mail.prepared_template import (
+    LAYOUTS,
     Details,
     PersonalValues,
     PreparedTemplate,
@@ -104,15 +105,18 @@ class Renderer:
             for index, seat in enumerate(registration.seats)
             if seat.addon is UNSET and shows_seats and _shown(seat, data, single=single)
         ]
+        lines = self._lines(seats, data, kind)
+        balance = None if single or variant.for_dates or not LAYOUTS[kind].seats else _balance(data, kind)
+        variant = variant._replace(
+            ticket_count=max(1, len(lines if single else registration.tickets())),
+            amount_label="" if balance is None else balance.main_amount(kind)[0],
+        )
         template = self._template(event, variant, custom, self.brandings.find(notice.organizer, notice.event))
+        if balance and balance.statement.total_minor and registration.status in SEATED and shows_seats:
+            balance = balance._replace(terms=template.refund_terms(registration, balance, notice.created_ms))
         deadline_ms = registration.hold_deadline_ms if template.layout.deadline else None
         if kind is NoticeKind.WITHDRAWN:  # it says when that arrived
             deadline_ms = notice.created_ms
-        lines = [self._line(index, seat, data, kind, single=single) for index, seat in seats]
-        if cards_of(event.spec, registration):  # their codes open no door
-            lines = [line._replace(ticket="") for line in lines]
-        if any(seat.addon is not UNSET for seat in registration.seats):
-            lines = [line._replace(addons=_addons(line.number, data, kind)) for line in lines]
         link = self._reader_link(data, seats[0][1] if single else None) if template.has_link else ""
         if data.rebooked is not None:
             link = buyer_link(self.signer, data.rebooked)
@@ -123,9 +127,7 @@ class Renderer:
             email=recipient,
             registration=notice.registration,
             link=link and f"{self.sender.base_url}/r/{link}",
-            deadline=format_instant(deadline_ms, event.spec.time_zone, template.language)
-            if deadline_ms
-            else "",
+            deadline_ms=deadline_ms or 0,
             seats=lines,
             entry=self._entry(data, seats[0][1].number if single else None, recipient)
             if template.invite
@@ -133,7 +135,7 @@ class Renderer:
             unsubscribe=self._unsubscribe(notice, person.email),
             giver=data.names.get(data.giver, "") if data.giver else "",
             earlier="" if data.earlier is None else self._page(data.earlier),
-            balance=None if single or variant.for_dates else _balance(data, kind, template.language),
+            balance=balance,
             files=files,
             file_urls=[self._file(data, file) for file in files],
         )
@@ -210,6 +212,14 @@ class Renderer:
             self._templates[key] = template
         return template
 
+    def _lines(self, seats: Sequence[tuple[int, Seat]], data: NoticeData, kind: NoticeKind) -> list[SeatLine]:
+        lines = [self._line(index, seat, data, kind, single=data.is_for_attendee) for index, seat in seats]
+        if cards_of(data.event.spec, data.registration):  # their codes open no door
+            lines = [line._replace(ticket="") for line in lines]
+        if any(seat.addon is not UNSET for seat in data.registration.seats):
+            lines = [line._replace(addons=_addons(line.number, data, kind)) for line in lines]
+        return lines
+
     def _line(self, index: int, seat: Seat, data: NoticeData, kind: NoticeKind, *, single: bool) -> SeatLine:
         """A seat as the recipient may see it: without the ticket and name of another holder."""
         registration = data.registration
@@ -252,7 +262,8 @@ def _variant(
 ) -> Variant:
     """What the text of a mail depends on."""
     registration, person = data.registration, data.person
-    variant = Variant(kind, registration.status, single, locale)
+    today_ms = data.notice.created_ms // limits.DAY_MS * limits.DAY_MS  # the same at every attempt
+    variant = Variant(kind, registration.status, single, locale, today_ms)
     if kind is NoticeKind.INVOICE:
         variant = variant._replace(for_dates=_is_for_dates(registration, files))
     if data.previous_holder is not None:
@@ -314,7 +325,6 @@ def _details(kind: NoticeKind, data: NoticeData) -> Details:
         addon_status=about[0].addon.status.value if about and about[0].addon else "",
         has_giver=data.giver in data.names,
         has_earlier=data.earlier is not None,
-        ticket_count=max(1, len(registration.tickets())) if kind is NoticeKind.RECEIVED else 1,
         renewed=any(seat.box is data.payload for seat in with_new_codes(data.fact)),
     )
 
@@ -397,15 +407,15 @@ def _valid(data: NoticeData, kind: NoticeKind) -> bool:
     return data.registration.status is RegistrationStatus.CONFIRMED and not ended
 
 
-def _balance(data: NoticeData, kind: NoticeKind, language: str) -> Balance | None:
-    """The balance, with the refund that the mail is about unless it was the only one."""
+def _balance(data: NoticeData, kind: NoticeKind) -> Balance | None:
+    """The balance, with the refund that the mail is about."""
     buyer = data.previous_holder
-    balance = balance_of(data.registration, data.event, language, data.notice.created_ms, buyer)
+    balance = balance_of(data.registration, data.event, data.notice.created_ms, buyer)
     if balance is None:
         return None
     refunds = balance.statement.sent_refunds
     return balance._replace(
-        this_refund_minor=refunds[-1].amount_minor if kind is NoticeKind.REFUNDED and len(refunds) > 1 else 0,
+        this_refund_minor=refunds[-1].amount_minor if kind is NoticeKind.REFUNDED and refunds else 0,
         booked=buyer is None and data.person.booked_with_others(data.registration),
     )
 

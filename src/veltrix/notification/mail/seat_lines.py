@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import Final, NamedTuple
 
 from veltrix.domain.currencies import SEPA_CURRENCY
-from veltrix.domain.event import BankTransfer, Category, Event, EventStatus
+from veltrix.domain.event import BankTransfer, Category, Event
 from veltrix.domain.money.orders import BuyerContact
 from veltrix.domain.money.payment_reference import payment_reference, transfer_code
-from veltrix.domain.money.refunds import may_return_moved
-from veltrix.domain.registration import SEATED, PaymentMethod, Registration
+from veltrix.domain.notices import NoticeKind
+from veltrix.domain.registration import PaymentMethod, Registration
 from veltrix.domain.statement import Statement, holder_statement, order_statement, refunds_previous_holder
-from veltrix.formatting.formats import NO_BREAK, amount, format_instant, format_percents, format_price
+from veltrix.formatting.formats import NO_BREAK, format_percents
+from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.mail_cards import event_deadline
 from veltrix.formatting.qr_codes import qr_code, ticket_qr_code
-from veltrix.formatting.refund_terms import refund_terms_for
 from veltrix.notification.mail import mime
 from veltrix.notification.mail.built_in_texts import BuiltInTexts, MailText
 from veltrix.notification.mail.mime import clean, encoded, in_both, measured
@@ -22,6 +25,8 @@ from veltrix.ports.notification.attachments import Attachment
 from veltrix.texts import texts
 
 _ROWS_MAX: Final = 500  # rendered lines that are kept
+_MAIN_AMOUNTS: Final = ("refunded", "at_door", "due", "refund", "undecided")
+_SAME_AMOUNTS: Final = {"kept": ("kept", "kept_part"), "refunded": ("refunded", "returned")}
 RELATED: Final = "=_veltrix_related"
 """The boundary between the HTML and its pictures. It does not occur in quoted-printable text."""
 
@@ -53,42 +58,72 @@ class AddOnLine(NamedTuple):
 
 
 class Balance(NamedTuple):
-    """The recipient's statement, and how to pay. `deadline` and `reference` are those of a bank transfer, and
-    `terms` the refund terms. `this_refund_minor` is set in a mail about one of several refunds. `booked`:
-    other occurrences may be unpaid too. `at_door`: it is paid there, and the event is not over.
-    `refunds_others`: a refund for the recipient's tickets goes to a previous holder."""
+    """The recipient's statement, and how to pay. `deadline_ms` and `reference` are those of a bank transfer.
+    `at_door`: it is paid there, and the event is not over. `refunds_others`: a refund for the recipient's
+    tickets goes to a previous holder. `this_refund_minor` is set in a mail about a refund, and `terms` where
+    the refund terms are shown. `booked`: other occurrences may be unpaid too."""
 
     statement: Statement
     method: PaymentMethod
-    deadline: str = ""
+    deadline_ms: int = 0
     reference: str = ""
-    terms: str = ""
     at_door: bool = False
     refunds_others: bool = False
     this_refund_minor: int = 0
     booked: bool = False
+    terms: str = ""
 
     @property
     def has_money(self) -> bool:
         """Whether something is to be paid, or was."""
         return bool(self.statement.total_minor or self.statement.payments)
 
+    @property
+    def pays_together(self) -> bool:
+        """The amount and reference of one occurrence are not those for a booking, which its page shows."""
+        return self.booked and self.statement.due_minor > 0
+
     def sums(self) -> dict[str, int]:
-        """The amounts by their label in `words.j2`. The amount due is left out where it is the total."""
+        """The amounts by their label in `words.j2`."""
         statement = self.statement
-        is_only_fee = statement.fee_minor == statement.total_minor
-        shows_due = self.method is PaymentMethod.AT_DOOR or statement.payments
-        return {
-            "kept" if is_only_fee else "total": statement.total_minor,
-            "kept_part": 0 if is_only_fee else statement.fee_minor,
+        history = {
             "paid": statement.own_minor,
             "paid_by_others": statement.others_minor,
             "returned": statement.refunded_minor,
             "refunded": self.this_refund_minor,
+        }
+        if self.pays_together:
+            return history
+        is_only_fee = statement.fee_minor == statement.total_minor
+        return {
+            "kept" if is_only_fee else "total": statement.total_minor,
+            "kept_part": 0 if is_only_fee else statement.fee_minor,
+            **history,
             "refund": statement.owed_minor + statement.sending_minor,
             "undecided": statement.undecided_minor,
-            "at_door" if self.at_door else "due": statement.due_minor if shows_due else 0,
+            "at_door" if self.at_door else "due": statement.due_minor,
         }
+
+    def main_amount(self, kind: NoticeKind) -> tuple[str, int]:
+        """The label and the amount that a mail of this kind shows first; an empty label if there is none."""
+        if kind is NoticeKind.MONEY_KEPT and self.statement.fee_minor:
+            return "kept", self.statement.fee_minor
+        sums = self.sums()
+        return next(((label, sums[label]) for label in _MAIN_AMOUNTS if sums.get(label)), ("", 0))
+
+    def other_sums(self, main_label: str, main_minor: int) -> dict[str, int]:
+        """The sums that say more than the main amount."""
+        said = _SAME_AMOUNTS.get(main_label, (main_label,))
+        omitted = ("total", "paid", "paid_by_others") if main_label == "refunded" else ()
+        sums = {
+            label: minor
+            for label, minor in self.sums().items()
+            if minor and label not in omitted and not (label in said and minor == main_minor)
+        }
+        if sums.keys() <= {"total", "paid"} and all(minor == main_minor for minor in sums.values()):
+            return {}
+        is_settled = sums.keys() == {"total", "paid"} and sums["total"] == sums["paid"]
+        return {"paid": sums["paid"]} if is_settled else sums
 
 
 class _Row(NamedTuple):
@@ -106,7 +141,7 @@ class _Row(NamedTuple):
 
 
 def balance_of(
-    registration: Registration, event: Event, language: str, now_ms: int, buyer: BuyerContact | None = None
+    registration: Registration, event: Event, now_ms: int, buyer: BuyerContact | None = None
 ) -> Balance | None:
     """The balance of the present holder, or of a `buyer` who transferred the tickets; None without payment.
 
@@ -118,14 +153,12 @@ def balance_of(
     statement = (
         holder_statement(registrations) if buyer is None else order_statement(buyer.order, registrations)
     )
-    deadline_ms, is_seated = registration.hold_deadline_ms, registration.status in SEATED
-    by_transfer, has_tickets = payment.method is PaymentMethod.TRANSFER, is_seated and buyer is None
+    by_transfer = payment.method is PaymentMethod.TRANSFER
     return Balance(
         statement,
         payment.method,
-        format_instant(deadline_ms, event.spec.time_zone, language) if by_transfer and deadline_ms else "",
+        registration.hold_deadline_ms or 0 if by_transfer else 0,
         _reference(registration, buyer) if by_transfer else "",
-        _terms(registration, event, language, now_ms) if statement.total_minor and has_tickets else "",
         payment.method is PaymentMethod.AT_DOOR and now_ms < event.spec.ends_ms() and buyer is None,
         buyer is None and refunds_previous_holder(event, registration),
     )
@@ -139,57 +172,63 @@ def _reference(registration: Registration, buyer: BuyerContact | None) -> str:
     )
 
 
-def _terms(registration: Registration, event: Event, language: str, now_ms: int) -> str:
-    """What was promised to whoever gives tickets back, or is since the event was moved."""
-    spec = event.spec
-    if event.status is EventStatus.CANCELLED or not registration.payment:
-        return ""
-    if now_ms >= spec.ends_ms() and not may_return_moved(spec, registration, now_ms):
-        return ""
-    return refund_terms_for(spec, registration, now_ms, language)
+class Lines:
+    """Encoded lines of plain text, and the same as rows of an HTML table."""
+
+    __slots__ = ("html", "text")
+
+    def __init__(self) -> None:
+        self.text: list[str] = []
+        self.html: list[str] = []
+
+    def add(self, template: MailText, **values: str) -> None:
+        both = {name: in_both(value, value.replace(NO_BREAK, " ")) for name, value in values.items()}
+        self.text.append(template.text.fill({name: plain for name, (plain, _) in both.items()}))
+        self.html.append(template.html.fill({name: rich for name, (_, rich) in both.items()}))
+
+    def new_paragraph(self) -> None:
+        self.text.append("\r\n")
+
+    def encoded(self) -> tuple[mime.Encoded, mime.Encoded]:
+        return measured("".join(self.text)), measured("".join(self.html))
 
 
 class SeatLines:
-    """Writes this part for the mails of one prepared template. Without `priced` it has no prices.
-    `by_card`: a card has paid for the ticket, so it is not called free."""
+    """Writes these lines for the mails of one prepared template. Without `priced` they have no prices.
+    `by_card`: a pass has paid for the ticket, so it is not called free. `itemized`: tickets have their
+    numbers, discounts and taxes, as organizers' templates have always shown them."""
 
     def __init__(
         self,
         texts: BuiltInTexts,
         event: Event,
         locale: str,
-        language: str,
+        fmt: Formatter,
         domain: str,
         base_url: str,
         *,
         priced: bool,
-        by_card: bool = False,
+        by_card: bool,
+        itemized: bool,
     ) -> None:
         self._texts = texts
         self._event = event
         self._locale = locale
-        self._language = language
+        self._fmt = fmt
+        self._language = fmt.language
         self._domain = domain
         self._base_url = base_url
         self._priced = priced
         self._by_card = by_card
+        self._itemized = itemized
         self._rows: dict[tuple[object, ...], MailText] = {}
-        self._sums: dict[tuple[str, str], tuple[str, str]] = {}
+        self._sums: dict[tuple[str, int, str], Lines] = {}
         self._transfers: dict[tuple[bool, bool], MailText] = {}
 
-    def write(
-        self,
-        seats: Sequence[SeatLine],
-        balance: Balance | None,
-        notice: str,
-        pictures: list[str],
-        *,
-        ended: bool = False,
-    ) -> tuple[str, str]:
-        """The lines as text and as HTML. Adds the pictures of the tickets to `pictures`. What has
-        `ended` costs nothing any more."""
-        text: list[str] = []
-        html: list[str] = []
+    def tickets(self, lines: Lines, seats: Sequence[SeatLine], notice: str, pictures: list[str]) -> None:
+        """Adds the QR codes of the tickets to `pictures`."""
+        if seats and not self._itemized:
+            lines.new_paragraph()
         for seat in seats:
             row = self._row(seat)
             number = f" {seat.place}" if len(seats) > 1 else ""
@@ -204,39 +243,77 @@ class SeatLines:
             if seat.addons:
                 plain, rich = self._addons(seat.addons)
                 values["addons"] = measured(plain)
-                text.append(row.text.fill(values))
+                lines.text.append(row.text.fill(values))
                 values["addons"] = measured(rich)
             else:
-                text.append(row.text.fill(values))
+                lines.text.append(row.text.fill(values))
             values["attendee"] = attendee_html
-            html.append(row.html.fill(values))
-        if not self._priced:
-            return "".join(text), "".join(html)
-        if balance is not None:
-            self._pay(balance, text, html, notice, pictures)
-        if len(seats) > 1 and not ended and not (balance and balance.has_money):
-            costs = self._costs(seats)
-            if costs:
-                self._sum("total", costs, text, html)
-        return "".join(text), "".join(html)
+            lines.html.append(row.html.fill(values))
 
-    def files(self, files: Sequence[Attachment], urls: Sequence[str]) -> tuple[str, str]:
+    def sums(self, lines: Lines, sums: Mapping[str, int], currency: str) -> None:
+        """A line for each amount that is not zero."""
+        amounts = [(label, minor) for label, minor in sums.items() if minor]
+        if amounts and not self._itemized:
+            lines.new_paragraph()
+        for label, minor in amounts:
+            line = self._sums.get((label, minor, currency))
+            if line is None:
+                if len(self._sums) >= _ROWS_MAX:
+                    self._sums.clear()
+                line = self._sums[label, minor, currency] = Lines()
+                total = self._fmt.money(minor, currency, column=True)
+                line.add(self._texts.total(self._language, label), total=total)
+            lines.text += line.text
+            lines.html += line.html
+
+    def costs(self, lines: Lines, seats: Sequence[SeatLine]) -> None:
+        """The total price of several tickets in each currency, for events that do not track payments."""
+        if len(seats) <= 1 or not self._priced:
+            return
+        totals = Counter[str]()
+        for seat in seats:
+            if seat.mark != "cancelled":
+                totals[seat.currency] += seat.price_minor
+                for addon in seat.addons:
+                    if addon.mark in ("", "changed"):
+                        totals[addon.currency] += addon.price_minor
+        for currency, minor in totals.items():
+            self.sums(lines, {"total": minor}, currency)
+
+    def payment(self, lines: Lines, balance: Balance, notice: str, pictures: list[str]) -> None:
+        """How to pay what is due, and how a refund is made."""
+        statement, terms, names = balance.statement, self._event.spec.payment, []
+        if balance.pays_together:
+            names += ["pay_at_door", "due_for_all"] if balance.at_door else ["due_for_all"]
+        elif statement.undecided_minor:
+            names.append("refund_undecided_account" if statement.needs_refund_account else "refund_undecided")
+        elif statement.needs_refund_account:
+            names.append("refund_account")
+        if balance.refunds_others:
+            names.append("refund_to_payer")
+        if (
+            statement.due_minor
+            and balance.reference
+            and terms
+            and terms.transfer
+            and not balance.pays_together
+        ):
+            self._transfer(lines, terms.transfer, balance, notice, pictures)
+        sentences = [getattr(self._texts.words(self._language), name) for name in names]
+        for sentence in filter(None, (" ".join(sentences), balance.terms)):
+            lines.add(self._texts.sentence(self._language), sentence=sentence)
+
+    def files(self, lines: Lines, files: Sequence[Attachment], urls: Sequence[str]) -> None:
         """A line for each file, with its link. If one cancels another, a sentence says what that means, and
         others what else is to be said of them."""
-        text, html, notes = "", "", [note for each in files for note in each.notes]
-        if any(each.cancels for each in files):
+        notes = [note for file in files for note in file.notes]
+        if any(file.cancels for file in files):
             words = texts(self._language, "invoices")["mail"]
-            notes.insert(0, words["cancelled" if all(each.cancels for each in files) else "replaced"])
+            notes.insert(0, words["cancelled" if all(file.cancels for file in files) else "replaced"])
         for note in notes:
-            line, both = self._texts.terms(self._language), in_both(note, note.replace(NO_BREAK, " "))
-            text += line.text.fill({"terms": both[0]})
-            html += line.html.fill({"terms": both[1]})
+            lines.add(self._texts.sentence(self._language), sentence=note)
         for file, url in zip(files, urls, strict=True):
-            line, title = self._texts.file(self._language), file.title
-            (plain_title, rich_title), (plain_url, rich_url) = in_both(clean(title)), in_both(url)
-            text += line.text.fill({"title": plain_title, "url": plain_url})
-            html += line.html.fill({"title": rich_title, "url": rich_url})
-        return text, html
+            lines.add(self._texts.file(self._language), title=clean(file.title), url=url)
 
     def _addons(self, addons: Sequence[AddOnLine]) -> tuple[str, str]:
         rows = [
@@ -245,46 +322,12 @@ class SeatLines:
         ]
         return "".join(row.text.fill({}) for row in rows), "".join(row.html.fill({}) for row in rows)
 
-    def _pay(
-        self, balance: Balance, text: list[str], html: list[str], notice: str, pictures: list[str]
-    ) -> None:
-        """What it costs, what was paid, and how to pay the rest."""
-        statement, sums, words = balance.statement, balance.sums(), texts(self._language, "pages")
-        # The amount and reference of one occurrence are not those for a whole booking, which its page shows.
-        pays_together = balance.booked and statement.due_minor > 0
-        for label, minor in sums.items():
-            if minor and (label in ("paid", "paid_by_others", "returned") or not pays_together):
-                self._sum(label, amount(minor, statement.currency, self._language), text, html)
-        terms, note = self._event.spec.payment, ""
-        if pays_together:
-            note = (
-                f"{words['pay_at_door_only'] if balance.at_door else ''} {words['several_mail_due']}".strip()
-            )
-        elif statement.due_minor and balance.reference and terms is not None and terms.transfer is not None:
-            self._transfer(terms.transfer, balance, text, html, notice, pictures)
-        if statement.undecided_minor and not note:
-            note = words["refund_mail_if" if statement.needs_refund_account else "owed_undecided"]
-        elif statement.needs_refund_account and not note:
-            note = words["refund_mail"]
-        to_payer = words["back_rest_to_payer"] if balance.refunds_others else ""
-        self._say((note, to_payer, balance.terms), text, html)
-
-    def _say(self, sentences: Sequence[str], text: list[str], html: list[str]) -> None:
-        """A paragraph for each that is not empty."""
-        for each in sentences:
-            if each:
-                said = self._texts.terms(self._language)
-                plain, rich = in_both(each, each.replace(NO_BREAK, " "))
-                text.append(said.text.fill({"terms": plain}))
-                html.append(said.html.fill({"terms": rich}))
-
     def _transfer(
-        self, account: BankTransfer, balance: Balance, text: list[str], html: list[str],
-        notice: str, pictures: list[str],
-    ) -> None:  # fmt: skip
+        self, lines: Lines, account: BankTransfer, balance: Balance, notice: str, pictures: list[str]
+    ) -> None:
         due_minor, currency = balance.statement.due_minor, balance.statement.currency
         code = transfer_code(account, due_minor, balance.reference) if currency == SEPA_CURRENCY else ""
-        variant = bool(balance.deadline), bool(code)
+        variant = bool(balance.deadline_ms), bool(code)
         if variant not in self._transfers:
             note = account.instructions
             words = {
@@ -292,45 +335,19 @@ class SeatLines:
                 "iban": " ".join(account.iban[at : at + 4] for at in range(0, len(account.iban), 4)),
                 "bic": clean(account.bic),
                 "note": "" if note is None else clean(note.best(self._locale)),
-                "until": bool(balance.deadline),
+                "dated": bool(balance.deadline_ms),
                 "coded": bool(code),
             }
             self._transfers[variant] = self._texts.transfer(self._language, words)
-        due = amount(due_minor, currency, self._language)
-        values = {"due": due, "deadline": balance.deadline, "reference": balance.reference}
-        both = {name: in_both(value, value.replace(NO_BREAK, " ")) for name, value in values.items()}
-        template = self._transfers[variant]
+        picture, deadline_ms = f"payment.{notice}@{self._domain}", balance.deadline_ms
         if code:
-            name = f"payment.{notice}@{self._domain}"
-            pictures.append(_picture("payment", name, qr_code(code).png()))
-            both["picture"] = encoded(name), encoded(name)
-        text.append(template.text.fill({name: plain for name, (plain, _) in both.items()}))
-        html.append(template.html.fill({name: rich for name, (_, rich) in both.items()}))
-
-    def _sum(self, label: str, value: str, text: list[str], html: list[str]) -> None:
-        """A line with an amount of money."""
-        found = self._sums.get((label, value))
-        if found is None:
-            if len(self._sums) >= _ROWS_MAX:
-                self._sums.clear()
-            line = self._texts.total(self._language, label)
-            plain, rich = in_both(value, value.replace(NO_BREAK, " "))
-            found = line.text.fill({"total": plain}), line.html.fill({"total": rich})
-            self._sums[label, value] = found
-        text.append(found[0])
-        html.append(found[1])
-
-    def _costs(self, seats: Sequence[SeatLine]) -> str:
-        """The total price of the active seats by currency; empty if they are free."""
-        sums: dict[str, int] = {}
-        for seat in seats:
-            if seat.mark != "cancelled":
-                sums[seat.currency] = sums.get(seat.currency, 0) + seat.price_minor
-                for addon in seat.addons:
-                    if addon.mark in ("", "changed"):
-                        sums[addon.currency] = sums.get(addon.currency, 0) + addon.price_minor
-        return " + ".join(
-            amount(total, currency, self._language) for currency, total in sums.items() if total
+            pictures.append(_picture("payment", picture, qr_code(code).png()))
+        lines.add(
+            self._transfers[variant],
+            due=self._fmt.money(due_minor, currency),
+            deadline=event_deadline(deadline_ms, self._event.spec, self._fmt, "by") if deadline_ms else "",
+            reference=balance.reference,
+            picture=picture,
         )
 
     def _row(self, seat: SeatLine) -> MailText:
@@ -355,12 +372,18 @@ class SeatLines:
         category = self._event.spec.category(key.category)
         priced = self._priced and key.mark != "given_away"  # its price is in no total
         priced = priced and not (self._by_card and not key.addon)
+        itemized, money = (
+            priced and self._itemized,
+            partial(self._fmt.money, currency=key.currency, column=True),
+        )
+        free = self._fmt.price(0, key.currency).lower() if itemized else ""
         values: dict[str, object] = {
             "category": clean(category.title.best(self._locale)) if category is not None else key.category,
-            "price": format_price(key.price_minor, key.currency, self._language) if priced else "",
-            "full": amount(key.full_minor, key.currency, self._language) if key.full_minor and priced else "",
-            "tax": _tax(category, key, self._language) if priced else "",
+            "price": money(key.price_minor) if priced and key.price_minor else free,
+            "full": money(key.full_minor) if key.full_minor and itemized else "",
+            "tax": _tax(category, key, self._language) if itemized else "",
             "mark": key.mark,
+            "numbered": self._itemized,
         }
         if key.addon:
             row = self._texts.addon(self._language, values)

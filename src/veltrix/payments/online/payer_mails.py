@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from msgspec import UNSET
 
 from veltrix.commands.buyers import find_buyer
-from veltrix.formatting.formats import amount
+from veltrix.formatting.formatter import Formatter
 from veltrix.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import DirectMailer, mail_language
@@ -24,24 +24,15 @@ from veltrix.schemas.personal_data import decrypt_payloads
 
 @dataclass(frozen=True)
 class PayerRefundMail(DirectMail):
-    """The refund is on its way."""
+    """`outcome` is empty if the refund is on its way, `failed` if it is still owed, and `otherwise` if the
+    organizer has then returned the money in another way."""
 
     template = "payer_refund"
+    amount_label = "refunded"
     title: str
     amount: str
     practice: bool
-
-
-class PayerRefundFailedMail(PayerRefundMail):
-    """The refund failed, and the money is still owed."""
-
-    template = "payer_refund_failed"
-
-
-class PayerRefundOtherwiseMail(PayerRefundMail):
-    """The refund failed, and the organizer has returned the money in another way."""
-
-    template = "payer_refund_otherwise"
+    outcome: str
 
 
 class PayerRefundMails:
@@ -73,11 +64,14 @@ class PayerRefundMails:
         ):
             return
         language = mail_language(payer.locale, spec)
-        mail_type = PayerRefundMail
+        outcome = ""
         if refund.state is RefundState.FAILED:
-            mail_type = PayerRefundFailedMail if refund.is_unsettled else PayerRefundOtherwiseMail
-        refunded = amount(refund.amount_minor, record.value.currency, language)
-        mail = mail_type(language, spec.title.best(language), refunded, bool(record.value.practice))
-        # The template's name is stored in this key: renaming it would send these mails again.
-        once = f"{refund.id} {mail.template}"
+            outcome = "failed" if refund.is_unsettled else "otherwise"
+        fmt = Formatter(language, record.document.created_ms, read_later=True)
+        refunded = fmt.money(refund.amount_minor, record.value.currency)
+        mail = PayerRefundMail(
+            language, spec.title.best(language), refunded, bool(record.value.practice), outcome
+        )
+        # This key is stored: changing it would send these mails again.
+        once = f"{refund.id} payer_refund" + (f"_{outcome}" if outcome else "")
         await self._mailer.send(organizer, payer.email, payer.name, mail, once, holding.line.payment.payer)

@@ -1,7 +1,7 @@
 """The values for the templates of mails about a booking (several occurrences booked at once).
 
-`title` names what was booked, `days` are the starts of the occurrences, and `url` is the page of the first
-registration. `mails.py` builds and sends these mails.
+`title` names what was booked, `card` lists the occurrences, and `url` is the page of the first registration.
+`mails.py` builds and sends these mails.
 """
 
 from __future__ import annotations
@@ -10,41 +10,18 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from veltrix.formatting.mail_cards import EventCard
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.series.bookings.bank_transfer import BankTransferView
 
 
-class OccurrenceTerms(NamedTuple):
-    """The refund terms of the occurrence on `day`, or of all occurrences if that is empty."""
-
-    day: str
-    text: str
-
-
-class BookingDetails(NamedTuple):
-    """Where the occurrences are, how to pay, and what is refunded. `booking_details.j2` shows it."""
-
-    venues: Sequence[str]
-    pay_at_door: bool
-    bank_transfer: BankTransferView | None
-    refund_terms: Sequence[OccurrenceTerms]
-
-
 class RefundSummary(NamedTuple):
-    """The amount that the organizer retains, and a sentence for each refund method of the rest. Both are
+    """The amount that the organizer retains, the rest, and a sentence for each refund method of it. All are
     empty if nothing was paid, or the organizer has yet to decide."""
 
     kept: str = ""
+    amount: str = ""
     methods: str = ""
-
-
-class ConfirmedOccurrence(NamedTuple):
-    """`venue` is empty unless the venues of the booking differ."""
-
-    url: str
-    when: str
-    title: str
-    venue: str
 
 
 class NewLink(NamedTuple):
@@ -54,7 +31,6 @@ class NewLink(NamedTuple):
     when: str
     title: str
     is_pass: bool
-    confirmed: bool
 
 
 @dataclass(frozen=True)
@@ -62,50 +38,68 @@ class BookingHeldMail(DirectMail):
     """Asks for one payment for all occurrences."""
 
     template = "booking_held"
+    amount_label = "due"
     title: str
-    days: Sequence[str]
+    card: EventCard
     deadline: str
-    total: str
+    amount: str
     url: str
-    details: BookingDetails
 
 
 @dataclass(frozen=True)
 class BookingConfirmedMail(DirectMail):
-    """Links to the ticket of each occurrence. `total` is empty if the booking is free."""
+    """`amount` is what is left to pay. `paid` is empty if nothing was."""
 
     template = "booking_confirmed"
+    with_cover = True
     title: str
-    occurrences: Sequence[ConfirmedOccurrence]
-    total: str
+    card: EventCard
+    first_day: str
+    amount: str
+    amount_label: str
+    paid: str
     practice: bool
-    details: BookingDetails
+    bank_transfer: BankTransferView | None
+    url: str
 
 
 @dataclass(frozen=True)
 class BookingPaymentMail(DirectMail):
-    """A payment has arrived, or was `reversed` as a mistake. `due` is empty if nothing is left to pay.
+    """A `payment` has arrived, or was `reversed` as a mistake. `amount` is what is left to pay.
     `cancelled`: none of the registrations is active."""
 
     template = "booking_payment"
     title: str
-    days: Sequence[str]
+    card: EventCard
+    payment: str
     amount: str
-    due: str
+    amount_label: str
     reversed: bool
     cancelled: bool
     url: str
 
 
 @dataclass(frozen=True)
-class BookingCancelledMail(DirectMail):
-    """The registrations for `days` were cancelled."""
-
-    template = "booking_cancelled"
+class _RefundMail(DirectMail):
     title: str
-    days: Sequence[str]
     refund: RefundSummary
     url: str
+
+    @property
+    def amount(self) -> str:
+        return self.refund.amount
+
+    @property
+    def amount_label(self) -> str:
+        return "refund" if self.amount else ""
+
+
+@dataclass(frozen=True)
+class BookingCancelledMail(_RefundMail):
+    """The registrations on the `card` were cancelled."""
+
+    template = "booking_cancelled"
+    card: EventCard
 
 
 @dataclass(frozen=True)
@@ -113,19 +107,17 @@ class BookingRefundedMail(DirectMail):
     """A refund was sent. It names no days: the occurrences may have moved since the cancellation."""
 
     template = "booking_refunded"
+    amount_label = "refunded"
     title: str
     amount: str
     url: str
 
 
 @dataclass(frozen=True)
-class BookingRefundDecidedMail(DirectMail):
+class BookingRefundDecidedMail(_RefundMail):
     """The organizer has decided how much is refunded."""
 
     template = "booking_refund_decided"
-    title: str
-    refund: RefundSummary
-    url: str
 
 
 @dataclass(frozen=True)
@@ -135,3 +127,7 @@ class BookingLinksMail(DirectMail):
     template = "booking_links"
     title: str
     links: Sequence[NewLink]
+
+    @property
+    def url(self) -> str:
+        return self.links[0].url

@@ -5,6 +5,7 @@ single registrations would cause."""
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Final
 
@@ -19,13 +20,13 @@ from veltrix.commands.booked_occurrences import (
 )
 from veltrix.commands.calendar_sequence import entry_identity, latest_sequence
 from veltrix.commands.event_cache import EventCache
-from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.domain.event import EventSpec
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.passes import cards_of
 from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.rules.bookings import awaits_payment
-from veltrix.formatting.formats import amount, format_instant, format_local_datetime, format_time_span
+from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.mail_cards import EventCard, dates_card, event_deadline, event_time
 from veltrix.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import DirectMailer, mail_language
@@ -39,19 +40,15 @@ from veltrix.series.bookings.bank_transfer import bank_transfer_view
 from veltrix.series.bookings.mail_values import (
     BookingCancelledMail,
     BookingConfirmedMail,
-    BookingDetails,
     BookingHeldMail,
     BookingLinksMail,
     BookingPaymentMail,
     BookingRefundDecidedMail,
     BookingRefundedMail,
-    ConfirmedOccurrence,
     NewLink,
-    OccurrenceTerms,
     RefundSummary,
 )
 from veltrix.series.bookings.refund_methods import describe_refunds_due, refundable_by_method
-from veltrix.series.bookings.refund_terms import BookedSpec, occurrence_refund_terms
 from veltrix.web.links import Links
 
 _SINGLE: Final = 1
@@ -67,7 +64,6 @@ class BookingMails:
         clock: Clock,
         links: Links,
         event_cache: EventCache,
-        series_reader: SeriesReader,
         deliverability: DeliverabilityChecker,
         mailer: DirectMailer,
     ) -> None:
@@ -76,7 +72,6 @@ class BookingMails:
         self._clock = clock
         self._links = links
         self._event_cache = event_cache
-        self._series_reader = series_reader
         self._deliverability = deliverability
         self._mailer = mailer
 
@@ -164,7 +159,7 @@ class BookingMails:
         self,
         organizer: str,
         booked: BookedRegistrations,
-        compose: Callable[[BookedRegistrations, str], Awaitable[DirectMail]],
+        compose: Callable[[BookedRegistrations, Formatter], Awaitable[DirectMail]],
         once: str,
     ) -> None:
         """Send a mail to the booking's contact, unless they were erased or the address has bounced or is
@@ -178,7 +173,8 @@ class BookingMails:
             DeliveryProblem.OFF,
         ):
             return
-        mail = await compose(booked, mail_language(person.locale, spec))
+        fmt = Formatter(mail_language(person.locale, spec), self._clock.now_ms(), read_later=True)
+        mail = replace(await compose(booked, fmt), event=first.event)
         await self._mailer.send(organizer, person.email, person.name, mail, once=once, order=order_of(first))
 
     async def _with_events(self, booked: BookedRegistrations) -> list[BookedOccurrence]:
@@ -204,143 +200,112 @@ class BookingMails:
             entries.append(CalendarEntry(cached.event, *identity, cancelled=status not in ACTIVE))
         return entries
 
-    async def _details(self, booked: BookedRegistrations, language: str) -> BookingDetails:
-        now_ms = self._clock.now_ms()
-        methods = {
-            registration.payment.method
-            for registration, _ in booked
-            if registration.payment is not UNSET and registration.total_minor()
-        }
-        occurrences = await self._with_events(booked)
-        booked_specs = [BookedSpec(*pair) for pair in booked]
-        first = (
-            None if await self._series_reader.is_sold_individually(occurrences[0].event) else booked_specs[0]
-        )
-        terms = [
-            OccurrenceTerms(
-                format_local_datetime(booked_spec.spec.starts_local, language),
-                occurrence_refund_terms(booked_spec, first, now_ms, language),
-            )
-            for booked_spec in booked_specs
-        ]
-        if len({text for _, text in terms}) == 1:
-            terms = [OccurrenceTerms("", terms[0].text)]
-        return BookingDetails(
-            venues=_venues(booked, language),
-            pay_at_door=PaymentMethod.AT_DOOR in methods,
-            bank_transfer=bank_transfer_view(occurrences, total_amount_due(occurrences), language, now_ms),
-            refund_terms=[entry for entry in terms if entry.text],
-        )
-
     async def _payment_mail(
-        self, booked: BookedRegistrations, language: str, paid_minor: int, due_minor: int
+        self, booked: BookedRegistrations, fmt: Formatter, paid_minor: int, due_minor: int
     ) -> DirectMail:
+        """It names no cancelled days: the occurrences may have moved since."""
+        title = _titles(booked, fmt)
+        is_cancelled = all(registration.status not in ACTIVE for registration, _ in booked)
         return BookingPaymentMail(
-            language,
-            title=_titles(booked, language),
-            days=_format_starts(booked, language),
-            amount=_amount(abs(paid_minor), booked, language),
-            due=_amount(due_minor, booked, language) if due_minor else "",
+            fmt.language,
+            title=title,
+            card=EventCard(title) if is_cancelled else _card(booked, fmt),
+            payment=_amount(abs(paid_minor), booked, fmt),
+            amount=_amount(due_minor, booked, fmt),
+            amount_label="due" if due_minor else "",
             reversed=paid_minor < 0,
-            cancelled=all(registration.status not in ACTIVE for registration, _ in booked),
+            cancelled=is_cancelled,
             url=self._page_url(booked[0][0]),
         )
 
-    async def _cancellation_mail(self, booked: BookedRegistrations, language: str) -> DirectMail:
+    async def _cancellation_mail(self, booked: BookedRegistrations, fmt: Formatter) -> DirectMail:
         cancelled = [pair for pair in booked if pair[0].status not in ACTIVE]
         return BookingCancelledMail(
-            language,
-            title=_titles(booked, language),
-            days=_format_starts(cancelled, language),
-            refund=_refund_summary(await self._with_events(cancelled), language),
+            fmt.language,
+            title=_titles(booked, fmt),
+            card=_card(cancelled or booked, fmt),
+            refund=_refund_summary(await self._with_events(cancelled), fmt),
             calendar=await self._calendar(cancelled, RegistrationStatus.CANCELLED),
             url=self._page_url(booked[0][0]),
         )
 
-    async def _refund_mail(self, booked: BookedRegistrations, language: str, sent_minor: int) -> DirectMail:
-        title, url = _titles(booked, language), self._page_url(booked[0][0])
+    async def _refund_mail(self, booked: BookedRegistrations, fmt: Formatter, sent_minor: int) -> DirectMail:
+        title, url = _titles(booked, fmt), self._page_url(booked[0][0])
         if sent_minor:
-            return BookingRefundedMail(language, title, _amount(sent_minor, booked, language), url)
-        refund = _refund_summary(await self._with_events(booked), language)
-        return BookingRefundDecidedMail(language, title, refund, url)
+            return BookingRefundedMail(fmt.language, title, _amount(sent_minor, booked, fmt), url)
+        refund = _refund_summary(await self._with_events(booked), fmt)
+        return BookingRefundDecidedMail(fmt.language, title, refund, url)
 
-    async def _payment_request_mail(self, booked: BookedRegistrations, language: str) -> DirectMail:
+    async def _payment_request_mail(self, booked: BookedRegistrations, fmt: Formatter) -> DirectMail:
         first, spec = booked[0]
-        total_minor = booking_statement(await self._with_events(booked)).total_minor
-        deadline_ms = min(registration.hold_deadline_ms or 0 for registration, _ in booked)
+        deadlines_ms = [registration.hold_deadline_ms for registration, _ in booked]
         return BookingHeldMail(
-            language,
-            title=_titles(booked, language),
-            days=_format_starts(booked, language),
-            deadline=format_instant(deadline_ms, spec.time_zone, language),
-            total=_amount(total_minor, booked, language),
+            fmt.language,
+            title=_titles(booked, fmt),
+            card=_card(booked, fmt),
+            deadline=event_deadline(min(filter(None, deadlines_ms), default=fmt.now_ms), spec, fmt),
+            amount=_amount(total_amount_due(await self._with_events(booked)), booked, fmt),
             url=self._page_url(first),
-            details=await self._details(booked, language),
         )
 
-    async def _confirmation_mail(self, booked: BookedRegistrations, language: str) -> DirectMail:
-        venues_differ = len(_venues(booked, language)) > 1
-        total_minor = booking_statement(await self._with_events(booked)).total_minor
-        occurrences = [
-            ConfirmedOccurrence(
-                url=self._page_url(registration),
-                when=format_time_span(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language),
-                title=spec.title.best(language),
-                venue=spec.venue.best(language) if venues_differ and spec.venue is not None else "",
-            )
-            for registration, spec in booked
-        ]
+    async def _confirmation_mail(self, booked: BookedRegistrations, fmt: Formatter) -> DirectMail:
+        """Each date links to its own page, which stays valid if the first date is transferred."""
+        (first, spec), occurrences = booked[0], await self._with_events(booked)
+        due_minor, paid_minor = total_amount_due(occurrences), booking_statement(occurrences).paid_minor
+        at_door = first.payment is not UNSET and first.payment.method is PaymentMethod.AT_DOOR
         return BookingConfirmedMail(
-            language,
-            title=_titles(booked, language),
-            occurrences=occurrences,
-            total=_amount(total_minor, booked, language) if total_minor else "",
-            practice=booked[0][0].is_practice,
+            fmt.language,
+            title=_titles(booked, fmt),
+            card=dates_card([(spec, self._page_url(registration)) for registration, spec in booked], fmt),
+            first_day=fmt.day(spec.starts_ms(), spec.time_zone),
+            amount=_amount(due_minor, booked, fmt),
+            amount_label=("at_door" if at_door else "due") if due_minor else "",
+            paid=_amount(paid_minor, booked, fmt) if paid_minor else "",
+            practice=first.is_practice,
+            bank_transfer=bank_transfer_view(occurrences, due_minor, fmt.language, fmt.now_ms),
+            url=self._page_url(first),
             calendar=await self._calendar(booked, RegistrationStatus.CONFIRMED),
-            details=await self._details(booked, language),
         )
 
-    async def _new_links_mail(self, booked: BookedRegistrations, language: str) -> DirectMail:
+    async def _new_links_mail(self, booked: BookedRegistrations, fmt: Formatter) -> DirectMail:
         links = [
             NewLink(
                 url=self._page_url(registration),
-                when=format_time_span(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language),
-                title=spec.title.best(language),
+                when=event_time(spec, fmt),
+                title=spec.title.best(fmt.language),
                 is_pass=bool(cards_of(spec, registration)),
-                confirmed=registration.status is RegistrationStatus.CONFIRMED,
             )
             for registration, spec in booked
         ]
         calendar = await self._calendar(booked, RegistrationStatus.CONFIRMED)
-        return BookingLinksMail(language, _titles(booked[-1:], language), links, calendar=calendar)
+        return BookingLinksMail(fmt.language, _titles(booked[-1:], fmt), links, calendar=calendar)
 
     def _page_url(self, registration: Registration) -> str:
         return self._links.page(self._links.signer.link(registration.id, registration.holder))
 
 
-def _titles(booked: BookedRegistrations, language: str) -> str:
+def _titles(booked: BookedRegistrations, fmt: Formatter) -> str:
     """The distinct titles of the occurrences, usually one."""
-    return ", ".join(dict.fromkeys(spec.title.best(language) for _, spec in booked))
+    return ", ".join(dict.fromkeys(spec.title.best(fmt.language) for _, spec in booked))
 
 
-def _venues(booked: BookedRegistrations, language: str) -> list[str]:
-    """The distinct venues of the occurrences, usually one."""
-    return list(dict.fromkeys(spec.venue.best(language) for _, spec in booked if spec.venue is not None))
-
-
-def _format_starts(booked: BookedRegistrations, language: str) -> list[str]:
-    return [format_local_datetime(spec.starts_local, language) for _, spec in booked]
-
-
-def _refund_summary(cancelled: Sequence[BookedOccurrence], language: str) -> RefundSummary:
-    statement = booking_statement(cancelled)
-    if not cancelled or statement.undecided_minor:
-        return RefundSummary()
-    return RefundSummary(
-        kept=amount(statement.fee_minor, statement.currency, language) if statement.fee_minor else "",
-        methods=describe_refunds_due(refundable_by_method(cancelled), statement.currency, language),
+def _card(booked: BookedRegistrations, fmt: Formatter) -> EventCard:
+    return dates_card(
+        [(spec, "") for spec in sorted((spec for _, spec in booked), key=EventSpec.starts_ms)], fmt
     )
 
 
-def _amount(minor: int, booked: BookedRegistrations, language: str) -> str:
-    return amount(minor, booked[0][0].seats[0].currency, language)
+def _refund_summary(cancelled: Sequence[BookedOccurrence], fmt: Formatter) -> RefundSummary:
+    statement = booking_statement(cancelled)
+    if not cancelled or statement.undecided_minor:
+        return RefundSummary()
+    by_method, currency = refundable_by_method(cancelled), statement.currency
+    return RefundSummary(
+        kept=fmt.money(statement.fee_minor, currency) if statement.fee_minor else "",
+        amount=fmt.money(sum(by_method.values()), currency) if by_method else "",
+        methods=describe_refunds_due(by_method, currency, fmt.language),
+    )
+
+
+def _amount(minor: int, booked: BookedRegistrations, fmt: Formatter) -> str:
+    return fmt.money(minor, booked[0][0].seats[0].currency)

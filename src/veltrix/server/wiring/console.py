@@ -130,7 +130,7 @@ class Console:
             if provider is None
             else OpenIdPages(console, base.signer, base.submitter.random_bytes, identities, provider)
         )
-        self.low_booking_alerts = SeriesWarnings(base.settings, sign_ins, mails)
+        self.low_booking_alerts = SeriesWarnings(base.ports.clock, base.settings, sign_ins, mails)
         self.handlers: list[object] = [
             console,
             Welcome(console, base.ports.queries, base.ports.access, mails, passkeys, openid),

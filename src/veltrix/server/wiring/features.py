@@ -117,7 +117,6 @@ class MailParts:
                 base.ports.clock,
                 base.links,
                 base.event_cache,
-                base.stores.series,
                 base.mail_reach,
                 mailer,
             )

@@ -32,7 +32,8 @@ from veltrix.domain.registration import PaymentState, Registration, Registration
 from veltrix.domain.statement import holder_statement, if_withdrawn, refunds_previous_holder
 from veltrix.formatting.email_addresses import canonical_email
 from veltrix.formatting.formats import (
-    format_instant,
+    format_iso_local,
+    format_local_datetime,
     language_of,
 )
 from veltrix.formatting.formatter import Formatter
@@ -376,10 +377,11 @@ class PassPages:
         ) == canonical_email(contact.email)
         if is_contact_address:  # the cancellation mail confirms it
             return
+        received_at = format_iso_local(self._clock.now_ms(), event.spec.time_zone)[:16]
         mail = PassWithdrawalMail(
             language,
             title=event.spec.title.best(language),
-            received_at=format_instant(self._clock.now_ms(), event.spec.time_zone, language),
+            received_at=format_local_datetime(received_at, language),  # in full: it is a legal record
             url=self._links.page(subject.link or ""),
         )
         deduplication_key = f"{subject.registration.id} withdrawn"

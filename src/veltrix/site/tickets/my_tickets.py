@@ -24,7 +24,9 @@ from veltrix.domain.registration import ACTIVE, PaymentState, Registration, Regi
 from veltrix.domain.rules.billing import invoices_of
 from veltrix.domain.statement import orders_statement
 from veltrix.encoding.encryption import KeyedHashes
-from veltrix.formatting.formats import format_instant, format_time_span, language_of
+from veltrix.formatting.formats import language_of
+from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.mail_cards import event_card
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import DirectMailer
 from veltrix.messaging.mail_state import ANYBODY
@@ -93,6 +95,11 @@ class MyTicketsMail(DirectMail):
     template = "my_tickets"
     organizer: str
     registrations: Sequence[ListedRegistration]
+
+    @property
+    def url(self) -> str:
+        """No button could stand for several."""
+        return self.registrations[0].url if len(self.registrations) == 1 else ""
 
 
 class MyTicketsOperations:
@@ -314,17 +321,16 @@ class MyTicketsOperations:
         branding = await self._brandings.find(organizer)
         per_event = Counter(match.event.id for match in matches if match.buyer is None)
         earliest_first = sorted(matches, key=lambda match: match.event.spec.starts_ms())
+        fmt = Formatter(language, self._clock.now_ms(), read_later=True)
         registrations = [
             ListedRegistration(
                 url=self._link_builder.page(link),
                 title=event.spec.title.best(locale),
-                when=format_time_span(
-                    event.spec.starts_ms(), event.spec.ends_ms(), event.spec.time_zone, language
-                ),
+                when=event_card(event.spec, locale, fmt).when,
                 refund_owed=buyer is None and registration.status not in ACTIVE,
                 one_of_several=buyer is None and per_event[event.id] > 1,
                 tickets=_ticket_counts(event, registration, language),
-                registered_at=format_instant(registration.decided_ms, event.spec.time_zone, language),
+                registered_at=fmt.ago(registration.decided_ms, event.spec.time_zone, with_time=True),
                 transferred=buyer is not None,
             )
             for event, registration, link, buyer in earliest_first[: limits.MY_TICKETS_LINKS_MAX]

@@ -409,7 +409,7 @@ async def test_a_failed_refund_is_owed_to_who_paid(action, rules):
         assert "Record that you have given €25.00 back?" in owner.asked
         assert "2 people get a mail." in owner.asked
         assert whose not in await owner.open(page)
-        direct = [to for to, _, text in letters(house) if "has returned €25.00 to you in another way" in text]
+        direct = [to for to, _, text in letters(house) if "€25" in text and "in another way" in text]
         assert direct == (["ada@example.org"] if rules == 10 else []), "otherwise the fact notifies her"
 
 

@@ -7,6 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from tests.support.house import a_house
+from tests.support.notification.mails import mail_text
 from tests.support.payments.refunds import BO, STEPS, failed, give_back, gone_back, paid, refund_recorded
 from tests.support.payments.shop import (
     a_shop,
@@ -20,6 +21,7 @@ from tests.support.payments.shop import (
 from tests.support.series.changes import letters
 from tests.support.series.date_changes import a_course, take
 from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.notices import NoticeKind
 from veltrix.notification.mail.seat_lines import balance_of
 from veltrix.registrations.transfers import follow_transfers
 
@@ -63,14 +65,14 @@ async def test_who_paid_hears_of_refunds_for_a_ticket_that_was_passed_on(whole, 
         refund = await refunded(house, holder, payment)
         await eventually(lambda: told(house))
         ((to, subject, text),) = letters(house)
-        assert (to, subject) == ("ada@example.org", "Money back: Party")
-        assert "€10.00 is on its way back" in text
+        assert (to, subject) == ("ada@example.org", "€10 refund: Party")
+        assert "Your refund is on its way" in text
         assert "Bo" not in text
         await refund_is(house, event, refund, "on_its_way", "done")
         provider.fail_refund(refund)
         await noticed(house, payment)
         await eventually(lambda: told(house, 2))
-        assert letters(house)[-1][1] == "A refund did not arrive: Party"
+        assert letters(house)[-1][1] == "Refund failed: Party"
         assert own != refund
 
 
@@ -145,7 +147,7 @@ async def test_an_extra_goes_back_to_the_card_of_the_holder_who_paid_it():
         facts = [each.fact for each in await house.ledger.facts(0, -1, 1_000)]
         (after,) = [each.registration for each in facts if each.kind == "registration.seat_cancelled"]
         held = (await house.service.base.event_cache.latest(event)).event
-        balance = balance_of(after, held, "en", house.clock.now_ms())
+        balance = balance_of(after, held, house.clock.now_ms())
         assert balance.sums()["refund"] == 500
 
 
@@ -255,8 +257,8 @@ async def test_practice_shows_the_mail_to_who_paid(whole):
         await refunded(house, holder, payment)
         await eventually(lambda: told(house))
         ((to, subject, text),) = letters(house)
-        assert (to, subject) == ("ada@example.org", "Money back: Party")
-        assert "This is a payment for practice. No money moves." in text
+        assert (to, subject) == ("ada@example.org", "€10 refund: Party")
+        assert "This is a test order: no money moved" in text
 
 
 async def test_a_moved_event_promises_the_money_to_who_paid():
@@ -268,16 +270,19 @@ async def test_a_moved_event_promises_the_money_to_who_paid():
         await house.organizer.patch(f"/v1/events/{event}", json={"venue": "New Barn"})
         found = await house.service.base.ports.queries.registration(registration)
         moved = (await house.service.base.event_cache.latest(event)).event
-        said = balance_of(found, moved, "en", house.clock.now_ms()).terms
-        assert "Whoever paid for them gets the full price back." in said
+        said = mail_text(NoticeKind.EVENT_CHANGED, found, moved, house.clock.now_ms())
+        assert re.search("a full refund until .* What someone else paid is refunded to them.", said)
         assert "you get" not in said
 
 
 async def test_mails_after_the_event_do_not_speak_of_giving_back():
-    """Such as that with a corrected invoice."""
+    """Such as that with a corrected invoice, in an organizer's template."""
     async with a_shop(**STEPS) as (house, provider, event):
         registration, _, _ = await paid(house, provider, event)
         found = await house.service.base.ports.queries.registration(registration)
         held = (await house.service.base.event_cache.latest(event)).event
-        assert balance_of(found, held, "en", house.clock.now_ms()).terms
-        assert not balance_of(found, held, "en", held.spec.ends_ms()).terms
+        before, after = (
+            mail_text(NoticeKind.INVOICE, found, held, at_ms, "{{ seats }}")
+            for at_ms in (house.clock.now_ms(), held.spec.ends_ms())
+        )
+        assert before.startswith(after) and "until" in before.removeprefix(after)

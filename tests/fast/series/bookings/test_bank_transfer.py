@@ -56,13 +56,13 @@ async def test_a_banks_file_pays_for_all_dates_once():
         assert [each["result"] for each in (await desk.send(first))["payments"]] == ["recorded"]
         assert await balances(house, ids) == [2500, 2500, 1000, 0, 0, 0]
         assert "Please transfer €90.00" in (await house.public.get(own)).text
-        assert "Still to pay: €90.00" in mails(house)[-1][1].get_body(("plain",)).get_content()
+        assert "To pay: €90" in mails(house)[-1][1].get_body(("plain",)).get_content()
         for results in (["known", "recorded"], ["known", "known"]):
             assert [each["result"] for each in (await desk.send(first, second))["payments"]] == results
         assert await balances(house, ids) == [2500] * 6
         assert [mail["subject"].split(":")[0] for _, mail in mails(house)[1:]] == ["Payment received"] * 2
         rest = mails(house)[-1][1].get_body(("plain",)).get_content()
-        assert rest.count("Tuesday") == 4, "the first two dates got nothing of it"
+        assert "4 dates, Tuesdays" in rest, "the first two dates got nothing of it"
 
 
 @pytest.mark.parametrize("typed", [[60], [150], [25, 30, 20]])

@@ -31,7 +31,7 @@ async def test_one_payment_is_for_all_dates():
         assert sum(each["amount_minor"] for items in listed for each in items) == 7600
         told = [mail for _, mail in mails(house)[before:]]
         assert [mail["subject"].startswith("Payment received: ") for mail in told] == [True, True]
-        assert "Still to pay: €15.00" in told[0].get_body(("plain",)).get_content()
+        assert "To pay: €15" in told[0].get_body(("plain",)).get_content()
         history = (await house.organizer.get(f"/v1/registrations/{ids[0]}/history")).json()["items"]
         (entry,) = [each for each in history if each.get("amount_minor")]
         assert (entry["amount_minor"], entry["by"]) == (2500, "organizer")
@@ -84,8 +84,8 @@ async def test_everything_is_given_back_at_once():
         found = [(await house.organizer.get(f"/v1/registrations/{each}")).json() for each in ids]
         assert [each["registration"]["status"] for each in found] == ["cancelled"] * 3
         ((_, mail),) = mails(house)[before:]
-        assert mail["subject"].startswith("Your booking is cancelled: ")
-        assert mail.get_body(("plain",)).get_content().count("2031") == 3
+        assert mail["subject"].startswith("Order cancelled: ")
+        assert "3 dates" in mail.get_body(("plain",)).get_content()
         again = await house.public.post(
             f"/v1/registrations/{link}/dates/cancel", headers={"idempotency-key": strong_key()}
         )

@@ -10,6 +10,8 @@ from tests.support.house import EVENT, a_house, person, strong_key
 from tests.support.payments.shop import a_shop, begun, came, eventually, noticed, status
 from tests.support.payments.transfers import TERMS as BY_TRANSFER
 from tests.support.series.bookings import FREE, book, booking, open_dates, paid_dates
+from tests.support.series.priced_dates import PRICED
+from tests.support.series.processes import simulate
 from tests.support.series.series import a_series
 from tests.support.series.series import dates as dates_of
 
@@ -32,28 +34,50 @@ async def test_all_dates_are_confirmed_together():
         assert [await free_seats(house, event) for event in events] == [2, 2, 2]
 
 
+@pytest.mark.parametrize("pays_after_s", [60, 600])
+def test_the_payment_is_requested_once_if_it_is_missing_after_some_minutes(pays_after_s):
+    """Who pays at once gets only the confirmation."""
+
+    async def scenario(platform):
+        house = platform.house
+        account = {"provider": "stripe", "secret": "rk_test_1"}
+        assert (await house.organizer.put("/v1/payment-account", json=account)).is_success
+        events = await open_dates(house, [1] * 3, **(PRICED | {"payment": {"online": {"minutes": 30}}}))
+        first = (await book(house, booking(events, payment="online"))).json()["dates"][0]
+        await asyncio.sleep(pays_after_s)
+        requests = [mail.get_body(("plain",)).get_content() for _, mail in mails(house)]
+        assert len(requests) == (pays_after_s > 300)
+        for text in requests:
+            assert all(part in text for part in ("To pay: €75", "Please pay online by then.", first["url"]))
+        payment = await begun(house, first["link"])
+        assert platform.provider.pay(payment["id"])
+        await noticed(house, payment["id"])
+        await asyncio.sleep(600)
+        subjects = [mail["subject"].partition(":")[0] for _, mail in mails(house)]
+        assert subjects == ["Please pay"] * len(requests) + ["You are registered for 3 dates"]
+
+    simulate(scenario)
+
+
 async def test_one_mail_leads_to_all_dates():
-    """Before that, one says until when to pay for them. No date has another one."""
+    """With one button, and a link on each date. No date has another mail."""
     async with a_shop() as (house, provider, _):
         made = (await book(house, booking(await paid_dates(house, [3, 3, 3])))).json()
-        ((recipient, asked),) = mails(house)
-        text = asked.get_body(("plain",)).get_content()
-        assert (recipient, made["dates"][0]["url"] in text) == ("ada@example.org", True)
-        assert ("Please pay online by then." in text, "€75.00" in text) == (True, True)
         payment = await begun(house, made["dates"][0]["link"])
         assert provider.pay(payment["id"])
         await noticed(house, payment["id"])
 
         async def told():
-            return mails(house)[1:]
+            return mails(house)
 
         ((recipient, mail),) = await eventually(told)
         text = mail.get_body(("plain",)).get_content()
         assert (recipient, "3 dates" in mail["subject"]) == ("ada@example.org", True)
-        assert all(each["url"] in text for each in made["dates"])
-        assert "€75.00" in text
+        html = mail.get_body(("html",)).get_content()
+        assert all(each["url"] in html for each in made["dates"])
+        assert (text.count("/r/"), html.count('<a class="fill"'), "Paid: €75" in text) == (1, 1, True)
         single = (await book(house, booking(await open_dates(house, [3], slug="single"), "Bo"))).json()
-        assert (single["state"], len(mails(house))) == ("confirmed", 2)
+        assert (single["state"], len(mails(house))) == ("confirmed", 1)
 
 
 async def test_nobody_gets_half_a_course():
@@ -198,7 +222,7 @@ async def test_a_date_that_is_cancelled_before_the_payment_is_not_confirmed(payi
         await noticed(house, payment["id"])
 
         async def told():
-            return mails(house)[-1][1]["subject"].startswith("You are registered")
+            return mails(house)
 
         await eventually(told)
         mail = mails(house)[-1][1]

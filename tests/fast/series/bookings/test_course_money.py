@@ -113,7 +113,7 @@ async def test_the_fee_is_that_of_the_whole_course(euros, kept, back):
         assert f"<p>The organizer keeps {kept}.</p>" in page
         shown = await given_back(house, own)
         assert (shown["The organizer keeps"], shown.get("You get back")) == (kept, back)
-        assert (f"{back} comes back" if back else f"The organizer keeps {kept}") in last_mail(house)
+        assert (f"To be refunded: {back[:-3]} " if back else f"a fee of {kept[:-3]}.") in last_mail(house)
         await invoiced(house, ids[0], min(euros, 75) * 100)
         assert [row[-1] for row in (await sheets_of_month(house))[2][4:]] == [0, 0, max(0, euros - 75), 0]
 
@@ -236,7 +236,7 @@ async def test_one_decision_is_for_all_dates_that_the_organizer_cancelled(keep, 
             assert (await house.organizer.post(f"/v1/registrations/{ids[-1]}/dates/money-returns")).is_success
         assert sums((await house.public.get(own)).text)["You get back"] == back
         await ada.send({"action": "paid_all", "amount": back[1:], "refund": "1"})
-        assert (back in ada.asked, f"{back} was sent back" in last_mail(house)) == (True, True)
+        assert (back in ada.asked, f"been refunded {back[:-3]} " in last_mail(house)) == (True, True)
         assert "You get back" not in sums((await house.public.get(own)).text)
 
 
@@ -263,7 +263,7 @@ async def test_a_course_goes_back_with_one_transfer(euros, back):
         for _ in range(2):
             assert not (await api.post(f"{first}/refund-files/{file['id']}/sent")).json()["refused"]
         assert sums((await house.public.get(own)).text)["Sent back"] == f"€{back}.00"
-        assert (len(mails(house)), f"€{back}.00 was sent back" in last_mail(house)) == (told + 1, True)
+        assert (len(mails(house)), f"been refunded €{back} " in last_mail(house)) == (told + 1, True)
         assert [row[-1] for row in (await sheets_of_month(house))[1]] == [euros, -back]
 
 

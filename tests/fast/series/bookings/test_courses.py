@@ -181,7 +181,7 @@ async def test_a_courses_refund_survives_a_lost_answer_and_fails_as_a_whole(monk
 
 
 async def test_the_mail_for_a_course_has_what_that_for_one_date_has():
-    """Where it is, how it is paid, what comes back, and who answers questions."""
+    """Where it is, how it is paid, and who answers questions. The refund terms are on its page."""
     async with a_house() as house:
         about = {"contact": "clay@example.org", "imprint": "https://example.org/imprint"}
         assert (await house.organizer.put("/v1/branding", json=about)).is_success
@@ -190,9 +190,9 @@ async def test_the_mail_for_a_course_has_what_that_for_one_date_has():
         assert (await book(house, booking(events, payment="at_door"))).status_code == 200
         ((_, mail),) = mails(house)
         text = " ".join(mail.get_body(("plain",)).get_content().split())
-        for part in ("Where: The old mill", "You pay at the door.", "Questions? Write to clay@example.org"):
+        for part in ("The old mill", "To pay at the door: €150", "Questions? Just reply."):
             assert part in text
-        assert text.count("the whole price until Tuesday, 18 March 2031, 19:00") == 1
+        assert ("clay@example.org" in mail["reply-to"], "refund" in text) == (True, False)
         assert "Imprint: https://example.org/imprint" in text
 
 
@@ -320,7 +320,7 @@ async def test_who_chose_to_pay_at_the_door_pays_all_dates_online_at_once():
         assert (await house.public.get(f"/r/{links[1]}/paid")).headers["location"].endswith("done=paid")
         assert (await house.public.get(f"/v1/registrations/{links[0]}/dates")).json()["due_minor"] == 0
         ((_, mail),) = mails(house)[before:]
-        assert "We have received €125.00" in mail.get_body(("plain",)).get_content()
+        assert "We’ve received €125\r\n" in mail.get_body(("plain",)).get_content()
         assert await notices_of(house) == known
 
 
@@ -339,7 +339,7 @@ async def test_money_for_a_date_that_was_changed_meanwhile_counts_for_no_other(c
         assert provider.pay(payment["id"])
         assert (await house.public.get(f"/r/{links[1]}/paid")).status_code == 303
         told = " ".join(mail.get_body(("plain",)).get_content() for _, mail in mails(house)[before:])
-        assert re.findall(r"We have received (\S+)", told) == received
+        assert [f"{amount}.00" for amount in re.findall(r"We’ve received (\S+)", told)] == received
 
 
 async def test_the_page_of_a_course_says_what_it_costs():

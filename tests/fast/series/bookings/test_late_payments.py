@@ -42,9 +42,7 @@ async def check_all_or_nothing(platform, events, full):
     statuses = [(await platform.statuses(event))[0] for event in events]
     assert [status == "confirmed" for status in statuses] == [full is None] * 3
     subjects = [mail["subject"] for _, mail in mails(platform.house)]
-    assert subjects[-1].startswith("You are registered" if full is None else "Your booking is cancelled"), (
-        subjects
-    )
+    assert subjects[-1].startswith("You are registered" if full is None else "Order cancelled"), subjects
 
 
 @both_rules
@@ -111,6 +109,6 @@ def test_a_late_bank_transfer(full, rules):
         )
         owed = [statement_of(event, registration).owed_minor for registration, event in occurrences]
         assert sum(owed) == (0 if full is None else 7500)
-        assert "€75.00" in mails(house)[-1][1].get_body(("plain",)).get_content()
+        assert "€75\r\n" in mails(house)[-1][1].get_body(("plain",)).get_content()
 
     simulate(scenario, rules_version=rules)

@@ -53,7 +53,8 @@ async def test_the_total_of_the_invoice_pays_all_of_it(whole, index, by_hand):
         mail = mails(house)[-1][1]
         text = mail.get_body(("plain",)).get_content()
         assert "ada@example.org" in mail["to"]
-        assert ("€150.00" in text, "Still to pay" in text, text.count("Tuesday")) == (True, False, 5)
+        assert ("received €150" in text, "To pay" in text) == (True, False)
+        assert text.count("Tuesday") == 5 or "5 dates" in text
 
 
 async def test_a_mistaken_payment_is_reversed_in_the_transferred_occurrence_too():

@@ -141,7 +141,7 @@ async def test_the_previous_holder_is_not_promised_the_visit_back(whole):
         assert (await house.organizer.post(f"/v1/series/{series}/changes", json=change)).is_success
         await settled(house, series)
         texts = {mail["to"]: mail.get_body(("plain",)).get_content() for _, mail in mails(house)}
-        assert {to: "back to your card" in text for to, text in texts.items()} == {
+        assert {to: "back to your pass" in text for to, text in texts.items()} == {
             "ada@example.org": False,
             "bob@example.org": True,
         }

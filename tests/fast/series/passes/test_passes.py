@@ -321,7 +321,7 @@ async def test_no_card_is_sold_for_cancelled_dates():
 
         moved = await told(event=dates[2], patch={"venue": "Quay 12"})
         assert ("Quay 12" in moved, "full price" in moved) == (True, False)
-        assert "The visit comes back to your card." in await told(event=dates[2], what="cancel")
+        assert "The visit goes back to your pass." in await told(event=dates[2], what="cancel")
         for page in (f"/e/acme/{series}", f"/e/{sale}"):
             assert "Only 2 more dates are planned" in (await house.public.get(page)).text
         await told(event=dates[0], what="cancel")

@@ -331,7 +331,7 @@ async def test_several_registrations_for_an_event_are_told_apart():
         await tickets_mailed(house)
         ((_, mail),) = mails(house)
         text = mail.get_body(("plain",)).get_content()
-        assert "1 × Standard" in text and "2 × Standard" in text and "inscription du" in text
+        assert "1 × Standard" in text and "2 × Standard" in text and "commandé le" in text
 
 
 async def test_the_mail_leads_to_money_that_is_still_owed():
@@ -352,7 +352,7 @@ async def test_the_mail_leads_to_money_that_is_still_owed():
         ((recipient, mail),) = mails(house)
         text = mail.get_body(("plain",)).get_content()
         assert (recipient, re.findall(r"/r/(\w+)", text)) == ("ada@example.org", [paid])
-        assert "cancelled, you get money back" in text
+        assert "cancelled, refund pending" in text
 
 
 async def test_others_are_answered_while_somebody_s_tickets_are_searched(monkeypatch):

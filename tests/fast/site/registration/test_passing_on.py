@@ -53,8 +53,8 @@ async def test_neither_sees_anything_of_the_other(way, by):
 
         scene.seen["bo"].append(str(await scene.post(bos, "cancel")))
         mails = await scene.mails()
-        assert "The organizer keeps: €6.50 Paid: €13.00 You get back: €6.50" in mails["bo"]
-        assert f"You get back: {'€57.00' if way == 'all' else '€20.00'}" in mails["ada"]
+        assert all(sums in mails["bo"] for sums in ("To be refunded: €6.50", "Fee: €6.50 Paid: €13.00"))
+        assert f"To be refunded: {'€57' if way == 'all' else '€20'} " in mails["ada"]
         assert link_in(mails["ada"]) == adas
         await scene.document_mailed(adas, 6 if way == "all" else 8)
         assert "What you passed on" in await scene.page("ada", adas)
@@ -64,8 +64,8 @@ async def test_neither_sees_anything_of_the_other(way, by):
         assert "DE89 … 3000" in await scene.page("ada", adas)
         assert "To which account?" in await scene.page("bo", bos)
         mails = await scene.pay(received, -6350 if way == "all" else -2650)
-        assert "Sent back: €6.50" in mails["bo"]
-        assert f"Sent back: {'€57.00' if way == 'all' else '€20.00'}" in mails["ada"]
+        assert "been refunded €6.50" in mails["bo"]
+        assert f"been refunded {'€57' if way == 'all' else '€20'} " in mails["ada"]
         await scene.page("ada", adas)
         await scene.page("bo", bos)
         for path in ("", "/export", "/invoices"):
@@ -119,7 +119,7 @@ async def test_the_payer_is_found_after_the_new_holder_took_another_date(way):
         await scene.page("bo", bos)
         await scene.post(bos, "cancel")
         mail = (await scene.mails())["ada"]
-        assert ("You get back: €20.00" in mail, "25 March 2031" in mail, link_in(mail)) == (True, True, adas)
+        assert ("To be refunded: €20" in mail, "25 March 2031" in mail, link_in(mail)) == (True, True, adas)
         assert (
             await scene.house.public.post(f"/r/{adas}/refund-account", data=ADAS_ACCOUNT)
         ).status_code == 303
@@ -191,10 +191,8 @@ async def test_a_mail_has_the_amount_due_after_everything_was_refunded():
         await scene.pay(registration, 4000)
         await scene.pay(registration, -4000)
         await scene.post(link, "addons", {"seat": 1, "category": "meal"})
-        assert (
-            "Total: €53.00 Paid: €40.00 Sent back: €40.00 Still to pay: €53.00"
-            in (await scene.mails())["ada"]
-        )
+        mail = (await scene.mails())["ada"]
+        assert "To pay: €53 " in mail and "Total: €53.00 Paid: €40.00 Refunded so far: €40.00" in mail
 
 
 async def erase(scene, person):

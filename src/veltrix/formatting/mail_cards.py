@@ -1,0 +1,120 @@
+"""How mails show an event, or several dates of a series."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from datetime import datetime
+from itertools import groupby
+from typing import Final, Literal, NamedTuple
+
+from veltrix.domain.event import EventSpec
+from veltrix.formatting.formats import local_datetime
+from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.venues import may_attend_remotely
+from veltrix.texts import texts
+
+_WEB_ADDRESS: Final = re.compile(r"https?://(?:www\.)?([^\s/?#]+)\S*", re.IGNORECASE)
+
+
+class ListedDate(NamedTuple):
+    """`url` leads to the ticket for it, and may be empty."""
+
+    label: str
+    url: str
+    detail: str = ""
+
+
+class EventCard(NamedTuple):
+    """`month` and `day` are on the calendar tile. A venue that is a web address is shown as its host.
+
+    Several dates that differ only in their day, and share a `weekday`, are listed by `months`, and `when` has
+    their hours. Other dates are listed one by one.
+    """
+
+    title: str
+    when: str = ""
+    venue: str = ""
+    venue_url: str = ""
+    month: str = ""
+    day: str = ""
+    date_count: int = 1
+    weekday: int = 0
+    months: Sequence[tuple[str, Sequence[ListedDate]]] = ()
+    dates: Sequence[ListedDate] = ()
+
+
+def event_card(spec: EventSpec, locale: str, fmt: Formatter) -> EventCard:
+    """A pass takes place whenever its visits do, so its card has no time."""
+    venue = "" if spec.venue is None else spec.venue.best(locale)
+    address = _WEB_ADDRESS.fullmatch(venue)
+    card = EventCard(spec.title.best(locale), "", address[1] if address else venue, venue if address else "")
+    if spec.sells_cards:
+        return card
+    start = _start(spec)
+    month = texts(fmt.language, "formats")["spoken"]["short_months"][start.month - 1]
+    return card._replace(when=event_time(spec, fmt), month=month, day=str(start.day))
+
+
+def dates_card(dates: Sequence[tuple[EventSpec, str]], fmt: Formatter) -> EventCard:
+    """The card of one or more dates, each with its URL, the earliest first."""
+    cards = [event_card(spec, fmt.language, fmt) for spec, _ in dates]
+    first, spec = cards[0], dates[0][0]
+    if len(cards) == 1:
+        return first
+    titles, venues = dict.fromkeys(card.title for card in cards), {card.venue for card in cards}
+    shared = first._replace(title=", ".join(titles), date_count=len(cards))
+    slots = {_weekly_slot(other) for other, _ in dates}
+    if len(titles) == len(venues) == len(slots) == 1 and None not in slots:
+        hours = _with_zone(
+            fmt.hours(spec.starts_ms(), spec.ends_ms(), spec.time_zone), spec, fmt, spec.starts_ms()
+        )
+        return shared._replace(when=hours, weekday=_start(spec).weekday(), months=_by_month(dates, fmt))
+    listed = []
+    for card, (_, url) in zip(cards, dates, strict=True):
+        differences = (card.title if len(titles) > 1 else "", card.venue if len(venues) > 1 else "")
+        listed.append(ListedDate(card.when, url, " · ".join(filter(None, differences))))
+    shared = shared._replace(when="", month="", day="", dates=listed)
+    return shared if len(venues) == 1 else shared._replace(venue="", venue_url="")
+
+
+def event_time(spec: EventSpec, fmt: Formatter) -> str:
+    """With the time zone only if people may attend from elsewhere."""
+    is_one_day = spec.starts_local[:10] == spec.ends_local[:10]
+    time = fmt.when(spec.starts_ms(), spec.time_zone, spec.ends_ms(), short=not is_one_day)
+    return _with_zone(time, spec, fmt, spec.starts_ms())
+
+
+def event_deadline(
+    at_ms: int, spec: EventSpec, fmt: Formatter, word: Literal["until", "by"] = "until"
+) -> str:
+    """With the time zone only if people may attend from elsewhere."""
+    return _with_zone(fmt.deadline(at_ms, spec.time_zone, word), spec, fmt, at_ms)
+
+
+def _with_zone(time: str, spec: EventSpec, fmt: Formatter, at_ms: int) -> str:
+    return f"{time} {fmt.zone(at_ms, spec.time_zone)}" if may_attend_remotely(spec.venue) else time
+
+
+def _start(spec: EventSpec) -> datetime:
+    return local_datetime(spec.starts_ms(), spec.time_zone)
+
+
+def _weekly_slot(spec: EventSpec) -> tuple[object, ...] | None:
+    """Equal for dates with the same weekday and hours, wherever the reader is. None for several days."""
+    start, end = _start(spec), local_datetime(spec.ends_ms(), spec.time_zone)
+    offset = start.utcoffset() if may_attend_remotely(spec.venue) else None
+    return (start.weekday(), start.time(), end.time(), offset) if start.date() == end.date() else None
+
+
+def _by_month(dates: Sequence[tuple[EventSpec, str]], fmt: Formatter) -> list[tuple[str, list[ListedDate]]]:
+    """A month has its year if that is not the present one."""
+    names, this_year = texts(fmt.language, "formats")["months"], local_datetime(fmt.now_ms, "UTC").year
+    starts = [(_start(spec), url) for spec, url in dates]
+    return [
+        (
+            names[month - 1].capitalize() + ("" if year == this_year else f" {year}"),
+            [ListedDate(str(start.day), url) for start, url in days],
+        )
+        for (year, month), days in groupby(starts, lambda pair: (pair[0].year, pair[0].month))
+    ]
