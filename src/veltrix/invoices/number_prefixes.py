@@ -31,7 +31,8 @@ from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _PREFIX: Final = r"^[A-Za-z0-9][A-Za-z0-9._-]*$"
 _TRIES: Final = 50
-_NUMBER_CHARS: Final = 4
+_WHOLE_NAME_CHARS: Final = 8
+_ABBREVIATION_CHARS: Final = 4
 
 
 class Prefix(msgspec.Struct, forbid_unknown_fields=True):
@@ -139,9 +140,10 @@ class InvoicePrefixOperations:
         found = await self.records.page(event.organizer, 1, event=event.id)
         if found:
             return found[0].value.prefix
-        stem = _stem(event.spec.slug)
+        stem = default_stem(event.spec.slug, event.spec.starts_local)
+        separator = "-" if stem[-1].isdigit() else ""
         for number in range(1, _TRIES):
-            prefix = f"{stem}{number if number > 1 else ''}-"
+            prefix = f"{stem}{separator}{number}-" if number > 1 else f"{stem}-"
             if await self._take(event, prefix):
                 return prefix
         prefix = f"{event.id[-limits.INVOICE_PREFIX_MAX_CHARS + 1 :].upper()}-"  # many have like addresses
@@ -165,13 +167,17 @@ class InvoicePrefixOperations:
         return known is not None and known.document.event == event.id
 
 
-def _stem(slug: str) -> str:
-    """The beginning of an event's numbers, made of its address. Dates of a series differ only at its end, so
-    that is kept: `pottery-2031-03-18` gives `POTTERY-310318`."""
-    most = limits.INVOICE_PREFIX_MAX_CHARS - _NUMBER_CHARS
-    words = re.sub("[^A-Z0-9]+", "-", slug.upper()).strip("-") or "R"
-    dated = re.fullmatch(r"(.+)-\d\d(\d\d)-(\d\d)-(\d\d)(?:-.*)?", words)
-    if dated is None:
-        return words[:most].rstrip("-")
-    day = "".join(dated.groups()[1:])
-    return f"{dated[1][: most - len(day) - 1].rstrip('-')}-{day}"
+def default_stem(slug: str, starts_local: str) -> str:
+    """The beginning of an event's numbers, made of its address: `gala` gives `GALA`, and in 2027
+    `harbour-conference` gives `HC27`. Occurrences keep their day, as in `POTTERY-310318`."""
+    name = re.sub("[^A-Z0-9]+", "-", slug.upper()).strip("-") or "R"
+    if dated := re.fullmatch(r"(.+)-\d\d(\d\d)-(\d\d)-(\d\d)(?:-.*)?", name):
+        short_name = dated[1] if len(dated[1]) <= _WHOLE_NAME_CHARS else _abbreviation(dated[1])
+        return f"{short_name}-{''.join(dated.groups()[1:])}"
+    return name if len(name) <= _WHOLE_NAME_CHARS else _abbreviation(name) + starts_local[2:4]
+
+
+def _abbreviation(name: str) -> str:
+    """The initials of several words, or the first letters of one."""
+    words = [word for word in name.split("-") if not word[0].isdigit()] or [name.replace("-", "")]
+    return ("".join(word[0] for word in words) if len(words) > 1 else words[0])[:_ABBREVIATION_CHARS]

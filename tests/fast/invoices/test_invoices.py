@@ -880,7 +880,7 @@ async def test_every_date_of_a_long_series_has_numbers_of_its_own(monkeypatch):
             event = await house.open_event(**(TAXED | {"slug": f"pottery-for-beginners-2031-03-0{number}"}))
             answer = await house.organizer.get(f"/v1/events/{event}/invoice-prefix")
             prefixes.add(answer.json()["prefix"])
-        assert prefixes == {f"POTTERY-F-31030{number}-" for number in range(1, 5)}
+        assert prefixes == {f"PFB-31030{number}-" for number in range(1, 5)}
         monkeypatch.setattr(number_prefixes, "_TRIES", 2)
         for slug in ("a-very-long-address-here", "a-very-long-address-there"):
             event = await house.open_event(**(TAXED | {"slug": slug}))
