@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 from enum import StrEnum
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from msgspec import Struct
 
@@ -46,6 +46,15 @@ class EntryKind(StrEnum):
     """To or from another registration or order."""
 
 
+CASH_SIGNS: Final = {
+    EntryKind.PAYMENT: 1,
+    EntryKind.REVERSAL: -1,
+    EntryKind.REFUND: -1,
+    EntryKind.REFUND_FAILED: 1,
+}
+"""The kinds of entries that move real money, each with its direction."""
+
+
 class Entry(Struct, frozen=True, array_like=True, gc=False):
     """A positive part of one payment moves from one pot of an order into another.
 
@@ -65,6 +74,40 @@ class Entry(Struct, frozen=True, array_like=True, gc=False):
     to_seat: int
     day: str
     refund: str = ""
+
+
+class Totals(NamedTuple):
+    """What rows add up to. Reversals lower `received_minor`, and failed refunds `returned_minor`.
+    `due_minor` and `refund_minor` are the amounts that statements call due and refundable."""
+
+    received_minor: int = 0
+    returned_minor: int = 0
+    due_minor: int = 0
+    refund_minor: int = 0
+
+    def plus(self, *others: Totals) -> Totals:
+        return Totals(*map(sum, zip(self, *others, strict=True)))
+
+
+_CHARGED_POTS: Final = (Pot.PRICE, Pot.FEE)
+_REFUNDABLE_POTS: Final = (Pot.UNDECIDED, Pot.OWED, Pot.SENDING)
+
+
+def moves_cash(row: Charge | Entry) -> bool:
+    return isinstance(row, Entry) and row.kind in CASH_SIGNS
+
+
+def totals_of(row: Charge | Entry) -> Totals:
+    if isinstance(row, Charge):
+        return Totals(due_minor=row.amount_minor if row.pot in _CHARGED_POTS else 0)
+    paid_minor, refundable_minor = (
+        row.amount_minor * ((row.to_pot in pots) - (row.from_pot in pots))
+        for pots in (_CHARGED_POTS, _REFUNDABLE_POTS)
+    )
+    cash_minor = CASH_SIGNS.get(row.kind, 0) * row.amount_minor
+    if row.kind in (EntryKind.PAYMENT, EntryKind.REVERSAL):
+        return Totals(cash_minor, 0, -paid_minor, refundable_minor)
+    return Totals(0, -cash_minor, -paid_minor, refundable_minor)
 
 
 class _Side(NamedTuple):

@@ -344,6 +344,7 @@ JOURNAL_STANDBY_S: Final = 3.0  # the same in a process that leaves the work to 
 JOURNAL_RETRY_MAX_S: Final = 30.0
 JOURNAL_PAGE_FACTS: Final = 200  # in one transaction
 JOURNAL_PAGE_ROWS: Final = 500
+OPEN_AMOUNTS_LISTED: Final = 50  # events beside the totals of the journal
 JOURNAL_HEARD_FACTS_MAX: Final = 10_000  # with money, in a process; older ones are read from the ledger
 JOURNAL_SKIPPED_FACTS_MAX: Final = 2_000  # without money, until the cursor follows; a restart reads them
 REBOOKING_RECORD_BEFORE_MS: Final = 7 * 86_400_000  # is searched so long before its new registration

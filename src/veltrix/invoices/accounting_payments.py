@@ -8,16 +8,9 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from veltrix.domain.account import MoneySource
-from veltrix.domain.journal import Entry, EntryKind
+from veltrix.domain.journal import CASH_SIGNS, Entry, EntryKind
 from veltrix.ports.journal import JournalRow
 
-CASH_SIGNS: Final = {
-    EntryKind.PAYMENT: 1,
-    EntryKind.REVERSAL: -1,
-    EntryKind.REFUND: -1,
-    EntryKind.REFUND_FAILED: 1,
-}
-"""The kinds of entries that move real money, each with its direction."""
 REFUND_KINDS: Final = (EntryKind.REFUND, EntryKind.REFUND_FAILED)
 
 

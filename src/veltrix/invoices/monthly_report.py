@@ -13,10 +13,10 @@ from typing import NamedTuple
 
 from veltrix.domain.account import Pot
 from veltrix.domain.event import Event, Text
-from veltrix.domain.journal import Charge, Entry, EntryKind
+from veltrix.domain.journal import CASH_SIGNS, Charge, Entry, EntryKind
 from veltrix.domain.money.invoicing import rate_sums, tax_in
 from veltrix.domain.registration import Invoice
-from veltrix.invoices.accounting_payments import CASH_SIGNS, REFUND_KINDS, CashEntry, FactPosition
+from veltrix.invoices.accounting_payments import REFUND_KINDS, CashEntry, FactPosition
 from veltrix.invoices.closed_months import ClosedMonths, Closing
 from veltrix.invoices.content import InvoiceTexts, gift_minor, lacks_address
 from veltrix.invoices.uninvoiced_sales import Sale, SalesFold

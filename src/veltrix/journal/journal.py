@@ -14,11 +14,19 @@ from typing import Protocol
 
 from veltrix.domain import limits
 from veltrix.domain.facts import FactKind, NumberedFact
-from veltrix.domain.journal import Charge
+from veltrix.domain.journal import Charge, Totals
 from veltrix.journal.conversion import FactConverter, concerns_journal
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import Unavailable
-from veltrix.ports.journal import Cursor, JournalRow, JournalStore, RowFilter, RowPosition
+from veltrix.ports.journal import (
+    CashPosition,
+    Cursor,
+    JournalRow,
+    JournalStore,
+    MonthFilter,
+    RowFilter,
+    RowPosition,
+)
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 
@@ -128,6 +136,14 @@ class Journal:
 
     async def select(self, selection: RowFilter, after: RowPosition | None, limit: int) -> list[JournalRow]:
         return await self._store.rows(selection, after, limit)
+
+    async def cash_rows(
+        self, selection: MonthFilter, before: CashPosition | None, limit: int
+    ) -> list[JournalRow]:
+        return await self._store.cash_rows(selection, before, limit)
+
+    async def totals(self, selection: MonthFilter) -> dict[tuple[str, str], Totals]:
+        return await self._store.totals(selection)
 
     def scan(self, selection: RowFilter) -> AsyncIterator[JournalRow]:
         return scan_rows(self._store, selection)

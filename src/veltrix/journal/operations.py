@@ -56,7 +56,7 @@ class JournalOperations:
         query = request.query("event", "from", "to", "cursor", "limit")
         key = request.organizer_key
         selection = RowFilter(key.organizer, "", key.events, _day(query, "from"), _day(query, "to"))
-        await self._catch_up()
+        await catch_up(self._journal)
         if "event" in query:
             event = (await self._event_cache.latest(query["event"])).event
             if event.organizer != key.organizer or not key.sees(event.id):
@@ -79,7 +79,7 @@ class JournalOperations:
     )
     async def get_order(self, request: HttpRequest) -> HttpResponse:
         request.query()
-        await self._catch_up()
+        await catch_up(self._journal)
         return json_response(order_out(request.params["order"], await self._registrations(request)))
 
     @Operation(
@@ -97,17 +97,9 @@ class JournalOperations:
     )
     async def list_order_rows(self, request: HttpRequest) -> HttpResponse:
         query, key = request.query("cursor", "limit"), request.organizer_key
-        await self._catch_up()
+        await catch_up(self._journal)
         await self._registrations(request)
         return await self._page(RowFilter(key.organizer, request.params["order"], key.events), query)
-
-    async def _catch_up(self) -> None:
-        """Raises `Problem` if that takes long, as it can while old data is converted."""
-        try:
-            async with asyncio.timeout(limits.WAIT_DEFAULT_S):
-                await self._journal.catch_up()
-        except TimeoutError:
-            raise Problem("overloaded").retry_after(10) from None
 
     async def _registrations(self, request: HttpRequest) -> list[tuple[Event, Registration]]:
         """Those of the order in the path that the key may see. Raises `Problem` if there are none."""
@@ -128,6 +120,15 @@ class JournalOperations:
         if len(rows) > limit:
             next_cursor = encode_cursor("journal", owner, ".".join(map(str, rows[limit - 1].position)))
         return json_response(JournalPage([journal_row_out(row) for row in rows[:limit]], next_cursor))
+
+
+async def catch_up(journal: Journal) -> None:
+    """Raises `Problem` if that takes long, as it can while old data is converted."""
+    try:
+        async with asyncio.timeout(limits.WAIT_DEFAULT_S):
+            await journal.catch_up()
+    except TimeoutError:
+        raise Problem("overloaded").retry_after(10) from None
 
 
 def _day(query: dict[str, str], name: str) -> str:

@@ -10,7 +10,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
-from veltrix.domain.journal import Charge, Entry
+from veltrix.domain.journal import Charge, Entry, Totals
 
 
 class RowPosition(NamedTuple):
@@ -20,6 +20,13 @@ class RowPosition(NamedTuple):
     partition: int
     seq: int
     index: int  # type: ignore[assignment] # nobody searches this tuple
+
+
+class CashPosition(NamedTuple):
+    """The sort key of an entry that moves real money, which may be recorded after its day."""
+
+    day: str
+    position: RowPosition
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,6 +47,10 @@ class JournalRow:
     def position(self) -> RowPosition:
         return RowPosition(self.at_ms, self.partition, self.seq, self.index)
 
+    @property
+    def cash_position(self) -> CashPosition:
+        return CashPosition(self.row.day, self.position)
+
 
 @dataclass(frozen=True, slots=True)
 class RowFilter:
@@ -50,6 +61,15 @@ class RowFilter:
     events: frozenset[str] = frozenset()
     first_day: str = ""
     last_day: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class MonthFilter:
+    """Selects an organizer's money. Empty conditions select all; a month is written `2031-03`."""
+
+    organizer: str
+    events: frozenset[str] = frozenset()
+    month: str = ""
 
 
 class Cursor(NamedTuple):
@@ -91,6 +111,19 @@ class JournalStore(Protocol):
 
     async def rows(self, selection: RowFilter, after: RowPosition | None, limit: int) -> list[JournalRow]:
         """Rows with a greater position, by position."""
+        ...
+
+    async def cash_rows(
+        self, selection: MonthFilter, before: CashPosition | None, limit: int
+    ) -> list[JournalRow]:
+        """Entries that move real money and have a lesser position, the greatest first."""
+        ...
+
+    async def totals(self, selection: MonthFilter) -> dict[tuple[str, str], Totals]:
+        """By event and currency. The month limits only what was received and returned.
+
+        The cost does not grow with the number of rows.
+        """
         ...
 
     async def registrations_of(self, organizer: str, order: str, limit: int) -> list[str]:

@@ -67,6 +67,41 @@ async def test_an_order_keeps_a_transferred_ticket():
         assert (order["total_minor"], order["paid_minor"], len(order["registrations"])) == (5000, 5000, 2)
 
 
+@pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
+async def test_totals_are_those_of_the_events(rules):
+    """One order is paid in part, one too much, and one is cancelled and refunded in part."""
+    async with a_house(rules_version=rules) as house:
+        short, _, cancelled = [await bought(house, minor) for minor in (1000, 3000, 2500)]
+        path = f"/v1/registrations/{cancelled['id']}"
+        assert (await house.organizer.post(f"{path}/cancel")).is_success
+        assert (await house.organizer.post(f"{path}/payments", json={"amount_minor": -700})).is_success
+        (total,) = await items(house.organizer, "/v1/journal/totals")
+        assert (total["received_minor"], total["returned_minor"], total["due_minor"]) == (6500, 700, 1500)
+        for listed in total["events"]:
+            summary = (await house.organizer.get(f"/v1/events/{listed['event']['id']}/summary")).json()
+            for name in ("due_minor", "refund_minor"):
+                assert listed[name] == summary["payments"][name]
+        assert total["refund_minor"] == sum(listed["refund_minor"] for listed in total["events"]) >= 500
+        assert total["events"][-1]["event"]["id"] == short["event"]
+        (past,) = await items(house.organizer, "/v1/journal/totals", month="2020-01")
+        assert past == total | {"received_minor": 0, "returned_minor": 0}
+
+
+async def test_a_payment_is_listed_once_with_its_payer():
+    """Although it pays two tickets, and these were transferred since. A page never ends within a payment."""
+    async with a_house() as house:
+        made, _ = await bought(house, 5000, seats=2), await bought(house, 4000, seats=2)
+        body = {"contact": {"name": "Bo", "email": "bo@example.org"}}
+        assert (await house.organizer.post(f"/v1/registrations/{made['id']}/transfer", json=body)).is_success
+        page = (await house.organizer.get("/v1/journal/payments?limit=1")).json()
+        listed = page["items"] + await items(
+            house.organizer, "/v1/journal/payments", cursor=page["next_cursor"]
+        )
+        payer = person()["contact"]["name"]
+        assert [(line["amount_minor"], line["name"]) for line in listed] == [(4000, payer), (5000, payer)]
+        assert await items(house.organizer, "/v1/journal/payments", month="2020-01") == []
+
+
 async def test_the_journal_is_paged_and_filtered():
     """Across partitions, by event and by day."""
     async with a_house(partitions=3) as house:
@@ -90,6 +125,8 @@ async def test_the_journal_is_paged_and_filtered():
         ("/v1/journal?event=", "unknown_event"),
         (f"/v1/journal?cursor={encode_cursor('journal', 'acme', '1.2')}", "bad_cursor"),
         (f"/v1/journal?cursor={encode_cursor('journal', 'other', '1.0.1.0')}", "bad_cursor"),
+        ("/v1/journal/totals?month=2031-13", "invalid_query"),
+        (f"/v1/journal/payments?cursor={encode_cursor('journal_payments', 'acme', '1.2')}", "bad_cursor"),
         ("/v1/orders/%00", "unknown_order"),
     ],
 )
@@ -108,7 +145,11 @@ async def test_a_key_sees_only_its_organizer_and_events():
         limited, foreign = house.client(text), house.client(await house.new_key("read", organizer="other"))
         assert {row["order"] for row in await items(limited)} == {seen["order"]}
         assert (await limited.get(f"/v1/orders/{seen['order']}")).status_code == 200
-        assert await items(foreign) == []
+        (total,) = await items(limited, "/v1/journal/totals")
+        (payment,) = await items(limited, "/v1/journal/payments")
+        assert (total["received_minor"], payment["registration"]) == (2500, seen["id"])
+        for path in ("", "/totals", "/payments"):
+            assert await items(foreign, f"/v1/journal{path}") == []
         for client in (limited, foreign):
             assert problem(await client.get(f"/v1/journal?event={hidden['event']}")) == "unknown_event"
             assert problem(await client.get(f"/v1/orders/{hidden['order']}")) == "unknown_order"

@@ -43,7 +43,7 @@ DELETE FROM notification.bounces; DELETE FROM outreach.endpoints; DELETE FROM ou
 DELETE FROM outreach.templates; DELETE FROM outreach.orders; DELETE FROM registration.documents;
 DELETE FROM registration.members; DELETE FROM registration.sign_ins; DELETE FROM registration.sessions;
 DELETE FROM registration.journal_rows; DELETE FROM registration.journal_cursors;
-DELETE FROM registration.journal_states;
+DELETE FROM registration.journal_states; DELETE FROM registration.journal_totals;
 UPDATE notification.tallies SET pending = 0, attempting = 0, accepted = 0, refused = 0, unknown = 0,
     suppressed = 0, dead = 0, expired = 0;
 UPDATE notification.progress SET seq = 0, place = 0;

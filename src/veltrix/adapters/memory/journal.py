@@ -9,9 +9,17 @@ from itertools import islice
 from operator import attrgetter
 from typing import Final
 
-from veltrix.domain.journal import Entry
+from veltrix.domain.journal import Entry, Totals, moves_cash, totals_of
 from veltrix.ports.errors import Unavailable
-from veltrix.ports.journal import Cursor, JournalBatch, JournalRow, RowFilter, RowPosition
+from veltrix.ports.journal import (
+    CashPosition,
+    Cursor,
+    JournalBatch,
+    JournalRow,
+    MonthFilter,
+    RowFilter,
+    RowPosition,
+)
 
 _POSITION: Final = attrgetter("position")
 
@@ -63,6 +71,27 @@ class MemoryJournal:
         start = 0 if after is None else bisect_right(rows, after, key=_POSITION)
         return list(islice((row for row in rows[start:] if _matches(selection, row)), limit))
 
+    async def cash_rows(
+        self, selection: MonthFilter, before: CashPosition | None, limit: int
+    ) -> list[JournalRow]:
+        rows = [
+            row
+            for row in self._of_events(selection)
+            if moves_cash(row.row)
+            and row.row.day.startswith(selection.month)
+            and (before is None or row.cash_position < before)
+        ]
+        return sorted(rows, key=attrgetter("cash_position"), reverse=True)[:limit]
+
+    async def totals(self, selection: MonthFilter) -> dict[tuple[str, str], Totals]:
+        totals = defaultdict[tuple[str, str], Totals](Totals)
+        for row in self._of_events(selection):
+            added = totals_of(row.row)
+            if not row.row.day.startswith(selection.month):
+                added = added._replace(received_minor=0, returned_minor=0)
+            totals[row.event, row.currency] = totals[row.event, row.currency].plus(added)
+        return dict(totals)
+
     async def registrations_of(self, organizer: str, order: str, limit: int) -> list[str]:
         self._check_open()
         registrations = (
@@ -74,6 +103,11 @@ class MemoryJournal:
 
     async def close(self) -> None:
         self._closed = True
+
+    def _of_events(self, selection: MonthFilter) -> list[JournalRow]:
+        self._check_open()
+        rows = self._rows.get(selection.organizer, ())
+        return [row for row in rows if not selection.events or row.event in selection.events]
 
     def _check_open(self) -> None:
         if self._closed:

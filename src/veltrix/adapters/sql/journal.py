@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Any, Final, TypeVar
@@ -9,8 +10,16 @@ from typing import Any, Final, TypeVar
 import msgspec
 
 from veltrix.adapters.sql.tables import Run, Tables, marks, row_marks
-from veltrix.domain.journal import Charge, Entry
-from veltrix.ports.journal import Cursor, JournalBatch, JournalRow, RowFilter, RowPosition
+from veltrix.domain.journal import Charge, Entry, Totals, moves_cash, totals_of
+from veltrix.ports.journal import (
+    CashPosition,
+    Cursor,
+    JournalBatch,
+    JournalRow,
+    MonthFilter,
+    RowFilter,
+    RowPosition,
+)
 
 T = TypeVar("T")
 
@@ -29,6 +38,26 @@ _RESET: Final = """
 DELETE FROM registration.journal_cursors WHERE partition = $1 AND seq = $2 AND mark = $3 RETURNING seq
 """
 _ADD_ROWS: Final = f"INSERT INTO registration.journal_rows ({_READ}, order_id, other_payer, day) VALUES {{}}"
+_ADD_TOTALS: Final = """
+INSERT INTO registration.journal_totals AS stored
+    (organizer, event, currency, month, partition, received_minor, returned_minor, due_minor, refund_minor)
+VALUES {} ON CONFLICT (organizer, event, currency, month, partition) DO UPDATE SET
+    received_minor = stored.received_minor + excluded.received_minor,
+    returned_minor = stored.returned_minor + excluded.returned_minor,
+    due_minor = stored.due_minor + excluded.due_minor,
+    refund_minor = stored.refund_minor + excluded.refund_minor
+"""
+_TOTALS: Final = """
+SELECT event, currency,
+    sum(CASE WHEN month LIKE $2 THEN received_minor ELSE 0 END),
+    sum(CASE WHEN month LIKE $2 THEN returned_minor ELSE 0 END),
+    sum(due_minor), sum(refund_minor)
+FROM registration.journal_totals WHERE organizer = $1 {} GROUP BY event, currency
+"""
+_CASH_ROWS: Final = f"""
+SELECT {_READ} FROM registration.journal_rows WHERE organizer = $1 AND kind = 'cash' {{}}
+ORDER BY day DESC, at_ms DESC, partition DESC, seq DESC, number DESC LIMIT $2
+"""
 _PUT_STATES: Final = """
 INSERT INTO registration.journal_states (partition, subject, content) VALUES {}
 ON CONFLICT (partition, subject) DO UPDATE SET content = excluded.content
@@ -48,6 +77,7 @@ _encode = msgspec.json.Encoder().encode
 _DECODERS: Final[Mapping[str, msgspec.json.Decoder[Any]]] = {
     "charge": msgspec.json.Decoder(Charge),
     "entry": msgspec.json.Decoder(Entry),
+    "cash": msgspec.json.Decoder(Entry),
 }
 
 
@@ -61,6 +91,7 @@ class SqlJournal:
 
     async def append(self, partition: int, before: Cursor, after: Cursor, batch: JournalBatch) -> bool:
         rows = [_cells(row) for row in batch.rows]
+        totals = _total_cells(batch.rows)
         states = [(partition, subject, state) for subject, state in batch.states.items() if state is not None]
         deleted = [subject for subject, state in batch.states.items() if state is None]
 
@@ -69,6 +100,7 @@ class SqlJournal:
             if not await moved:
                 return False
             await _insert(run, _ADD_ROWS, rows)
+            await _insert(run, _ADD_TOTALS, totals)
             await _insert(run, _PUT_STATES, states)
             for chunk in _chunks(deleted):
                 await run(f"DELETE {_OF_SUBJECTS.format(marks(len(chunk), after=1))}", partition, *chunk)
@@ -80,8 +112,8 @@ class SqlJournal:
         async def delete(run: Run) -> bool:
             if not await run(_RESET, partition, *before):
                 return False
-            await run("DELETE FROM registration.journal_rows WHERE partition = $1", partition)
-            await run("DELETE FROM registration.journal_states WHERE partition = $1", partition)
+            for table in ("journal_rows", "journal_totals", "journal_states"):
+                await run(f"DELETE FROM registration.{table} WHERE partition = $1", partition)
             return True
 
         return await self._tables.transaction(delete)
@@ -96,25 +128,59 @@ class SqlJournal:
     async def rows(self, selection: RowFilter, after: RowPosition | None, limit: int) -> list[JournalRow]:
         values: list[Any] = [selection.organizer, limit]
         query = f"SELECT {_READ} FROM registration.journal_rows WHERE organizer = $1"
-        conditions: list[tuple[str, Sequence[Any]]] = [
+        query += _conditions(
+            values,
             ("order_id =", [selection.order]),
             ("event IN", sorted(selection.events)),
             ("day >=", [selection.first_day]),
             ("day <=", [selection.last_day]),
             (f"({_POSITION}) >", after or ()),
-        ]
-        for condition, operands in conditions:
-            if any(operands):
-                query += f" AND {condition} {marks(len(operands), after=len(values))}"
-                values += operands
+        )
         rows = await self._tables.read(f"{query} ORDER BY {_POSITION} LIMIT $2", *values)
         return [_row(cells) for cells in rows]
+
+    async def cash_rows(
+        self, selection: MonthFilter, before: CashPosition | None, limit: int
+    ) -> list[JournalRow]:
+        values: list[Any] = [selection.organizer, limit]
+        conditions = _conditions(
+            values,
+            ("event IN", sorted(selection.events)),
+            ("day >=", [selection.month]),
+            ("day <=", [selection.month and f"{selection.month}-31"]),
+            (f"(day, {_POSITION}) <", (before.day, *before.position) if before else ()),
+        )
+        return [_row(cells) for cells in await self._tables.read(_CASH_ROWS.format(conditions), *values)]
+
+    async def totals(self, selection: MonthFilter) -> dict[tuple[str, str], Totals]:
+        values: list[Any] = [selection.organizer, f"{selection.month}%"]
+        conditions = _conditions(values, ("event IN", sorted(selection.events)))
+        rows = await self._tables.read(_TOTALS.format(conditions), *values)
+        return {(event, currency): Totals(*map(int, sums)) for event, currency, *sums in rows}
 
     async def registrations_of(self, organizer: str, order: str, limit: int) -> list[str]:
         return [row[0] for row in await self._tables.read(_REGISTRATIONS, organizer, order, limit)]
 
     async def close(self) -> None:
         await self._tables.close()
+
+
+def _conditions(values: list[Any], *conditions: tuple[str, Sequence[Any]]) -> str:
+    """The conditions that have operands, each after `AND`. Appends the operands to `values`."""
+    text = ""
+    for condition, operands in conditions:
+        if any(operands):
+            text += f" AND {condition} {marks(len(operands), after=len(values))}"
+            values += operands
+    return text
+
+
+def _total_cells(rows: Sequence[JournalRow]) -> list[tuple[Any, ...]]:
+    totals = defaultdict[tuple[str, str, str, str, int], Totals](Totals)
+    for row in rows:
+        key = row.organizer, row.event, row.currency, row.row.day[: len("YYYY-MM")], row.partition
+        totals[key] = totals[key].plus(totals_of(row.row))
+    return [(*key, *sums) for key, sums in totals.items()]
 
 
 def _chunks(items: Sequence[T]) -> Iterator[Sequence[T]]:
@@ -129,6 +195,7 @@ async def _insert(run: Run, statement: str, rows: Sequence[tuple[Any, ...]]) -> 
 def _cells(stored: JournalRow) -> tuple[Any, ...]:
     row = stored.row
     kind, payer = ("entry", row.payer) if isinstance(row, Entry) else ("charge", row.order)
+    kind = "cash" if moves_cash(row) else kind
     return (
         *(stored.organizer, stored.event, stored.registration, stored.currency),
         *(stored.partition, stored.seq, stored.index, stored.at_ms),

@@ -11,6 +11,7 @@ from veltrix.events.operations import EventOperations
 from veltrix.imports.operations import ImportOperations
 from veltrix.imports.run import Importer
 from veltrix.jobs.files import JobFileOperations
+from veltrix.journal.finances import FinanceOperations
 from veltrix.journal.operations import JournalOperations
 from veltrix.messaging.bounces import BounceHandler
 from veltrix.messaging.fact_feed import FactFeedOperations
@@ -89,6 +90,7 @@ def all_handlers(base: Foundation, features: Features, pages: Pages, probes: Pro
         *_registrations(base, features),
         *_manual_payments(base, features),
         JournalOperations(base.ports.queries, base.event_cache, base.journal),
+        FinanceOperations(base.ports.queries, base.ports.vault, base.event_cache, base.journal),
         *_lists(base, features),
         *_door(base, features),
         *_organizers(base, features),

@@ -50,7 +50,8 @@ WITHOUT_ATTENDEES_DATA = {
         mail_catch_up waiting_refund
         provider_comparison settled_payment
         refund-unsent stall turn
-        coordinator.terms journal.journal_rows journal.journal_cursors journal.journal_states log.identity
+        coordinator.terms journal.journal_rows journal.journal_cursors journal.journal_states
+        journal.journal_totals log.identity
         ledger.partitions ledger.counters ledger.pools ledger.published outreach.revisions notices.positions
         notices.jobs notices.holds notices.targets notices.progress
     """,

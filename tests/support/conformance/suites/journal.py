@@ -4,11 +4,12 @@ import asyncio
 from dataclasses import replace
 
 import pytest
+from msgspec import structs
 
 from veltrix.domain.account import MoneySource, Pot
-from veltrix.domain.journal import Charge, Entry, EntryKind
+from veltrix.domain.journal import Charge, Entry, EntryKind, Totals
 from veltrix.ports.errors import Unavailable
-from veltrix.ports.journal import Cursor, JournalBatch, JournalRow, RowFilter
+from veltrix.ports.journal import Cursor, JournalBatch, JournalRow, MonthFilter, RowFilter
 
 ACME = RowFilter("acme")
 
@@ -60,6 +61,29 @@ async def test_rows_are_listed_by_time_across_partitions(filled):
 async def test_rows_meet_all_conditions(filled, conditions, expected):
     """Days are those of the rows, and both limits are included."""
     assert await filled.rows(replace(ACME, **conditions), None, 10) == expected
+
+
+async def test_cash_rows_are_listed_by_the_day_on_which_money_moved(filled):
+    """The newest first, also if one was recorded later. Charges and allocations are not among them."""
+    late = replace(PAID, seq=4, at_ms=400, row=entry("ord_a", "ord_a", "2031-01-31"))
+    allocated = replace(late, index=2, row=structs.replace(late.row, kind=EntryKind.ALLOCATION))
+    assert await filled.append(0, CURSORS[0], Cursor(4, "d"), JournalBatch([late, allocated]))
+    assert await filled.cash_rows(MonthFilter("acme"), None, 10) == [PAID_FOR, late, PAID]
+    assert await filled.cash_rows(MonthFilter("acme"), PAID_FOR.cash_position, 1) == [late]
+    assert await filled.cash_rows(MonthFilter("acme", month="2031-01"), None, 10) == [late, PAID]
+    assert await filled.cash_rows(MonthFilter("acme", frozenset({"evt_2"})), None, 10) == []
+
+
+async def test_totals_follow_the_rows(filled):
+    """A month limits only what was received and returned. A reset takes its partition's share away."""
+    assert await filled.append(0, CURSORS[0], Cursor(4, "d"), JournalBatch([replace(PAID, seq=4)]))
+    elsewhere = {("evt_2", "EUR"): Totals(due_minor=2**40)}
+    for month, received_minor in (("", 15), ("2031-01", 10), ("2031-03", 0)):
+        expected = {("evt_1", "EUR"): Totals(received_minor, due_minor=2**40 - 15)} | elsewhere
+        assert await filled.totals(MonthFilter("acme", month=month)) == expected
+    assert await filled.totals(MonthFilter("acme", frozenset({"evt_2", "evt_3"}))) == elsewhere
+    assert await filled.reset(0, Cursor(4, "d"))
+    assert await filled.totals(MonthFilter("acme")) == elsewhere
 
 
 async def test_an_order_has_the_registrations_of_its_rows_and_of_its_money(filled):

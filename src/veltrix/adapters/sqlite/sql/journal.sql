@@ -18,6 +18,21 @@ CREATE UNIQUE INDEX journal_by_time ON journal_rows (organizer, at_ms, partition
 CREATE INDEX journal_by_order ON journal_rows (organizer, order_id, at_ms, partition, seq, number);
 CREATE INDEX journal_by_event ON journal_rows (organizer, event, at_ms, partition, seq, number);
 CREATE INDEX journal_by_payer ON journal_rows (organizer, other_payer) WHERE other_payer <> '';
+CREATE INDEX journal_cash ON journal_rows (organizer, day, at_ms, partition, seq, number) WHERE kind = 'cash';
+
+-- What the rows add up to. It changes in the same transaction.
+CREATE TABLE journal_totals (
+    organizer TEXT NOT NULL,
+    event TEXT NOT NULL,
+    currency TEXT NOT NULL,
+    month TEXT NOT NULL,
+    partition INTEGER NOT NULL,
+    received_minor INTEGER NOT NULL,
+    returned_minor INTEGER NOT NULL,
+    due_minor INTEGER NOT NULL,
+    refund_minor INTEGER NOT NULL,
+    PRIMARY KEY (organizer, event, currency, month, partition)
+) STRICT;
 
 -- The last fact of each partition that is in `journal_rows`.
 CREATE TABLE journal_cursors (

@@ -24,6 +24,22 @@ CREATE INDEX IF NOT EXISTS journal_by_event
     ON registration.journal_rows (organizer, event, at_ms, partition, seq, number);
 CREATE INDEX IF NOT EXISTS journal_by_payer
     ON registration.journal_rows (organizer, other_payer) WHERE other_payer <> '';
+CREATE INDEX IF NOT EXISTS journal_cash
+    ON registration.journal_rows (organizer, day, at_ms, partition, seq, number) WHERE kind = 'cash';
+
+-- What the rows add up to. It changes in the same transaction.
+CREATE TABLE IF NOT EXISTS registration.journal_totals (
+    organizer text COLLATE "C" NOT NULL,
+    event text COLLATE "C" NOT NULL,
+    currency text NOT NULL,
+    month text COLLATE "C" NOT NULL,
+    partition integer NOT NULL,
+    received_minor bigint NOT NULL,
+    returned_minor bigint NOT NULL,
+    due_minor bigint NOT NULL,
+    refund_minor bigint NOT NULL,
+    PRIMARY KEY (organizer, event, currency, month, partition)
+);
 
 -- The last fact of each partition that is in `journal_rows`.
 CREATE TABLE IF NOT EXISTS registration.journal_cursors (
@@ -41,8 +57,8 @@ CREATE TABLE IF NOT EXISTS registration.journal_states (
 );
 
 GRANT SELECT, INSERT, DELETE ON registration.journal_rows TO veltrix_registration;
-GRANT SELECT, INSERT, UPDATE, DELETE ON registration.journal_cursors, registration.journal_states
-    TO veltrix_registration;
+GRANT SELECT, INSERT, UPDATE, DELETE
+    ON registration.journal_cursors, registration.journal_states, registration.journal_totals TO veltrix_registration;
 -- The audit compares the rows, and needs the records of rebookings and jobs, which are encrypted.
 GRANT USAGE ON SCHEMA registration TO veltrix_audit;
 GRANT SELECT ON registration.journal_rows, registration.journal_cursors, registration.documents TO veltrix_audit;
