@@ -61,6 +61,11 @@ class Formatter:
         day = at if isinstance(at, date) else _local(at, zone).date()
         return self._day(day, weekday=weekday, short=short, year=self._needs_year(day, zone))
 
+    def month(self, day: date) -> str:
+        """`May`, or in another year `May 2026`."""
+        name = str(texts(self.language, "formats")["months"][day.month - 1])
+        return name if day.year == _local(self.now_ms, "UTC").year else f"{name} {day.year}"
+
     def time(self, at: Instant, zone: str) -> str:
         """`09:00`."""
         return self._clock(_local(at, zone))

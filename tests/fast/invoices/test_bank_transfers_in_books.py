@@ -33,7 +33,7 @@ async def test_open_questions_of_the_month_are_mentioned():
         await house.open_event(**TERMS)
         await Treasurer(house).results(*(f"2026-{day},9.00,Kim,{IBAN},Gift" for day in ("04-20", "05-21")))
         member = await browser()
-        await member.open("/console/invoices")
+        await member.open("/console/finances/books")
         await member.send({"action": "workbook", "month": "2026-04"})
         assert "1 bank transfer of this month waits for your decision" in member.asked
 
@@ -42,6 +42,6 @@ async def test_open_questions_of_the_month_are_mentioned():
             return job["status"] == "done" and job
 
         assert (await eventually(done))["open_questions"] == 1
-        assert "1 bank transfer of this month waits" in await member.open("/console/invoices")
+        assert "1 bank transfer of this month waits" in await member.open("/console/finances/books")
         await member.send({"action": "workbook", "month": "2026-03"})
         assert member.asked == ""

@@ -146,23 +146,23 @@ async def test_settings_say_what_is_missing_and_forms_then_ask_for_the_leitweg_i
         write = f"/console/events/{event}/people/{registration}/invoices"
 
         async def save(details):
-            await owner.open("/console/invoices")
-            return await owner.send(details | {"action": "save"})
+            await owner.open("/console/invoices?part=seller")
+            return await owner.send(details | {"part": ""})
 
         async def forms_ask():
             return ['leitweg_id"' in await guest.open(path) for path in (f"/e/{event}", f"/r/{link}", write)]
 
         page = await save(FRENCH_SELLER | {"vat_id": "", "tax_number": "1", "email": ""})
-        assert "Add: SIREN (as registration number), E-mail for questions." in page
+        assert "Add: SIREN (as register number), Contact e-mail." in page
         assert "XRechnung" not in page
         page = await save(FRENCH_SELLER)
         assert "Add: " not in page
         assert "its VAT rate is not a French one" in page
         page = await save(GERMAN_SELLER | {"phone": ""})
-        assert "once you have added: Phone." in page
-        assert "late_penalty" not in page
+        assert "until you add: Phone" in page
+        assert "Late payment" not in page
         assert await forms_ask() == [False] * 3
-        assert "once you have added" not in await save(GERMAN_SELLER)
+        assert "until you add" not in await save(GERMAN_SELLER)
         assert await forms_ask() == [True] * 3
 
         await guest.open(f"/r/{link}")

@@ -10,7 +10,6 @@ from veltrix.console.common.pages import ConsolePages, Visitor, console_page, si
 from veltrix.console.common.uploads import post_file, read_upload
 from veltrix.console.money.statement_import import import_statement
 from veltrix.organizers.bulk.job_operations import JobPage
-from veltrix.payments.bank.statement_report import BankReport
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
@@ -50,15 +49,14 @@ class FilePages:
             return await self._page(visitor, missing=True)
         try:
             if sent.fields.get("kind") == "payments":
-                result = await import_statement(visitor, sent)
-                return await self._page(visitor, report=result) if isinstance(result, BankReport) else result
+                return await import_statement(visitor, sent)
             upload = await post_file(visitor, f"/v1/events/{event}/uploads", sent)
             return visitor.go(f"/console/events/{event}/lists/{upload['id']}")
         except Problem as problem:
             return await self._page(visitor, problem)
 
     async def _page(self, visitor: Visitor, problem: Problem | None = None, **values: Any) -> HttpResponse:
-        event, nothing = await event_of(visitor), {"report": None, "missing": False}
+        event, nothing = await event_of(visitor), {"missing": False}
         jobs = await visitor.api.read(JobPage, "/v1/jobs", event=event["id"], limit=_JOBS_SHOWN)
         return visitor.page(
             "files.html", problem, event=event, key=new_key(visitor), jobs=jobs.items,

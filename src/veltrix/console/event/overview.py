@@ -19,7 +19,6 @@ from veltrix.console.common.sale_status import Event, room_of, sale_of
 from veltrix.console.event.event_list import all_events, earlier_dates
 from veltrix.console.event.reports import short_answers
 from veltrix.console.event.sales_chart import HOUR_MS, Chart, Curve, chart_of, choices_for, curve_of
-from veltrix.console.money.bank_refunds import backup_time
 from veltrix.console.money.unaccounted_payments import UNACCOUNTED_PAGE, count_unaccounted
 from veltrix.domain import limits
 from veltrix.domain.event import EventSpec
@@ -304,9 +303,19 @@ async def _restore_tasks(visitor: Visitor, event: Event) -> AsyncIterator[Task]:
         return
     tasks = await visitor.api.get(f"/v1/events/{event['id']}/restore-tasks")
     if tasks["statements_due"]:
-        yield Task("statements_due", "/files", 1, backup_time(visitor, event, tasks))
+        yield Task(
+            "statements_due",
+            "/files",
+            1,
+            visitor.fmt.when(tasks["backup_at"], event["time_zone"], short=True),
+        )
     if tasks["invoices_lost"]:
-        yield Task("invoices_lost", "/console/finances", 1, backup_time(visitor, event, tasks))
+        yield Task(
+            "invoices_lost",
+            "/console/finances",
+            1,
+            visitor.fmt.when(tasks["backup_at"], event["time_zone"], short=True),
+        )
     if tasks["unconfirmed_refunds"]:
         yield Task("unconfirmed_refunds", "/payments/refunds", tasks["unconfirmed_refunds"])
 

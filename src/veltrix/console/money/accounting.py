@@ -5,22 +5,24 @@ from __future__ import annotations
 from typing import Final
 from urllib.parse import quote
 
+import msgspec
 from babel.numbers import get_decimal_symbol
 
 from veltrix.console.common.events import event_of, names_of, practises
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page, signed_in
+from veltrix.console.money.views import query_of
+from veltrix.payments.online.accounting import EventBooks, PayoutList, PayoutShown
+from veltrix.payments.online.operations import PaymentList
 from veltrix.ports.access import Scope
+from veltrix.schemas.events import EventOut
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
-from veltrix.web.url_repair import lenient_query
 
 _LISTED: Final = 50
 _PAYOUTS: Final = "/v1/payouts"
 
 
 class BookPages:
-    """Handlers of these pages."""
-
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
 
@@ -28,16 +30,16 @@ class BookPages:
     @signed_in
     async def of_event(self, visitor: Visitor) -> HttpResponse:
         """Sums, and the payments behind them."""
-        event, cursor = await event_of(visitor), lenient_query(visitor.call.scope).get("cursor", "")
+        event, cursor = await event_of(visitor), query_of(visitor).get("cursor", "")
         path = f"/v1/events/{event['id']}"
-        listed = await visitor.api.get(f"{path}/online-payments", cursor=cursor, limit=_LISTED)
+        page = await visitor.api.read(PaymentList, f"{path}/online-payments", cursor=cursor, limit=_LISTED)
         return visitor.page(
             "online_payments.html",
-            event=event,
+            event=msgspec.convert(event, EventOut),
             practising=await practises(visitor, event),
-            names=await names_of(visitor, event["id"], [each["registration"] for each in listed["items"]]),
-            sums=(await visitor.api.get(f"{path}/payment-books"))["items"],
-            listed=listed,
+            names=await names_of(visitor, event["id"], [payment.registration for payment in page.items]),
+            sums=(await visitor.api.read(EventBooks, f"{path}/payment-books")).items,
+            page=page,
         )
 
     @console_page("GET", "/events/{event}/payments/online/file", "onlinePaymentsFile", Scope.READ)
@@ -51,17 +53,19 @@ class BookPages:
     @signed_in
     async def payouts(self, visitor: Visitor) -> HttpResponse:
         """The payouts, if the provider shows them."""
-        cursor = lenient_query(visitor.call.scope).get("cursor", "")
+        cursor = query_of(visitor).get("cursor", "")
         try:
-            return visitor.page("payouts.html", listed=await visitor.api.get(_PAYOUTS, cursor=cursor))
+            return visitor.page(
+                "payouts.html", page=await visitor.api.read(PayoutList, _PAYOUTS, cursor=cursor)
+            )
         except Problem as problem:
-            return visitor.page("payouts.html", problem, listed=None)
+            return visitor.page("payouts.html", problem, page=None)
 
     @console_page("GET", "/payment-account/payouts/{payout}", "payout", Scope.READ)
     @signed_in
     async def payout(self, visitor: Visitor) -> HttpResponse:
         """What a payout consists of."""
-        return visitor.page("payout.html", **(await visitor.api.get(_path(visitor))))
+        return visitor.page("payout.html", shown=await visitor.api.read(PayoutShown, _path(visitor)))
 
     @console_page("GET", "/payment-account/payouts/{payout}/file", "payoutFile", Scope.READ)
     @signed_in
@@ -76,7 +80,7 @@ def _path(visitor: Visitor) -> str:
 
 
 def _format(visitor: Visitor) -> dict[str, str]:
-    if lenient_query(visitor.call.scope).get("format") != "csv":
+    if query_of(visitor).get("format") != "csv":
         return {}
     has_decimal_comma = get_decimal_symbol(visitor.language) == ","
     return {"format": "excel", "delimiter": "semicolon" if has_decimal_comma else "comma"}

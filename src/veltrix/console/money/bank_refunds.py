@@ -2,19 +2,26 @@
 
 from __future__ import annotations
 
-from datetime import datetime
 from typing import Any, Final
 from urllib.parse import quote
 
 from veltrix.console.common.confirmation import ask, confirmed
 from veltrix.console.common.events import event_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.formatting.formats import amount, format_short_instant
+from veltrix.console.money.views import query_of, read_event
+from veltrix.payments.bank.refund_file_operations import (
+    FileTransfer,
+    FileTransferList,
+    RefundFileList,
+    RefundFileOut,
+    TransferRefund,
+    TransferRefundPage,
+)
+from veltrix.payments.bank.restore_operations import RestoreTasks
 from veltrix.ports.access import Scope
 from veltrix.texts import LANGUAGES, texts
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
-from veltrix.web.url_repair import lenient_query
 
 _LISTED: Final = 100
 _QUESTIONS: Final = ("sent", "discard", "ask", "returned", "were_sent", "were_not_sent")
@@ -27,7 +34,7 @@ class BankRefundPages:
     @console_page("GET", "/events/{event}/payments/refunds", "bankRefunds", Scope.READ)
     @signed_in
     async def show(self, visitor: Visitor) -> HttpResponse:
-        return await self._page(visitor)
+        return await _page(visitor)
 
     @console_page("GET", "/events/{event}/payments/refunds/{file}", "bankRefundFile", Scope.WRITE)
     @signed_in
@@ -43,101 +50,96 @@ class BankRefundPages:
         action, event = fields.get("action", ""), await event_of(visitor)
         try:
             if action in _QUESTIONS and not confirmed(fields):
-                question, people, money = await self._question(visitor, event, fields)
+                question, people, money = await _question(visitor, fields)
                 return ask(visitor, event, fields, question, people, money=money)
             if action == "make":
                 await visitor.api.post(_path(visitor), {})
             elif action == "sent":
                 await visitor.api.post(f"{_path(visitor)}/{quote(fields.get('file', ''))}/sent")
             elif action == "returned":
-                body = {"transfer": (await _chosen_transfer(visitor, fields))["number"]}
+                body = {"transfer": (await _chosen_transfer(visitor, fields)).number}
                 await visitor.api.post(f"{_path(visitor)}/{quote(fields['file'])}/returned", body)
             elif action == "discard":
                 await visitor.api.ask("DELETE", f"{_path(visitor)}/{quote(fields.get('file', ''))}")
             elif action == "ask":
-                await self._ask_for_accounts(visitor, event)
+                await _ask_for_accounts(visitor)
             elif action in ("were_sent", "were_not_sent"):
-                path = f"/v1/events/{event['id']}/transfer-refunds/confirm"
+                path = f"{_event_path(visitor)}/transfer-refunds/confirm"
                 await visitor.api.post(path, {"sent": action == "were_sent", **_selection(fields)})
             else:
                 raise Problem("not_found")
         except Problem as problem:
-            return await self._page(visitor, problem)
+            return await _page(visitor, problem)
         return visitor.go(visitor.call.scope["path"], "saved")
 
-    async def _question(
-        self, visitor: Visitor, event: dict[str, Any], fields: Fields
-    ) -> tuple[str, int, str]:
-        """The question's name, how many people get a mail, and how much money it is about."""
-        action, language = fields["action"], visitor.language
-        if action == "ask":
-            return "ask_accounts", len(await self._without_account(visitor, event)), ""
-        if action in ("were_sent", "were_not_sent"):
-            return f"refunds_{action}", 0, fields.get("money", "")
-        if action == "returned":
-            transfer = await _chosen_transfer(visitor, fields)
-            return "refund_returned", 1, amount(transfer["amount_minor"], transfer["currency"], language)
-        files = (await visitor.api.get(_path(visitor)))["items"]
-        chosen = next((file for file in files if file["id"] == fields.get("file")), None)
-        if chosen is None:
-            raise Problem("not_found")
-        money = amount(chosen["amount_minor"], chosen["currency"], language)
-        if action == "discard":
-            return "discard_refunds", 0, money
-        if chosen["unconfirmed"]:
-            return "refunds_were_sent", 0, money
-        return "outdated_refunds_sent" if chosen["outdated"] else "refunds_sent", chosen["people"], money
 
-    @staticmethod
-    async def _without_account(visitor: Visitor, event: dict[str, Any]) -> list[str]:
-        """The first registrations whose holder can be asked for an account."""
-        path = f"/v1/events/{event['id']}/transfer-refunds"
-        items = (await visitor.api.get(path, limit=_LISTED))["items"]
-        return list(dict.fromkeys(refund["registration"] for refund in items if _can_be_asked(refund)))
-
-    async def _ask_for_accounts(self, visitor: Visitor, event: dict[str, Any]) -> None:
-        """Ask people to enter their account on their page."""
-        written = {}
-        for language in LANGUAGES:
-            words = texts(language, "console")["account_request"]
-            written[language] = {"subject": words["subject"], "text": words["text"]}
-        people = ",".join(await self._without_account(visitor, event))
-        message = {"to": {"registrations": people}, "texts": written, "guests": False}
-        await visitor.api.post(f"/v1/events/{event['id']}/messages", message | {"send": {"when": "now"}})
-
-    async def _page(self, visitor: Visitor, problem: Problem | None = None) -> HttpResponse:
-        event, cursor = await event_of(visitor), lenient_query(visitor.call.scope).get("cursor", "")
-        path = f"/v1/events/{event['id']}/transfer-refunds"
-        owed = await visitor.api.get(path, cursor=cursor, limit=_LISTED)
-        items, files = owed["items"], (await visitor.api.get(_path(visitor)))["items"]
-        wanted = lenient_query(visitor.call.scope).get("file")
-        shown = [file["id"] for file in files if file["id"] == wanted or file["outdated"]]
-        unconfirmed = [refund for refund in items if refund["unconfirmed"] and not refund["file"]]
-        since = ""
-        if unconfirmed or any(file["unconfirmed"] for file in files):
-            since = backup_time(
-                visitor, event, await visitor.api.get(f"/v1/events/{event['id']}/restore-tasks")
-            )
-        return visitor.page(
-            "bank_refunds.html",
-            problem,
-            event=event,
-            owed=owed,
-            ready=any(
-                not refund["obstacle"] and not refund["file"] and not refund["unconfirmed"]
-                for refund in items
-            ),
-            unconfirmed=unconfirmed,
-            since=since,
-            unknown=any(map(_can_be_asked, items)),
-            files=files,
-            transfers={file: await _transfers(visitor, file) for file in shown},
-        )
+async def _question(visitor: Visitor, fields: Fields) -> tuple[str, int, str]:
+    """The question's name, how many people get a mail, and how much money it is about."""
+    action = fields["action"]
+    if action == "ask":
+        return "ask_accounts", len(await _without_account(visitor)), ""
+    if action in ("were_sent", "were_not_sent"):
+        return f"refunds_{action}", 0, fields.get("money", "")
+    if action == "returned":
+        transfer = await _chosen_transfer(visitor, fields)
+        return "refund_returned", 1, visitor.fmt.money(transfer.amount_minor, transfer.currency)
+    chosen = next((file for file in await _files(visitor) if file.id == fields.get("file")), None)
+    if chosen is None:
+        raise Problem("not_found")
+    money = visitor.fmt.money(chosen.amount_minor, chosen.currency)
+    if action == "discard":
+        return "discard_refunds", 0, money
+    if chosen.unconfirmed:
+        return "refunds_were_sent", 0, money
+    return "outdated_refunds_sent" if chosen.outdated else "refunds_sent", chosen.people, money
 
 
-def backup_time(visitor: Visitor, event: dict[str, Any], restore_tasks: dict[str, Any]) -> str:
-    backup_ms = int(datetime.fromisoformat(restore_tasks["backup_at"]).timestamp() * 1000)
-    return format_short_instant(backup_ms, event["time_zone"], visitor.language)
+async def _without_account(visitor: Visitor) -> list[str]:
+    """The first registrations whose holder can be asked for an account."""
+    refunds = (await _refunds(visitor)).items
+    return list(dict.fromkeys(refund.registration for refund in refunds if _can_be_asked(refund)))
+
+
+async def _ask_for_accounts(visitor: Visitor) -> None:
+    """Ask people to enter their account on their page."""
+    written = {language: texts(language, "console")["account_request"] for language in LANGUAGES}
+    people = ",".join(await _without_account(visitor))
+    message = {"to": {"registrations": people}, "texts": written, "guests": False, "send": {"when": "now"}}
+    await visitor.api.post(f"{_event_path(visitor)}/messages", message)
+
+
+async def _page(visitor: Visitor, problem: Problem | None = None) -> HttpResponse:
+    event, query, files = await read_event(visitor), query_of(visitor), await _files(visitor)
+    for file in files:
+        if file.id == query.get("file") and file.state == "sent":
+            transfers = await _transfers(visitor, file.id)
+            return visitor.page("refund_file.html", problem, event=event, file=file, transfers=transfers)
+    page = await _refunds(visitor, query.get("cursor", ""))
+    unconfirmed = [refund for refund in page.items if refund.unconfirmed and not refund.file]
+    unsent, since = [file for file in files if file.state != "sent"], ""
+    if unconfirmed or any(file.unconfirmed for file in files):
+        tasks = await visitor.api.read(RestoreTasks, f"{_event_path(visitor)}/restore-tasks")
+        since = visitor.fmt.when(tasks.backup_at or 0, event.time_zone, short=True)
+    return visitor.page(
+        "bank_refunds.html",
+        problem,
+        event=event,
+        refunds=[refund for refund in page.items if refund not in unconfirmed],
+        next_cursor=page.next_cursor,
+        can_make_file=any(
+            not (refund.obstacle or refund.file or refund.unconfirmed) for refund in page.items
+        ),
+        can_ask=any(map(_can_be_asked, page.items)),
+        unconfirmed=unconfirmed,
+        since=since,
+        unsent_files=unsent,
+        sent_files=[file for file in files if file.state == "sent"],
+        outdated={
+            file.id: [transfer for transfer in await _transfers(visitor, file.id) if transfer.outdated]
+            for file in unsent
+            if file.outdated
+        },
+    )
 
 
 def _selection(fields: Fields) -> dict[str, Any]:
@@ -146,23 +148,36 @@ def _selection(fields: Fields) -> dict[str, Any]:
     return {"registrations": fields.get("registrations", "").split(), **order}
 
 
-async def _transfers(visitor: Visitor, file: str) -> list[dict[str, Any]]:
-    return list((await visitor.api.get(f"{_path(visitor)}/{quote(file)}/transfers"))["items"])
+async def _refunds(visitor: Visitor, cursor: str = "") -> TransferRefundPage:
+    path = f"{_event_path(visitor)}/transfer-refunds"
+    return await visitor.api.read(TransferRefundPage, path, cursor=cursor, limit=_LISTED)
 
 
-async def _chosen_transfer(visitor: Visitor, fields: Fields) -> dict[str, Any]:
+async def _files(visitor: Visitor) -> list[RefundFileOut]:
+    return (await visitor.api.read(RefundFileList, _path(visitor))).items
+
+
+async def _transfers(visitor: Visitor, file: str) -> list[FileTransfer]:
+    return (await visitor.api.read(FileTransferList, f"{_path(visitor)}/{quote(file)}/transfers")).items
+
+
+async def _chosen_transfer(visitor: Visitor, fields: Fields) -> FileTransfer:
     for transfer in await _transfers(visitor, fields["file"]) if fields.get("file") else ():
-        if str(transfer["number"]) == fields.get("transfer"):
+        if str(transfer.number) == fields.get("transfer"):
             return transfer
     raise Problem("not_found")
 
 
-def _can_be_asked(refund: dict[str, Any]) -> bool:
+def _can_be_asked(refund: TransferRefund) -> bool:
     """A message goes to a registration's holder. Previous holders are asked in their refund mail."""
-    lacks_account = refund["obstacle"] in ("no_account", "no_name", "own_account")
-    return bool(refund["name"]) and lacks_account and not (refund["previous_holder"] or refund["unconfirmed"])
+    lacks_account = refund.obstacle in ("no_account", "no_name", "own_account")
+    return bool(refund.name) and lacks_account and not (refund.previous_holder or refund.unconfirmed)
+
+
+def _event_path(visitor: Visitor) -> str:
+    return f"/v1/events/{visitor.call.params['event']}"
 
 
 def _path(visitor: Visitor) -> str:
     """The path of the files in the API."""
-    return f"/v1/events/{visitor.call.params['event']}/refund-files"
+    return f"{_event_path(visitor)}/refund-files"

@@ -1,16 +1,28 @@
-"""The page for the money of all events that a member sees: one bank statement, and its unmatched payments."""
+"""Finances: the money of all events that a member sees."""
 
 from __future__ import annotations
 
+from datetime import UTC, date, datetime, timedelta
+from functools import partial
+from typing import Final
+
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.common.uploads import read_upload
+from veltrix.console.money.questions import transfer_question
 from veltrix.console.money.statement_import import import_statement
 from veltrix.console.money.unaccounted_payments import count_unaccounted
-from veltrix.console.money.unmatched_payments import answer_question, question_values
-from veltrix.payments.bank.statement_report import BankReport
+from veltrix.console.money.unmatched_payments import answer_question, question_dialog, read_questions
+from veltrix.console.money.views import FINANCES_PAGE, event_name, fault_texts, query_of
+from veltrix.journal.finances import MONTH, JournalPaymentPage, JournalTotalList
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, media_type
+
+_NEWEST_ROWS: Final = 6
+_PAGE_ROWS: Final = 50
+_REFUNDS_SHOWN: Final = 3
+_DAYS_BACK: Final = 3_650
+_TOTALS: Final = "/v1/journal/totals"
 
 
 class FinancePages:
@@ -27,29 +39,62 @@ class FinancePages:
     async def submit(self, visitor: Visitor) -> HttpResponse:
         """Import a bank statement, or answer a question."""
         if media_type(visitor.call.headers.get(b"content-type", b"")) == "multipart/form-data":
-            return await _import(visitor)
+            return await import_statement(visitor, await read_upload(visitor))
         fields = await visitor.form()
         try:
             await answer_question(visitor, fields)
         except Problem as problem:
             return await _page(visitor, fields, problem)
-        return visitor.go("/console/finances", "saved")
+        return visitor.go(FINANCES_PAGE, "saved")
+
+    @console_page("GET", "/finances/open", "openAmounts", Scope.READ)
+    @signed_in
+    async def open_amounts(self, visitor: Visitor) -> HttpResponse:
+        totals = await visitor.api.read(JournalTotalList, _TOTALS)
+        return visitor.page("open_amounts.html", totals=totals.items, event_name=partial(event_name, visitor))
 
 
-async def _import(visitor: Visitor) -> HttpResponse:
-    upload = await read_upload(visitor)
-    try:
-        result = await import_statement(visitor, upload)
-    except Problem as problem:
-        return await _page(visitor, {}, problem)
-    return await _page(visitor, {}, report=result) if isinstance(result, BankReport) else result
+def chosen_month(visitor: Visitor) -> date:
+    """The first day of the month in the query, or else of the present one."""
+    wanted = query_of(visitor).get("month", "")
+    if MONTH.fullmatch(wanted):
+        return date.fromisoformat(f"{wanted}-01")
+    return present_month(visitor)
 
 
-async def _page(
-    visitor: Visitor, refused: Fields, problem: Problem | None = None, report: BankReport | None = None
-) -> HttpResponse:
-    faults = [] if problem is None else list(visitor.faults(problem).values())
-    values, unaccounted = await question_values(visitor, refused), await count_unaccounted(visitor)
+def present_month(visitor: Visitor) -> date:
+    return datetime.fromtimestamp(visitor.fmt.now_ms / 1000, UTC).date().replace(day=1)
+
+
+async def _page(visitor: Visitor, refused: Fields, problem: Problem | None = None) -> HttpResponse:
+    if dialog := await question_dialog(visitor, refused, problem):
+        return dialog
+    first_day, cursor = chosen_month(visitor), query_of(visitor).get("cursor", "")
+    shows_all = "all" in query_of(visitor)
+    month, limit = f"{first_day:%Y-%m}", _PAGE_ROWS if shows_all else _NEWEST_ROWS
+    totals, transfers = (
+        await visitor.api.read(JournalTotalList, _TOTALS, month=month),
+        await read_questions(visitor),
+    )
+    refunds = [(total.currency, owed) for total in totals.items for owed in total.events if owed.refund_minor]
     return visitor.page(
-        "finances.html", problem, report=report, faults=faults, unaccounted=unaccounted, **values
+        "finances.html",
+        problem,
+        fault_texts=fault_texts(visitor, problem),
+        totals=totals.items,
+        questions=[transfer_question(visitor, question) for question in transfers.items],
+        unlisted=transfers.total - len(transfers.items),
+        refunds=refunds[:_REFUNDS_SHOWN],
+        unaccounted=await count_unaccounted(visitor),
+        shows_all=shows_all,
+        month=first_day,
+        has_earlier=bool(totals.items) and (present_month(visitor) - first_day).days < _DAYS_BACK,
+        has_later=first_day < present_month(visitor),
+        previous_month=first_day - timedelta(days=1),
+        next_month=first_day + timedelta(days=31),
+        page=await visitor.api.read(
+            JournalPaymentPage, "/v1/journal/payments", month=month, cursor=cursor, limit=limit
+        ),
+        event_name=partial(event_name, visitor),
+        may_export=visitor.api.may(Scope.ADMIN) and not visitor.member.events,
     )

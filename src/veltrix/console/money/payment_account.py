@@ -1,20 +1,26 @@
-"""The page of the organizer's account at a payment provider."""
+"""The organizer's account at a payment provider: the page, and a dialog for each of its parts."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Final
+
+import msgspec
 
 from veltrix.console.common.confirmation import ask, confirmed
-from veltrix.console.common.events import best, is_paid
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.common.provider_limits import said
+from veltrix.console.money.views import field_faults, query_of, translated
 from veltrix.formatting.codes import parse_secret
+from veltrix.kit.parts import Link, Notice
+from veltrix.payments.online.accounts import AccountOut
 from veltrix.ports.access import Scope
+from veltrix.schemas.events import EventOut, EventPage
 from veltrix.web.problems import Problem, invalid_body
 from veltrix.web.requests import HttpResponse
 
+_PAGE: Final = "/console/payment-account"
 _ACCOUNT: Final = "/v1/payment-account"
 _TEST_KEY: Final = re.compile(r"(?:[sr]k_)?test_")
 _EVENTS: Final = 200
@@ -22,114 +28,142 @@ METHODS: Final = {
     "stripe": ("card", "paypal", "link", "ideal", "bancontact", "eps", "twint", "klarna"),
     "mollie": ("creditcard", "paypal", "ideal", "bancontact", "eps", "twint", "applepay"),
 }
-"""The ways to pay that settle at once, by provider. The names are the providers'."""
+"""The payment methods that settle at once, by provider. The names are the providers'."""
+_PARTS: Final = {"stripe": ("webhook", "methods"), "mollie": ("payouts", "methods")}
+"""What can be changed besides the key."""
 
 
 class PaymentAccountPages:
-    """Handlers of the page."""
-
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
 
     @console_page("GET", "/payment-account", "paymentAccount", Scope.READ)
     @signed_in
     async def show(self, visitor: Visitor) -> HttpResponse:
-        """The account, and the form to enter one."""
-        account = await self._account(visitor)
-        if account is None:
-            return self._page(visitor, None, {})
-        sold = await _sold_online(visitor, drafts=True)
-        wrong = [(each, said(visitor, each, account["provider"])) for each in sold]
-        refused = {(event["series"] or event["id"], text): (event, text) for event, text in wrong if text}
-        return self._page(visitor, account, _fields(account), refused=list(refused.values()))
+        """With `provider`, and perhaps `part`, a dialog."""
+        account, query = await _account(visitor), query_of(visitor)
+        provider = query.get("provider", "")
+        if provider not in METHODS or not visitor.api.may(Scope.ADMIN):
+            return await _page(visitor, account)
+        methods = account.methods if account and account.provider == provider else METHODS[provider][:1]
+        ticked = {f"{provider}.{method}": "1" for method in methods}
+        return _dialog(visitor, account, {"provider": provider, "part": query.get("part", ""), **ticked})
 
     @console_page("POST", "/payment-account", "savePaymentAccount", Scope.ADMIN)
     @signed_in
     async def save(self, visitor: Visitor) -> HttpResponse:
         """Check and store the account, or remove it."""
-        fields = await visitor.form()
+        fields, account = await visitor.form(), await _account(visitor)
+        provider = fields.get("provider", "")
         try:
             if fields.get("action") == "remove":
-                account = await self._account(visitor)
                 if account is not None and not confirmed(fields):
-                    practises, lost = account["provider"] == "practice", str(account.get("practised", 0))
-                    name = "end_practice" if practises else "remove_account"
-                    stops = [each for each in await _sold_online(visitor) if _is_only_online(each)]
-                    name += "_selling" if stops else ""
-                    return ask(visitor, None, {"action": "remove"}, name, 0, lost, _titles(visitor, stops))
+                    return await _ask_before_removing(visitor, account)
                 await visitor.api.ask("DELETE", _ACCOUNT)
-                return visitor.go("/console/payment-account", "deleted")
-            if _TEST_KEY.match(parse_secret(fields.get("secret", ""))) and "test" not in fields:
-                account = await self._account(visitor)
-                selling = [] if account is not None and account["test"] else await _sold_online(visitor)
+                return visitor.go(_PAGE, "deleted")
+            is_test_key = _TEST_KEY.match(parse_secret(fields.get("secret", "")))
+            if (
+                is_test_key
+                and provider in METHODS
+                and "test" not in fields
+                and not (account and account.test)
+            ):
+                selling = _titles(visitor, await _sold_online(visitor, "open"))
                 if selling:  # the page of a question would have the key
-                    return self._page(visitor, account, fields, invalid_body(), selling=selling)
-            provider = fields.get("provider", "")
-            body = {
-                "provider": provider,
-                "secret": fields.get("secret", ""),
-                "notice_secret": fields.get("notice_secret", ""),
-                "books_secret": fields.get("books_secret", ""),
-                "methods": [each for each in METHODS.get(provider, ()) if fields.get(f"{provider}.{each}")],
-            }
-            await visitor.api.ask("PUT", _ACCOUNT, body)
+                    return _dialog(visitor, account, fields, invalid_body(), selling)
+            secrets = {name: fields.get(name, "") for name in ("secret", "notice_secret", "books_secret")}
+            methods = [method for method in METHODS.get(provider, ()) if fields.get(f"{provider}.{method}")]
+            await visitor.api.ask("PUT", _ACCOUNT, {"provider": provider, "methods": methods, **secrets})
         except Problem as problem:
-            return self._page(visitor, await self._account(visitor), fields, problem)
-        return visitor.go("/console/payment-account", "saved")
-
-    async def _account(self, visitor: Visitor) -> dict[str, Any] | None:
-        try:
-            found: dict[str, Any] = await visitor.api.get(_ACCOUNT)
-        except Problem as problem:
-            if problem.code != "no_payment_account":
-                raise
-            return None
-        return found
-
-    def _page(
-        self,
-        visitor: Visitor,
-        account: dict[str, Any] | None,
-        fields: Fields,
-        problem: Problem | None = None,
-        refused: Sequence[tuple[dict[str, Any], str]] = (),
-        selling: Sequence[dict[str, Any]] = (),
-    ) -> HttpResponse:
-        faults = {} if problem is None else visitor.faults(problem)
-        return visitor.page(
-            "payment_account.html",
-            problem,
-            refused=refused,
-            selling=_titles(visitor, selling),
-            account=account,
-            fields=fields,
-            faults={name.strip("/"): text for name, text in faults.items()},
-            methods=METHODS,
-            may_save=visitor.api.may(Scope.ADMIN),
-        )
+            if provider in METHODS:
+                return _dialog(visitor, account, fields, problem)
+            return await _page(visitor, account, problem)
+        return visitor.go(_PAGE, "saved")
 
 
-async def _sold_online(visitor: Visitor, *, drafts: bool = False) -> list[dict[str, Any]]:
-    """The events whose tickets are paid online, of the newest; also those that are not open yet if wanted."""
-    events = (await visitor.api.get("/v1/events", limit=_EVENTS))["items"]
-    wanted = ("open", "draft") if drafts else ("open",)
-    online = [each for each in events if each["payment"] and each["payment"]["online"] and is_paid(each)]
-    return [each for each in online if each["status"] in wanted]
+async def _account(visitor: Visitor) -> AccountOut | None:
+    try:
+        return await visitor.api.read(AccountOut, _ACCOUNT)
+    except Problem as problem:
+        if problem.code != "no_payment_account":
+            raise
+        return None
 
 
-def _titles(visitor: Visitor, events: Sequence[dict[str, Any]]) -> str:
-    """The names of events, each once: the dates of a series have the same."""
-    return ", ".join(dict.fromkeys(best(each["title"], visitor) for each in events))
+async def _page(visitor: Visitor, account: AccountOut | None, problem: Problem | None = None) -> HttpResponse:
+    return visitor.page(
+        "payment_account.html",
+        problem,
+        account=account,
+        providers=list(METHODS),
+        refused_prices=await _refused_prices(visitor, account.provider) if account else [],
+        may_save=visitor.api.may(Scope.ADMIN),
+    )
 
 
-def _is_only_online(event: dict[str, Any]) -> bool:
-    """Whether nobody can buy its tickets without online payment."""
-    return not event["payment"]["transfer"] and not event["payment"]["at_door"]
+def _dialog(
+    visitor: Visitor,
+    account: AccountOut | None,
+    fields: Fields,
+    problem: Problem | None = None,
+    selling: str = "",
+) -> HttpResponse:
+    """Secrets are never shown again. `selling` names the events that a test key would give away."""
+    provider = fields["provider"]
+    is_connected = account is not None and account.provider == provider
+    return visitor.page(
+        "payment_account_part.html",
+        problem,
+        back=_PAGE,
+        account=account,
+        provider=provider,
+        part=fields["part"] if is_connected and fields.get("part") in _PARTS[provider] else "key",
+        methods=METHODS[provider],
+        selling=selling,
+        fields=fields,
+        faults=field_faults(visitor, problem),
+    )
 
 
-def _fields(account: dict[str, Any]) -> Fields:
-    """The form as it was saved. Secrets are never shown again."""
-    provider = account["provider"]
-    if provider == "practice":
-        return {}
-    return {"provider": provider} | {f"{provider}.{each}": "1" for each in account["methods"]}
+async def _ask_before_removing(visitor: Visitor, account: AccountOut) -> HttpResponse:
+    stopped = [
+        event
+        for event in await _sold_online(visitor, "open")
+        if event.payment and not event.payment.transfer and not event.payment.at_door
+    ]
+    name = ("end_practice" if account.provider == "practice" else "remove_account") + "_selling" * bool(
+        stopped
+    )
+    lost = visitor.text["payment_account"]["practised"].format(count=account.practised or 0)
+    return ask(visitor, None, {"action": "remove"}, name, 0, lost, _titles(visitor, stopped))
+
+
+async def _refused_prices(visitor: Visitor, provider: str) -> list[Notice]:
+    """One for each event or series with a price that the provider does not take."""
+    notices = {}
+    for event in await _sold_online(visitor, "open", "draft"):
+        if text := said(visitor, msgspec.to_builtins(event), provider):
+            link = Link(
+                visitor.text["payment_account"]["change_price"], f"/console/events/{event.id}/tickets"
+            )
+            notices[event.series or event.id, text] = Notice(
+                translated(visitor, event.title), text, "bad", link
+            )
+    return list(notices.values())
+
+
+async def _sold_online(visitor: Visitor, *statuses: str) -> list[EventOut]:
+    """Those of the newest events whose tickets are paid online."""
+    return [
+        event
+        for event in (await visitor.api.read(EventPage, "/v1/events", limit=_EVENTS)).items
+        if event.status in statuses
+        and event.payment
+        and event.payment.online
+        and any(category.price.amount_minor for category in event.categories)
+    ]
+
+
+def _titles(visitor: Visitor, events: Sequence[EventOut]) -> str:
+    """Each once: the occurrences of a series have the same."""
+    return ", ".join(dict.fromkeys(translated(visitor, event.title) for event in events))

@@ -1,101 +1,185 @@
-"""The page of an event's money: sums, payments that wait for the organizer's decision, and all others."""
+"""An event's Money tab: sums, open questions, and the payments."""
 
 from __future__ import annotations
 
-from functools import partial
-from typing import Any
+from collections.abc import Iterator
+from typing import Any, Final, NamedTuple
 from urllib.parse import quote
+
+import msgspec
 
 from veltrix.console.common.confirmation import ask, confirmed
 from veltrix.console.common.events import event_of, names_of, practises, summary_of
-from veltrix.console.common.failed_refunds import is_disputed
-from veltrix.console.common.original_payers import owed_to_giver
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.console.money.unmatched_payments import answer_question, question_values
-from veltrix.formatting.formats import amount
+from veltrix.console.money.questions import (
+    Question,
+    concerned_registration,
+    online_question,
+    owed_refunds,
+    transfer_question,
+)
+from veltrix.console.money.unmatched_payments import answer_question, question_dialog, read_questions
+from veltrix.console.money.views import fault_texts, payments_page, query_of
+from veltrix.domain.account import MoneySource
+from veltrix.kit.parts import Badge, Link
+from veltrix.payments.bank.refund_file_operations import TransferRefundPage
+from veltrix.payments.lists import PaymentPage, PaymentRow
+from veltrix.payments.online.operations import PaymentList, PaymentShown
 from veltrix.ports.access import Scope
+from veltrix.registrations.summaries import PaymentTotals
+from veltrix.schemas.events import EventOut
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
-from veltrix.web.url_repair import lenient_query
 
-_LISTED = 50
+_LISTED: Final = 50
+
+
+class Figure(NamedTuple):
+    label: str
+    value: str
+    detail: str = ""
+    link: Link | None = None
+
+
+class ListedPayment(NamedTuple):
+    """`reference` is only what the organizer typed: the others are ids."""
+
+    payment: PaymentRow
+    when: str
+    reference: str
+    status: Badge | None
 
 
 class PaymentPages:
-    """Handlers of the page and its forms."""
-
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
 
     @console_page("GET", "/events/{event}/payments", "payments", Scope.READ)
     @signed_in
     async def page(self, visitor: Visitor) -> HttpResponse:
-        """All about money. With `payment`, one payment in question, and people to choose for it."""
-        return await self._page(visitor, {})
+        return await _page(visitor, {})
 
     @console_page("POST", "/events/{event}/payments", "settlePayment", Scope.WRITE)
     @signed_in
     async def settle(self, visitor: Visitor) -> HttpResponse:
-        """Record a payment as suggested or for the chosen people, or dismiss it."""
+        """Answer a question."""
         fields = await visitor.form()
-        page = f"/console/events/{visitor.call.params['event']}/payments"
         action = fields.get("action", "")
         if action == "returned" and not confirmed(fields):
-            return await self._ask_returned(visitor, fields) or visitor.go(page)
+            return await _ask_returned(visitor, fields) or visitor.go(payments_page(visitor))
         try:
             if action in ("dealt_with", "returned"):
-                event = visitor.call.params["event"]
-                problem_path = (
-                    f"/v1/events/{event}/online-payment-problems/{quote(fields.get('payment', ''))}"
-                )
-                await visitor.api.post(f"{problem_path}/dismiss", {"returned": action == "returned"})
+                path = f"{_problems_path(visitor)}/{quote(fields.get('payment', ''))}/dismiss"
+                await visitor.api.post(path, {"returned": action == "returned"})
             else:
                 await answer_question(visitor, fields)
         except Problem as problem:
-            return await self._page(visitor, fields, problem)
-        return visitor.go(page, "saved")
+            return await _page(visitor, fields, problem)
+        return visitor.go(payments_page(visitor), "saved")
 
-    async def _ask_returned(self, visitor: Visitor, fields: Fields) -> HttpResponse | None:
-        """The question before failed refunds are recorded as sent. None if somebody else was faster."""
-        event = await event_of(visitor)
-        for each in await self._problems(visitor, event["id"]):
-            if each["id"] == fields.get("payment") and each["owed"]:
-                told = {refund["registration"] for refund in each["owed"]}
-                givers = [refund["owed_to"] for refund in each["owed"] if refund["owed_to"]]
-                people = len(told) + any(giver["email"] for giver in givers)
-                minor = sum(refund["amount_minor"] for refund in each["owed"])
-                money = amount(minor, each["currency"], visitor.language)
-                return ask(visitor, event, fields, "returned_otherwise", people, money=money)
-        return None
 
-    async def _page(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
-        event, given = await event_of(visitor), lenient_query(visitor.call.scope)
-        path, cursor = f"/v1/events/{event['id']}", given.get("cursor", "")
-        owed = await visitor.api.get(f"{path}/transfer-refunds", limit=_LISTED)
-        return visitor.page(
-            "payments.html",
-            problem,
-            sums=(await summary_of(visitor, event))["payments"],
-            listed=await visitor.api.get(f"{path}/payments", cursor=cursor, limit=_LISTED),
-            by_transfer=bool(owed["items"] or owed.get("next_cursor")),
-            event=event,
-            practising=await practises(visitor, event),
-            problems=await self._problems(visitor, event["id"]),
-            owed_to=partial(owed_to_giver, visitor),
-            faults=[] if problem is None else list(visitor.faults(problem).values()),
-            **await question_values(visitor, fields),
+async def _ask_returned(visitor: Visitor, fields: Fields) -> HttpResponse | None:
+    """The question before failed refunds are recorded as sent. None if somebody else was faster."""
+    for payment in await _problems(visitor):
+        if payment.id == fields.get("payment") and (owed := owed_refunds(payment)):
+            people = len({refund.registration for refund in owed})
+            people += any(refund.owed_to and refund.owed_to.email for refund in owed)
+            money = visitor.fmt.money(sum(refund.amount_minor for refund in owed), payment.currency)
+            return ask(visitor, await event_of(visitor), fields, "returned_otherwise", people, money=money)
+    return None
+
+
+async def _page(visitor: Visitor, refused: Fields, problem: Problem | None = None) -> HttpResponse:
+    if dialog := await question_dialog(visitor, refused, problem):
+        return dialog
+    plain_event, cursor = await event_of(visitor), query_of(visitor).get("cursor", "")
+    event, transfers = msgspec.convert(plain_event, EventOut), await read_questions(visitor)
+    page = await visitor.api.read(
+        PaymentPage, f"/v1/events/{event.id}/payments", cursor=cursor, limit=_LISTED
+    )
+    sums = (await summary_of(visitor, plain_event))["payments"]
+    return visitor.page(
+        "payments.html",
+        problem,
+        event=event,
+        practising=sums and sums["received"].get("provider") and await practises(visitor, plain_event),
+        fault_texts=fault_texts(visitor, problem),
+        figures=await _figures(visitor, event, sums) if sums else [],
+        questions=[
+            *await _online_questions(visitor, event),
+            *(transfer_question(visitor, question) for question in transfers.items),
+        ],
+        unlisted=transfers.total - len(transfers.items),
+        has_transfers=bool(transfers.items),
+        page=page,
+        rows=list(_rows(visitor, event, page.items)),
+    )
+
+
+async def _figures(visitor: Visitor, event: EventOut, plain_sums: dict[str, Any]) -> list[Figure]:
+    words, sums = visitor.text["payments"], msgspec.convert(plain_sums, PaymentTotals)
+
+    def money(minor: int) -> str:
+        return visitor.fmt.money(minor, sums.currency)
+
+    def people(state: str) -> Link | None:
+        count, href = sums.registrations.get(state), f"/console/events/{event.id}/people?payment={state}"
+        return Link(words["orders"].format(count=count), href) if count else None
+
+    sources = " · ".join(f"{words['sources'][name]} {money(minor)}" for name, minor in sums.received.items())
+    if len(sums.received) == 1:
+        sources = words["sources"][next(iter(sums.received))]
+    figures = [Figure(words["received"], money(sums.paid_minor + sums.returned_minor), sources)]
+    refund_minor = sums.refund_minor
+    if event.status == "cancelled":
+        refund_minor = sums.paid_minor - sums.fee_minor - plain_sums["disputed_minor"]
+    else:
+        figures.append(Figure(words["still_owed"], money(sums.due_minor), link=people("due")))
+    owed = await visitor.api.read(
+        TransferRefundPage, f"/v1/events/{event.id}/transfer-refunds", limit=_LISTED
+    )
+    by_bank = Link(words["by_bank"], f"{payments_page(visitor)}/refunds")
+    way = by_bank if owed.items or owed.next_cursor else people("refund_owed")
+    figures.append(Figure(words["to_return"], money(refund_minor), link=way))
+    return [*figures, Figure(words["returned"], money(sums.returned_minor))]
+
+
+def _rows(visitor: Visitor, event: EventOut, payments: list[PaymentRow]) -> Iterator[ListedPayment]:
+    """A registration's balance is shown only at its newest payment."""
+    seen = set[str]()
+    for payment in payments:
+        when = visitor.fmt.ago(payment.time, event.time_zone) if payment.time else ""
+        status = None
+        if payment.amount_minor >= 0 and payment.registration not in seen:
+            seen.add(payment.registration)
+            status = _balance(visitor, payment)
+        yield ListedPayment(
+            payment,
+            visitor.fmt.day(payment.day, short=True) if payment.day else when,
+            payment.reference if payment.source == MoneySource.BY_HAND else "",
+            status,
         )
 
-    @staticmethod
-    async def _problems(visitor: Visitor, event: str) -> list[dict[str, Any]]:
-        """The online payments that need somebody, each with the person whose money it is about."""
-        path = f"/v1/events/{event}"
-        found = (await visitor.api.get(f"{path}/online-payment-problems"))["items"][:_LISTED]
-        for each in found:
-            each["owed"] = [refund for refund in each["refunds"] if refund["owed"] and not is_disputed(each)]
-            failed = each["failed"] = [
-                refund for refund in each["refunds"] if refund["owed"] or refund["unsettled"]
-            ]
-            each["person"] = failed[-1]["registration"] if failed else each["registration"]
-        names = await names_of(visitor, event, [each["person"] for each in found])
-        return [each | {"name": names.get(each["person"])} for each in found]
+
+def _balance(visitor: Visitor, payment: PaymentRow) -> Badge | None:
+    if not payment.due_minor:
+        return None
+    state = "missing" if payment.due_minor > 0 else "undecided" if payment.undecided else "to_return"
+    amount = visitor.fmt.money(abs(payment.due_minor), payment.currency)
+    return Badge(visitor.text["payments"]["states"][state].format(amount=amount))
+
+
+async def _online_questions(visitor: Visitor, event: EventOut) -> list[Question]:
+    payments = await _problems(visitor)
+    names = await names_of(visitor, event.id, [concerned_registration(payment) for payment in payments])
+    return [
+        online_question(visitor, payment, names.get(concerned_registration(payment))) for payment in payments
+    ]
+
+
+async def _problems(visitor: Visitor) -> list[PaymentShown]:
+    return (await visitor.api.read(PaymentList, _problems_path(visitor))).items[:_LISTED]
+
+
+def _problems_path(visitor: Visitor) -> str:
+    return f"/v1/events/{visitor.call.params['event']}/online-payment-problems"

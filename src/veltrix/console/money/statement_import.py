@@ -3,14 +3,17 @@ page asks for them."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from functools import partial
 from typing import Any, Final
 from urllib.parse import quote
 
 import msgspec
 
-from veltrix.console.common.events import event_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.console.common.uploads import Upload, post_file
+from veltrix.console.common.uploads import Upload, post_file, read_upload
+from veltrix.console.money.views import FINANCES_PAGE, event_in_path, event_name, fault_texts, payments_page
+from veltrix.payments.bank.statement_operations import BankUploadOut
 from veltrix.payments.bank.statement_report import BankReport
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
@@ -19,34 +22,26 @@ from veltrix.web.requests import HttpResponse
 _COLUMN_FAULTS: Final = frozenset({"no_amounts", "two_readings", "unknown_direction"})
 
 
-async def import_statement(visitor: Visitor, upload: Upload) -> BankReport | HttpResponse:
-    """The report, or a redirect to the page that asks for the columns. Raises `Problem`."""
-    query = {"dry_run": "true"} if upload.fields.get("action") == "check" else {}
-    try:
-        return msgspec.convert(await post_file(visitor, _api_path(visitor), upload, query), BankReport)
-    except Problem as problem:
-        if _COLUMN_FAULTS.isdisjoint(error.code for error in problem.errors):
-            raise
-    stored = await post_file(visitor, f"{_api_path(visitor)}/uploads", upload)
-    return visitor.go(f"{payments_page(visitor)}/files/{stored['id']}")
-
-
-def payments_page(visitor: Visitor) -> str:
-    """The page with the unmatched payments of this page's event, or of all."""
-    event = visitor.call.params.get("event")
-    return f"/console/events/{event}/payments" if event else "/console/finances"
-
-
 class BankFilePages:
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
+
+    @console_page("GET", "/events/{event}/payments/files", "bankFile", Scope.WRITE)
+    @signed_in
+    async def form(self, visitor: Visitor) -> HttpResponse:
+        return await _dialog(visitor)
+
+    @console_page("POST", "/events/{event}/payments/files", "importBankFile", Scope.WRITE)
+    @signed_in
+    async def upload(self, visitor: Visitor) -> HttpResponse:
+        return await import_statement(visitor, await read_upload(visitor))
 
     @console_page("GET", "/finances/files/{upload}", "statementColumns", Scope.WRITE)
     @console_page("GET", "/events/{event}/payments/files/{upload}", "bankColumns", Scope.WRITE)
     @signed_in
     async def columns(self, visitor: Visitor) -> HttpResponse:
         """The columns with some of their cells, and what each probably is."""
-        return await self._page(visitor)
+        return await _columns_dialog(visitor, None)
 
     @console_page("POST", "/finances/files/{upload}", "chooseStatementColumns", Scope.WRITE)
     @console_page("POST", "/events/{event}/payments/files/{upload}", "chooseBankColumns", Scope.WRITE)
@@ -66,24 +61,88 @@ class BankFilePages:
         try:
             report = await visitor.api.call(BankReport, "POST", f"{_upload_path(visitor)}/record", body)
         except Problem as problem:
-            return await self._page(visitor, fields, problem)
-        return await self._page(visitor, fields, report=report)
+            return await _columns_dialog(visitor, fields, problem)
+        if report.dry_run:
+            return await _columns_dialog(visitor, fields, report=report)
+        return await _dialog(visitor, report=report)
 
-    @staticmethod
-    async def _page(
-        visitor: Visitor,
-        fields: Fields | None = None,
-        problem: Problem | None = None,
-        report: BankReport | None = None,
-    ) -> HttpResponse:
-        seen = await visitor.api.get(_upload_path(visitor))
-        if fields is None:
-            fields = {f"column.{column['column']}": column["field"] or "" for column in seen["columns"]}
-        event: dict[str, Any] | None = await event_of(visitor) if "event" in visitor.call.params else None
-        return visitor.page(
-            "bank_file.html", problem, event=event, seen=seen, fields=fields, report=report,
-            faults={} if problem is None else visitor.faults(problem),
-        )  # fmt: skip
+
+async def import_statement(visitor: Visitor, upload: Upload) -> HttpResponse:
+    """The report, or a redirect to the page that asks for the columns."""
+    query = {"dry_run": "true"} if upload.fields.get("action") == "check" else {}
+    try:
+        try:
+            report = msgspec.convert(await post_file(visitor, _api_path(visitor), upload, query), BankReport)
+        except Problem as problem:
+            if _COLUMN_FAULTS.isdisjoint(error.code for error in problem.errors):
+                raise
+            stored = await post_file(visitor, f"{_api_path(visitor)}/uploads", upload)
+            return visitor.go(f"{payments_page(visitor)}/files/{stored['id']}")
+    except Problem as problem:
+        return await _dialog(visitor, problem, fault_texts=fault_texts(visitor, problem))
+    return await _dialog(visitor, report=report)
+
+
+async def _dialog(
+    visitor: Visitor,
+    problem: Problem | None = None,
+    report: BankReport | None = None,
+    template: str = "bank_file.html",
+    **values: Any,
+) -> HttpResponse:
+    event, back = await event_in_path(visitor), payments_page(visitor)
+    questions = [payment for payment in report.payments if payment.question] if report else []
+    elsewhere = any(event and payment.event and payment.event.id != event.id for payment in questions)
+    return visitor.page(
+        template,
+        problem,
+        event=event,
+        back=back,
+        upload_to=f"{back}/files" if event else back,
+        report=report,
+        outcome=list(_outcome(visitor, report)) if report else [],
+        questions_page=(FINANCES_PAGE if elsewhere else back) if questions else "",
+        event_name=partial(event_name, visitor),
+        **values,
+    )
+
+
+def _outcome(visitor: Visitor, report: BankReport) -> Iterator[str]:
+    """A sentence about the recorded payments, then one for each other result that occurs."""
+    words, sums = visitor.text["bank_report"]["outcome"], report.summary
+    if sums.recorded:
+        money = visitor.fmt.money(sums.recorded_minor, sums.currency)
+        yield words["would_record" if report.dry_run else "recorded"].format(count=sums.recorded, sum=money)
+    else:
+        yield words["none"]
+    for name in ("questions", "known", "skipped", "other_events"):
+        if count := getattr(sums, name):
+            yield words[name].format(count=count)
+
+
+async def _columns_dialog(
+    visitor: Visitor, fields: Fields | None, problem: Problem | None = None, report: BankReport | None = None
+) -> HttpResponse:
+    seen, words = await visitor.api.read(BankUploadOut, _upload_path(visitor)), visitor.text["bank_file"]
+    if fields is None:
+        fields = {f"column.{column.column}": column.field or "" for column in seen.columns}
+    faults, others = {}, []
+    for pointer, text in (visitor.faults(problem) if problem else {}).items():
+        if pointer.startswith(("/columns/", "/decimal")):
+            faults[pointer[1:].replace("columns/", "column.")] = text
+        else:
+            others.append(f"{words.get(pointer[1:], '')} {text}".strip())
+    return await _dialog(
+        visitor,
+        problem,
+        report,
+        "bank_columns.html",
+        columns=seen.columns,
+        meanings=[("", words["ignore"]), *((field, words[field]) for field in seen.fields)],
+        fields=fields,
+        faults=faults,
+        fault_texts=others,
+    )
 
 
 def _api_path(visitor: Visitor) -> str:

@@ -8,17 +8,18 @@ from urllib.parse import quote
 
 from veltrix.console.common.confirmation import ask, confirmed
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.console.money.unmatched_payments import paid_events
-from veltrix.formatting.formats import amount
-from veltrix.payments.online.unaccounted_operations import EXCESS_FIELD, UnaccountedList
+from veltrix.console.money.questions import Question
+from veltrix.console.money.views import event_options, paid_events, person_page, query_of
+from veltrix.kit.parts import Link
+from veltrix.payments.online.unaccounted_operations import EXCESS_FIELD, UnaccountedList, UnaccountedOut
 from veltrix.ports.access import Scope
+from veltrix.registrations.lists import RegistrationPage
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
-from veltrix.web.url_repair import lenient_query
 
 UNACCOUNTED_PAGE: Final = "/console/finances/unaccounted"
 _API: Final = "/v1/unaccounted-payments"
-_FOUND_SHOWN: Final = 10
+_MATCHES_SHOWN: Final = 10
 
 
 class UnaccountedPages:
@@ -65,7 +66,7 @@ async def _ask_before_refund(visitor: Visitor, fields: Fields, excess_minor: int
         return await _page(visitor, Problem("unknown_payment"))
     words = visitor.text["unaccounted"]
     paid, due, refund = (
-        amount(minor, item.currency, visitor.language)
+        visitor.fmt.money(minor, item.currency)
         for minor in (item.amount_minor, item.amount_minor - excess_minor, excess_minor or item.amount_minor)
     )
     note = f"{words['excess'].format(paid=paid, due=due)} {words['assign_text']}" if excess_minor else ""
@@ -74,19 +75,55 @@ async def _ask_before_refund(visitor: Visitor, fields: Fields, excess_minor: int
 
 
 async def _page(visitor: Visitor, problem: Problem | None = None) -> HttpResponse:
-    """The list, or the search for the registration that one payment is to be assigned to."""
-    listed, query = await visitor.api.read(UnaccountedList, _API), lenient_query(visitor.call.scope)
-    chosen = next((item for item in listed.items if item.id == query.get("payment")), None)
-    if chosen is None:
-        return visitor.page("unaccounted.html", problem, listed=listed, chosen=None)
-    events, sought = await paid_events(visitor), query.get("find", chosen.email or chosen.name or "").strip()
-    ids, people = [event["id"] for event in events], []
-    titled = [event["id"] for event in events if chosen.title in event["title"]["values"].values()]
-    event = next(
-        (wanted for wanted in (query.get("event"), chosen.event, *titled, *ids) if wanted in ids), ""
+    listed = await visitor.api.read(UnaccountedList, _API)
+    for item in listed.items:
+        if item.id == query_of(visitor).get("payment"):
+            return await _assign_dialog(visitor, item, problem)
+    questions = [_question(visitor, item) for item in listed.items]
+    return visitor.page(
+        "unaccounted.html", problem, questions=questions, unlisted=listed.total - len(questions)
     )
+
+
+async def _assign_dialog(visitor: Visitor, item: UnaccountedOut, problem: Problem | None) -> HttpResponse:
+    """The search for the order that a payment is to be assigned to."""
+    events, query = await paid_events(visitor), query_of(visitor)
+    sought, ids = query.get("find", item.email or item.name or "").strip(), [event.id for event in events]
+    titled = [event.id for event in events if item.title in event.title.values.values()]
+    event = next((wanted for wanted in (query.get("event"), item.event, *titled, *ids) if wanted in ids), "")
+    matches = []
     if event and sought:
-        found = await visitor.api.get(f"/v1/events/{event}/registrations", q=sought, limit=_FOUND_SHOWN)
-        people = found["items"]
-    search = {"events": events, "searched_event": event, "sought": sought, "people": people}
-    return visitor.page("unaccounted.html", problem, chosen=chosen, **search)
+        path = f"/v1/events/{event}/registrations"
+        matches = (await visitor.api.read(RegistrationPage, path, q=sought, limit=_MATCHES_SHOWN)).items
+    return visitor.page(
+        "assign_unaccounted.html",
+        problem,
+        back=UNACCOUNTED_PAGE,
+        question=_question(visitor, item),
+        events=event_options(visitor, events),
+        fields={"event": event, "find": sought},
+        matches=matches,
+    )
+
+
+def _question(visitor: Visitor, item: UnaccountedOut) -> Question:
+    """With the provider's id, by which the organizer finds the payment there."""
+    words, amount = visitor.text["unaccounted"], visitor.fmt.money(item.amount_minor, item.currency)
+    explanation = words[item.kind if item.state == "open" else "waiting"]
+    answers = [Link(visitor.text["payments"]["dealt_with"], "", action="handled")]
+    if item.kind == "unknown_payment":
+        assign = Link(words["assign"], f"{UNACCOUNTED_PAGE}?payment={item.id}", dialog=True)
+        answers[:0] = assign, Link(words["refund"].format(amount=amount), "", dialog=True, action="refund")
+    at_provider, day = (
+        f"{item.provider.capitalize()} {item.provider_id}",
+        visitor.fmt.day(item.at, short=True),
+    )
+    return Question(
+        item.id,
+        amount,
+        item.name or item.email or "",
+        " · ".join(filter(None, (item.name and item.email, item.title, day, at_provider))),
+        f"{explanation} {words['failed'].format(why=item.detail)}" if item.detail else explanation,
+        answers=answers if item.state == "open" else (),
+        payer_href=person_page(item.event, item.registration) if item.event and item.registration else "",
+    )

@@ -1,22 +1,47 @@
-"""The unmatched payments on a page: those of the event in its path, or all. The page includes
-`payment_questions.html` and `dismissed_payments.html`, or `payment_question.html` while the organizer chooses
-people for one."""
+"""Answers to questions about bank transfers, and their dialogs: for the event in the path, or for all."""
 
 from __future__ import annotations
 
-from typing import Any, Final
+from dataclasses import replace
+from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
 from veltrix.console.common.pages import Fields, Visitor
-from veltrix.console.money.statement_import import payments_page
+from veltrix.console.money.questions import transfer_question
+from veltrix.console.money.views import (
+    event_in_path,
+    event_options,
+    fault_texts,
+    paid_events,
+    payments_page,
+    query_of,
+)
 from veltrix.domain import limits
+from veltrix.formatting.formats import format_amount_input
 from veltrix.formatting.number_parsing import parse_amount
+from veltrix.kit.parts import Link
 from veltrix.payments.bank.unmatched_operations import PaymentQuestion, PaymentQuestionList
-from veltrix.web.url_repair import lenient_query
+from veltrix.payments.booking_operations import DatesTogetherOut
+from veltrix.registrations.lists import RegistrationPage
+from veltrix.schemas.registration_responses import RegistrationOut, RegistrationView
+from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpResponse
 
-_FOUND_SHOWN: Final = 10
-_EVENTS_PER_PAGE: Final = 200
+_MATCHES_SHOWN: Final = 10
 _AMOUNT: Final = "amount."
+
+
+class Candidate(NamedTuple):
+    """Somebody whom a transfer may be for. `share` is the suggested text of their field."""
+
+    registration: RegistrationOut
+    name: str | None
+    due_minor: int
+    share: str
+
+
+async def read_questions(visitor: Visitor, *, dismissed: bool = False) -> PaymentQuestionList:
+    return await visitor.api.read(PaymentQuestionList, _api_path(visitor), dismissed=dismissed and "true")
 
 
 async def answer_question(visitor: Visitor, fields: Fields) -> None:
@@ -31,24 +56,51 @@ async def answer_question(visitor: Visitor, fields: Fields) -> None:
     await visitor.api.post(f"{path}/record", body)
 
 
-async def question_values(visitor: Visitor, refused: Fields) -> dict[str, Any]:
-    """The values of the templates. `refused` is the form whose answer was refused, if any."""
-    params = refused | lenient_query(visitor.call.scope)
-    questions = await visitor.api.read(PaymentQuestionList, _api_path(visitor))
-    chosen = next((question for question in questions.items if question.id == params.get("payment")), None)
-    values = {"questions": questions, "chosen": chosen, "fields": refused, "page": payments_page(visitor)}
-    if chosen is None:
-        dismissed = None
-        if params.get("dismissed"):
-            dismissed = await visitor.api.read(PaymentQuestionList, _api_path(visitor), dismissed="true")
-        return values | {"dismissed": dismissed, "dismissed_days": limits.DISMISSED_PAYMENT_DAYS}
-    event, sought = visitor.call.params.get("event", ""), params.get("find", "").strip()
-    events = [] if event else await paid_events(visitor)
-    wanted = params.get("event") or (chosen.event.id if chosen.event else "")
-    event = event or next((other["id"] for other in events if other["id"] == wanted), "")
-    typed = [name.removeprefix(_AMOUNT) for name in refused if name.startswith(_AMOUNT)]
-    people = await _people(visitor, event, chosen, sought, typed)
-    return values | {"events": events, "searched_event": event, "sought": sought, "people": people}
+async def question_dialog(visitor: Visitor, refused: Fields, problem: Problem | None) -> HttpResponse | None:
+    """The dialog that the query asks for, or that of a refused answer. None if there is none."""
+    params = refused | query_of(visitor)
+    if wanted := params.get("payment"):
+        for question in (await read_questions(visitor)).items:
+            if question.id == wanted:
+                return await _assign_dialog(visitor, question, params, problem)
+    return await _dismissed_dialog(visitor, problem) if params.get("dismissed") else None
+
+
+async def _dismissed_dialog(visitor: Visitor, problem: Problem | None) -> HttpResponse:
+    reopen = [Link(visitor.text["payments"]["reopen"], "", action="reopen")]
+    return visitor.page(
+        "dismissed_payments.html",
+        problem,
+        event=await event_in_path(visitor),
+        back=payments_page(visitor),
+        days=limits.DISMISSED_PAYMENT_DAYS,
+        questions=[
+            replace(transfer_question(visitor, question), explanation="", people=(), answers=reopen, menu=())
+            for question in (await read_questions(visitor, dismissed=True)).items
+        ],
+    )
+
+
+async def _assign_dialog(
+    visitor: Visitor, question: PaymentQuestion, params: Fields, problem: Problem | None
+) -> HttpResponse:
+    event = await event_in_path(visitor)
+    events = [event] if event else await paid_events(visitor)
+    ids = [other.id for other in events]
+    wanted = (params.get("event"), question.event and question.event.id, *ids)
+    searched = next((event_id for event_id in wanted if event_id and event_id in ids), "")
+    return visitor.page(
+        "assign_payment.html",
+        problem,
+        event=event,
+        back=payments_page(visitor),
+        question=transfer_question(visitor, question),
+        currency=question.currency,
+        events=[] if event else event_options(visitor, events),
+        fields=params | {"event": searched},
+        fault_texts=fault_texts(visitor, problem),
+        candidates=await _candidates(visitor, searched, question, params),
+    )
 
 
 def _api_path(visitor: Visitor) -> str:
@@ -56,48 +108,41 @@ def _api_path(visitor: Visitor) -> str:
     return f"/v1/events/{event}/payment-questions" if event else "/v1/payment-questions"
 
 
-async def paid_events(visitor: Visitor) -> list[dict[str, Any]]:
-    """The member's events that take payments, the latest first."""
-    events, cursor = list[dict[str, Any]](), ""
-    while True:
-        page = await visitor.api.get("/v1/events", limit=_EVENTS_PER_PAGE, cursor=cursor)
-        events += [event for event in page["items"] if event["payment"] and event["status"] != "draft"]
-        if not (cursor := page["next_cursor"]):
-            return sorted(events, key=lambda event: event["start_time"], reverse=True)
-
-
-async def _people(
-    visitor: Visitor, event: str, question: PaymentQuestion, sought: str, typed: list[str]
-) -> list[dict[str, Any]]:
+async def _candidates(
+    visitor: Visitor, event: str, question: PaymentQuestion, params: Fields
+) -> list[Candidate]:
     """The suggested people, and those of the event that the search finds or for whom an amount was typed."""
-    suggested = {part.registration: part for part in question.suggestion}
-    people = {
-        registration: (await visitor.api.get(f"/v1/registrations/{registration}"))["registration"]
-        for registration in suggested
-    }
-    names = {part.registration: part.name for part in question.suggestion}
+    candidates, sought = {}, params.get("find", "").strip()
+    for part in question.suggestion:
+        view = await visitor.api.read(RegistrationView, f"/v1/registrations/{part.registration}")
+        share = format_amount_input(part.amount_minor, question.currency, visitor.language)
+        candidates[part.registration] = await _candidate(
+            visitor, view.registration, part.name, "" if sought else share
+        )
+    typed = [name.removeprefix(_AMOUNT) for name in params if name.startswith(_AMOUNT)]
     for query in ({"q": sought}, {"registrations": ",".join(typed)}):
         if event and any(query.values()):
-            page = await visitor.api.get(f"/v1/events/{event}/registrations", **query, limit=_FOUND_SHOWN)
-            names |= {person["id"]: (person.get("contact") or {}).get("name") for person in page["items"]}
-            people |= {person["id"]: person for person in page["items"]}
-    return [
-        {
-            "id": registration,
-            "event": suggested[registration].event.id if registration in suggested else event,
-            "name": names[registration],
-            "status": person["status"],
-            "due_minor": await _due_minor(visitor, person),
-            "amount_minor": suggested[registration].amount_minor if registration in suggested else 0,
-        }
-        for registration, person in people.items()
-    ]
+            path = f"/v1/events/{event}/registrations"
+            for match in (
+                await visitor.api.read(RegistrationPage, path, **query, limit=_MATCHES_SHOWN)
+            ).items:
+                if match.id not in candidates:
+                    name = match.contact.name if match.contact else None
+                    candidates[match.id] = await _candidate(visitor, match, name, "")
+    listed = list(candidates.values())
+    if sought and len(listed) == len(question.suggestion) + 1:  # the only match gets all of it
+        whole = format_amount_input(question.amount_minor, question.currency, visitor.language)
+        listed[-1] = listed[-1]._replace(share=whole)
+    return listed
 
 
-async def _due_minor(visitor: Visitor, registration: dict[str, Any]) -> int:
-    """The amount due for the whole booking, because a bank transfer is for all its occurrences."""
-    booking = await visitor.api.get(f"/v1/registrations/{registration['id']}/dates")
-    return int(booking["due_minor"] or (registration.get("payment") or {}).get("due_minor", 0))
+async def _candidate(
+    visitor: Visitor, registration: RegistrationOut, name: str | None, share: str
+) -> Candidate:
+    """With the amount due for the whole booking, because a bank transfer is for all its occurrences."""
+    booking = await visitor.api.read(DatesTogetherOut, f"/v1/registrations/{registration.id}/dates")
+    due_minor = booking.due_minor or (registration.payment.due_minor if registration.payment else 0)
+    return Candidate(registration, name, due_minor, share)
 
 
 def _typed_parts(fields: Fields, language: str) -> list[dict[str, Any]]:

@@ -71,7 +71,7 @@ async function load(control, url, options) {
     const isPage = response.headers.get("Content-Type")?.startsWith("text/html");
     const page = isPage ? await pageOf(response) : null;
     const content = page?.querySelector("main > .dialog");
-    if (content) await showDialog(content, page, url, inDialog && options.method);
+    if (content) await showDialog(content, page, url, inDialog && options.method, control.closest("form"));
     else if (!options.method && (response.ok || !inDialog)) location.assign(url);
     else if (response.ok && !page) await download(response).then(() => dialog.close());
     else if (response.ok || page?.querySelector("[aria-invalid]")) await showPage(page, url);
@@ -82,12 +82,12 @@ async function load(control, url, options) {
   setBusy(null);
 }
 
-function showDialog(content, page, url, submitted) {
+function showDialog(content, page, url, submitted, form) {
   const before = dialog.firstElementChild;
   interrupted = submitted && content.querySelector("[data-back]") ? interrupted ?? before : null;
   // Files cannot come back from the server.
-  for (const field of submitted ? content.querySelectorAll("[type=file]") : []) {
-    const chosen = before?.querySelector(`[type=file][name="${field.name}"]`);
+  for (const field of content.querySelectorAll("[type=file]")) {
+    const chosen = form?.querySelector(`[type=file][name="${field.name}"]`);
     if (chosen) field.files = chosen.files;
   }
   dialog.replaceChildren(content);
@@ -248,6 +248,9 @@ addEventListener("beforeunload", (event) => {
 });
 
 on("change", "[data-submit]", (field) => field.form.requestSubmit());
+
+// Choosing the same file again would be no change.
+on("click", "[type=file][data-submit]", (field) => field.value = "");
 
 on("change", ".drop", (drop) => {
   drop.querySelector("output").value = [...drop.querySelector("input").files].map((file) => file.name).join(

@@ -32,7 +32,9 @@ from veltrix.console.event.printing import PrintPages
 from veltrix.console.event.reports import ReportPages
 from veltrix.console.money.accounting import BookPages
 from veltrix.console.money.bank_refunds import BankRefundPages
+from veltrix.console.money.books import MonthlyBookPages
 from veltrix.console.money.finances import FinancePages
+from veltrix.console.money.invoice_settings import InvoiceSettingPages
 from veltrix.console.money.invoices import InvoicePages
 from veltrix.console.money.payment_account import PaymentAccountPages
 from veltrix.console.money.payments import PaymentPages
@@ -79,6 +81,9 @@ _PAGES: Final = (
     JobPages,
     # money
     FinancePages, PaymentPages, BankRefundPages, BookPages, BankFilePages, PaymentAccountPages, InvoicePages,
+    InvoiceSettingPages, MonthlyBookPages,
+ InvoiceSettingPages,
+ MonthlyBookPages,
     UnaccountedPages,
     # the organization
     TeamPages, AuditPages, BrandingPages, WebsitePages, MailTextPages, SuppressionPages, WebhookPages,

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import re
+
 from tests.support.console.browsing import a_console
+from tests.support.console.money import figures
 from tests.support.payments.questions import Treasurer, statement
 from tests.support.payments.transfers import TERMS, paid_by_transfer
 from veltrix.ports.members import Role
@@ -32,7 +35,7 @@ async def test_a_statement_is_imported_and_its_questions_are_answered():
     async with a_console() as (house, _, browser):
         ada, bob = await two_events(house)
         owner, treasurer = await browser(), Treasurer(house)
-        assert "No payment waits" in await owner.open(PAGE)
+        assert "open question" not in await owner.open(PAGE)
         await upload(owner, "")
         assert owner.page.status_code == 422
         rows = (
@@ -43,19 +46,20 @@ async def test_a_statement_is_imported_and_its_questions_are_answered():
         )
         page = await upload(owner, statement(*(f"2026-04-20,{row}" for row in rows)))
         for shown in (
-            "Recorded: 1 (€25.00)",
+            "1 payment recorded (€25)",
             ">Spring</a>",
             "lots Eve oops",
-            "no incoming payments: 1",
-            "Not for any event",
+            ">outgoing<",
+            f"{PAGE}#questions",
         ):
             assert shown in page
+        assert "Not for any event" in await owner.open(PAGE)
         (question,) = await treasurer.questions()
         assert "Autumn" in await owner.open(f"{PAGE}?payment={question['id']}")
         assert "Bob" in await owner.open(f"{PAGE}?payment={question['id']}&event={bob['event']}&find=bob")
         page = await owner.send({"action": "divide", f"amount.{bob['id']}": "8"})
         assert ("must add up" in page, "Bob" in page) == (True, True)
-        assert "No payment waits" in await owner.send({"action": "divide", f"amount.{bob['id']}": "9"})
+        assert "open question" not in await owner.send({"action": "divide", f"amount.{bob['id']}": "9"})
         assert await treasurer.paid(ada, bob) == [2500, 900]
 
 
@@ -69,7 +73,7 @@ async def test_the_page_asks_for_columns_that_are_not_recognized():
         page = await owner.send(
             {"column.A": "day", "column.B": "amount", "column.D": "text", "action": "record"}
         )
-        assert "Recorded: 1 (€25.00)" in page
+        assert "1 payment recorded (€25)" in page
 
 
 async def test_members_of_single_events_import_and_see_only_theirs():
@@ -82,17 +86,47 @@ async def test_members_of_single_events_import_and_see_only_theirs():
         rows = [f"2026-04-20,25.00,,,{person['payment']['reference']}" for person in (ada, bob)]
         page = await upload(manager, statement(*rows, gift := "2026-04-20,7.00,Dora,,a gift"))
         assert (
-            "For other events: 1" in page,
+            "1 is for another event" in page,
             "Autumn" in page,
             "secret" in page,
         ) == (True, False, False)
         assert await treasurer.paid(ada, bob) == [2500, 0]
+        assert "secret" not in await manager.open(PAGE)
         await manager.send({"action": "divide", f"amount.{bob['id']}": "7"})
         assert manager.page.status_code == 422
         await manager.open(PAGE)
-        assert "No payment waits" in await manager.send({"action": "dismiss"})
+        assert "open question" not in await manager.send({"action": "dismiss"})
         for question in hidden:
             await manager.send({"action": "dismiss", "payment": question["id"]})
             assert manager.page.status_code == 404
-        assert "Known already: 1" in await upload(manager, statement(gift))
+        assert "1 was imported before" in await upload(manager, statement(gift))
         assert await treasurer.results(gift) == ["no_reference"]
+
+
+async def test_the_page_adds_up_all_events_and_lists_a_month():
+    """Ada has paid too much, and Bob nothing. A member of his event sees none of her money."""
+    async with a_console() as (house, _, browser):
+        ada, bob = await two_events(house)
+        payment = {"amount_minor": 3000, "source": "transfer", "day": "2026-04-20"}
+        assert (
+            await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=payment)
+        ).is_success
+        owner, april = await browser(), f"{PAGE}?month=2026-04"
+        page = await owner.open(april)
+        assert figures(page) == {"Received": "€30", "Refunded": "€0", "Still owed": "€25", "To refund": "€5"}
+        assert re.search(r">Ada<.*Bank transfer.*Spring.*€30\.00", page, re.DOTALL)
+        for way in (f"/console/events/{ada['event']}/payments", "/console/invoices", f"{PAGE}/books"):
+            assert f'href="{way}"' in page
+        page = await owner.open(f"{PAGE}?month=2026-05")
+        assert (figures(page)["Received"], figures(page)["Still owed"], ">Ada<" in page) == (
+            "€0",
+            "€25",
+            False,
+        )
+        assert re.search(r"Spring.*€5\.00.*Autumn.*€25\.00", await owner.open(f"{PAGE}/open"), re.DOTALL)
+        page = await (await browser(Role.VIEWER, events=(bob["event"],))).open(april)
+        assert (figures(page)["Received"], ">Ada<" in page, "/console/invoices" in page) == (
+            "€0",
+            False,
+            False,
+        )

@@ -10,6 +10,8 @@ from tests.support.house import EVENT, local_today, person, strong_key
 from tests.support.invoices.business import BANK, SELLER, TAXED, books, paid
 from veltrix.ports.members import Role
 
+BOOKS = "/console/finances/books"
+
 
 async def test_an_organizer_sets_up_invoices_and_writes_one():
     """The page says what is missing. Then a person's page has the invoice, and the books have it too."""
@@ -26,29 +28,60 @@ async def test_an_organizer_sets_up_invoices_and_writes_one():
         assert re.findall(r'id="(\w+)"[^>]*aria-invalid="true"', text) == ["postal_code"]
         await owner.send(SELLER | {"postal_code": "", "country": "AE", "tax_number": "1", "action": "save"})
         assert owner.page.url.query == b"done=saved", "the country has no postcodes"
-        text = await owner.send(SELLER | {"action": "save"})
+        await owner.open("/console/invoices?part=seller")
+        text = await owner.send(SELLER | {"part": ""})
         assert "Quay Street 1" in text
 
         await owner.open(f"/console/events/{event}/invoice-numbers")
-        assert "HC27-" in await owner.send({"prefix": "HC27-"})
+        await owner.send({"prefix": "HC27-"})
+        assert 'value="HC27-"' in await owner.open(f"/console/events/{event}/invoice-numbers")
         here = f"/console/events/{event}/people/{made}"
         assert "Write an invoice" in await owner.open(here)
-        assert "They get a mail about it." in await owner.open(f"{here}/invoices")
+        assert "The buyer gets an e-mail." in await owner.open(f"{here}/invoices")
         text = await owner.send({"name": "Example Engines Ltd", "country": "GB"})
         assert "HC27-0001" in text
         assert "Example Engines Ltd" in text
 
-        await owner.open("/console/invoices")
+        assert f'href="{BOOKS}"' in await owner.open("/console/invoices")
+        await owner.open(BOOKS)
         for month, taxes in (
             ("2026-05", ()),
             (f"{local_today():%Y-%m}", ("€100.00", "€19.00", "€119.00")),
         ):
-            text = await owner.send({"action": "workbook", "month": month})
+            text = await owner.send({"action": "workbook", "month": month}, "/console/invoices")
             async with asyncio.timeout(20):
                 while not re.search(r'href="(/console/invoices/books/[^"]+)"', text):
                     assert "0 of 0" not in text
-                    text = await owner.open("/console/invoices")
+                    text = await owner.open(BOOKS)
             assert [each for each in ("€100.00", "€19.00", "€119.00") if each in text] == [*taxes]
+
+
+async def test_a_dialog_changes_only_its_own_details():
+    """If a change needs more, such as an address for invoices, the whole form asks for it."""
+    async with a_console() as (house, _, browser):
+        owner = await browser()
+
+        async def changed(part, fields):
+            await owner.open(f"/console/invoices?part={part}")
+            await owner.send(fields)
+            return (await house.organizer.get("/v1/invoice-details")).json()
+
+        before = (
+            await house.organizer.put("/v1/invoice-details", json=SELLER | {"region": "Hamburg"})
+        ).json()
+        assert await changed("note", {"note": "Thank you"}) == before | {"note": "Thank you"}
+        assert (await changed("tax", {"vat_id": ""}))["vat_id"] == before["vat_id"]
+        assert re.findall(r'<input id="(\w+)"', owner.page.text) == ["vat_id", "tax_number", "registration"]
+        await house.organizer.put(
+            "/v1/invoice-details", json={"name": "Club", "receipts": True, "note": "Hi"}
+        )
+        assert (await changed("vat", {}))["receipts"]
+        assert "street" in re.findall(r'id="(\w+)"[^>]*aria-invalid="true"', owner.page.text)
+        await owner.send(
+            {name: SELLER[name] for name in ("name", "street", "postal_code", "city", "country", "vat_id")}
+        )
+        after = (await house.organizer.get("/v1/invoice-details")).json()
+        assert (after["receipts"], after["note"]) == (False, "Hi")
 
 
 async def test_a_treasurer_sees_who_owes_money_and_what_is_missing():
@@ -71,7 +104,7 @@ async def test_a_treasurer_sees_who_owes_money_and_what_is_missing():
         await paid(house, ids[1], 35700)
         await books(house, f"{local_today():%Y-%m}")
         treasurer = await browser()
-        rows = re.findall(r"<tr><td>(PARTY-.*?)</tr>", await treasurer.open("/console/invoices"))
+        rows = [row for row in (await treasurer.open(BOOKS)).split("<tr>") if "PARTY-" in row]
         assert [(ids[0] in row, "€238.00" in row, "address missing" in row) for row in rows] == [
             (True, True, False),
             (False, False, True),
@@ -92,7 +125,7 @@ async def test_who_charges_no_vat_is_asked_why():
         owner = await browser()
         await owner.open("/console/invoices")
         text = await owner.send(SELLER | {"action": "save"})
-        assert "Say why: people pay for Standard, " in text
+        assert "has no VAT, and invoices must say why" in text
         reason = "No VAT under § 19 UStG."
         assert reason in await owner.send(SELLER | {"action": "save", "exempt": reason})
         await house.organizer.put("/v1/invoice-details", json=SELLER)
@@ -121,7 +154,7 @@ async def test_receipts_are_not_chosen_while_a_ticket_has_vat():
             owner = await browser()
             await owner.open("/console/invoices")
             text = await owner.send(SELLER | {"action": "save", "receipts": "1"})
-            assert ("VAT is entered for Standard, " in text) == refused
+            assert ("has VAT, and receipts would show it" in text) == refused
             assert (await house.organizer.get("/v1/invoice-details")).is_success != refused
 
 
@@ -153,7 +186,10 @@ async def test_viewers_change_nothing():
         event = await house.open_event(**TAXED)
         made = (await house.register(event, person())).json()["registration"]["id"]
         bob = await browser(Role.VIEWER)
-        assert "Who writes the invoices" not in await bob.open("/console/invoices")
+        assert "Set up invoices" not in await bob.open("/console/invoices")
+        await house.organizer.put("/v1/invoice-details", json=SELLER)
+        page = await bob.open("/console/invoices?part=seller")
+        assert ("Quay Street 1" in page, "part=" in page, "<form" in page) == (True, False, False)
         assert "Write an invoice" not in await bob.open(f"/console/events/{event}/people/{made}")
 
 

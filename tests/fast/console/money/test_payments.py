@@ -12,6 +12,7 @@ import pytest
 from python_calamine import CalamineWorkbook
 
 from tests.support.console.browsing import a_console
+from tests.support.console.money import figures
 from tests.support.house import POLL_S, local_today, person, strong_key
 from tests.support.invoices.business import BANK, books
 from tests.support.payments.questions import Desk
@@ -40,16 +41,17 @@ async def test_payments_are_settled_on_a_page():
         await desk.send(f"{ada['payment']['reference']};24,00", "Donation;13,00")
         owner, path = await browser(), f"/console/events/{desk.event}/payments"
         text = await owner.open(path)
-        assert "Record it and ask for €1.00" in text
+        assert "Ask for €1" in text
         assert "Donation" in text
         (short,) = [each["id"] for each in await desk.questions() if each["reason"] == "too_little"]
         text = await owner.send({"payment": short, "action": "accept"})
-        assert "Record it and ask" not in text
+        assert "Ask for" not in text
         assert await desk.balance(ada) == ("confirmed", 2400, 0)
 
         ((other,),) = [[each["id"] for each in await desk.questions()]]
         assert "Cleo" not in await owner.open(f"{path}?payment={other}")
-        assert "Cleo" in await owner.open(f"{path}?payment={other}&find=cleo")
+        text = await owner.open(f"{path}?payment={other}&find=cleo")
+        assert "Cleo" in text and 'value="13.00"' in text
         amounts = {f"amount.{cleo['id']}": "10.00", f"amount.{bo['id']}": "2.00", "payment": other}
         text = await owner.send(amounts | {"action": "divide"})
         assert "must add up to the payment" in text
@@ -59,7 +61,7 @@ async def test_payments_are_settled_on_a_page():
         await desk.send("Rent;700,00")
         await owner.open(path)
         text = await owner.send({"action": "dismiss"})
-        assert "Your decision, please" not in text
+        assert "open question" not in text
 
 
 async def test_a_payment_has_its_day_and_way_and_can_be_taken_back():
@@ -128,15 +130,15 @@ async def test_a_trial_of_a_bank_file_says_that_it_is_one():
     async with a_console() as (house, _, browser):
         desk = Desk(house, await house.open_event(**TERMS))
         ada = await paid_by_transfer(house, desk.event, "Ada")
-        owner, path = await browser(), f"/console/events/{desk.event}/files"
+        owner, path = await browser(), f"/console/events/{desk.event}/payments/files"
         fields = dict(re.findall(r'name="(csrf|key)" value="([^"]+)"', await owner.open(path)))
         bank = f"Date,Amount,Purpose\n2031-01-02,25.00,{ada['payment']['reference']}\n".encode()
-        for action, said in (("check", "Would be recorded: 1 (€25.00)"), ("record", "Recorded: 1 (€25.00)")):
+        for action, said in (("check", "1 payment to record (€25)"), ("record", "1 payment recorded (€25)")):
             answer = await owner.client.post(
                 path, data=fields | {"action": action, "kind": "payments"}, files={"file": ("a.csv", bank)}
             )
             assert said in answer.text
-            assert ("This was a trial" in answer.text) == (action == "check")
+            assert ("Nothing is recorded yet" in answer.text) == (action == "check")
         other = await house.open_event(**TERMS, slug="spring")
         await a_series(house, event=desk.event)
         answer = await owner.client.post(
@@ -144,7 +146,7 @@ async def test_a_trial_of_a_bank_file_says_that_it_is_one():
             data=fields | {"action": "check", "kind": "payments"},
             files={"file": ("a.csv", bank)},
         )
-        assert re.search(f'for another event<br><a href="[^"]+{desk.event}/payments"', answer.text)
+        assert re.search(rf'for another event\s+·\s+<a href="[^"]+{desk.event}/payments"', answer.text)
 
 
 async def test_money_that_was_paid_online_goes_back_from_a_persons_page():
@@ -241,7 +243,7 @@ async def test_a_dispute_and_a_failed_refund_wait_on_the_overview():
         listed = (await house.organizer.get(f"/v1/events/{event}/online-payments")).json()["items"]
         assert (listed[0]["fee_minor"], listed[0]["disputed"]) == (55, True)
         text = await owner.open(money)
-        assert "wants the money back from their bank" in text and "could not be given back" in text
+        assert "has disputed this payment" in text and "The refund of €5 failed" in text
         await owner.send({"action": "dealt_with", "payment": payment}, money)
         assert "with a problem" not in await owner.open(overview)
 
@@ -364,8 +366,10 @@ async def test_money_that_came_too_late_is_undecided():
         ada = await paid_by_transfer(house, event, "Ada")
         await house.organizer.post(f"/v1/registrations/{ada['id']}/cancel")
         await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 2500})
-        owner, pages = await browser(), (f"people/{ada['id']}", "people?payment=refund_owed", "payments")
+        owner, pages = await browser(), (f"people/{ada['id']}", "people?payment=refund_owed")
         for is_decided in (False, True):
+            text = await owner.open(f"/console/events/{event}/payments")
+            assert ("€25 to refund" in text, "€25 undecided" in text) == (is_decided, not is_decided)
             for page in pages:
                 text = await owner.open(f"/console/events/{event}/{page}")
                 assert ("€25.00 to give back" in text) == is_decided, page
@@ -406,7 +410,7 @@ async def test_a_failed_refund_is_owed_to_who_paid(action, rules):
             text = await owner.open(page)
             assert whose in text and "by itself" not in text
             return
-        assert "Record that you have given €25.00 back?" in owner.asked
+        assert "Record a refund of €25?" in owner.asked
         assert "2 people get a mail." in owner.asked
         assert whose not in await owner.open(page)
         direct = [to for to, _, text in letters(house) if "€25" in text and "in another way" in text]
@@ -445,99 +449,21 @@ async def test_money_goes_back_with_a_file_for_the_bank():
         await office.refund(ada, bo)
         owner, page = await browser(), f"/console/events/{office.event}/payments/refunds"
         assert page in await owner.open(f"/console/events/{office.event}/payments")
-        assert "not known yet" in await owner.open(page)
+        assert "no account yet" in await owner.open(page)
         await owner.send({"action": "ask"}, page)
         assert owner.asked.startswith("Ask people for their account? 1 person gets a mail.")
         await owner.open(page)
         text = await owner.send({"action": "make"}, page)
-        assert "A file with 1 transfers, €25.00" not in text and "€25.00" in text
+        assert "File with 1 transfer, €25" in text
         (file,) = set(re.findall(r"refund-[0-9a-f]{16}", text))
         answer = await owner.client.get(f"{page}/{file}")
         assert (answer.headers["content-type"], IBAN in answer.text) == ("application/xml", True)
         await owner.open(page)
         await owner.send({"action": "sent", "file": file}, page)
-        assert owner.asked.startswith("Does the bank have the file with €25.00? 1 person gets a mail.")
+        assert owner.asked.startswith("Does the bank have the file with €25? 1 person gets a mail.")
         assert (await office.due(ada), await office.due(bo)) == (0, -2500)
         bob = await browser(Role.VIEWER)
         assert 'name="action"' not in await bob.open(page)
-
-
-async def test_the_console_leads_from_practice_to_real_payments():
-    """The overview says that nobody pays real money, and the page of the account what going live does."""
-    async with a_console(payment_providers={"stripe": SimulatedProvider()}) as (house, _, browser):
-        await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        event = await house.open_event(payment={"online": {}})
-        made = (await house.register(event)).json()
-        path = f"/v1/registrations/{made['link']}/online-payments"
-        payment = await house.public.post(path, json={}, headers={"idempotency-key": strong_key()})
-        await house.public.post(f"/practice-payments/{payment.json()['id']}", data={"do": "pay"})
-        await house.public.get(f"/r/{made['link']}/paid")
-        owner = await browser()
-        text = await owner.open(f"/console/events/{event}")
-        assert "People pay online with practice money only." in text
-        assert 'href="/console/payment-account">Go live' in text
-        text = await owner.open("/console/payment-account")
-        assert "paid in practice then disappear: 1." in text
-        assert 'value="practice"' not in text
-        text = await owner.send({"provider": "stripe", "secret": "rk_test_1"})
-        assert "You are practising" not in text
-        assert 'value="practice"' in text
-        assert "practice money" not in await owner.open(f"/console/events/{event}")
-
-
-async def test_a_test_key_does_not_end_a_sale_by_mistake():
-    """Tickets would be valid, and nobody would pay for them any more. The page says which events sell now,
-    and does not have the key."""
-    provider = SimulatedProvider()
-    async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
-        await house.adopted()
-        owner, page = await browser(), "/console/payment-account"
-        provider.live = True
-        live = {"provider": "stripe", "secret": "rk_live_1"}
-        assert not (await house.organizer.put("/v1/payment-account", json=live)).json()["test"]
-        await house.open_event(payment={"online": {}})
-        provider.live = False
-        await owner.open(page)
-        test = {"provider": "stripe", "secret": "rk_test_1"}
-        text = await owner.send(test)
-        assert "people can buy tickets now: Party" in text
-        assert "rk_test_1" not in text
-        assert not (await house.organizer.get("/v1/payment-account")).json()["test"]
-        await owner.send(test | {"test": "1"})
-        assert (await house.organizer.get("/v1/payment-account")).json()["test"]
-
-
-async def test_the_page_says_whether_the_signing_secret_is_checked():
-    """Saving does not check it; a webhook does."""
-    async with a_console(payment_providers={"stripe": SimulatedProvider()}) as (house, _, browser):
-        owner, page = await browser(), "/console/payment-account"
-        account = {"provider": "stripe", "secret": "rk_test_1", "notice_secret": "whsec_1"}
-        await house.organizer.put("/v1/payment-account", json=account)
-        assert "The signing secret is not checked yet." in await owner.open(page)
-        await house.public.post("/payment-notices/stripe/acme", content="pay_" + "1" * 32)
-        assert "The signing secret works" in await owner.open(page)
-
-
-async def test_no_account_is_removed_without_a_question():
-    """It says what is lost, and the page of the question has no secrets."""
-    async with a_console(payment_providers={"stripe": SimulatedProvider()}) as (house, _, browser):
-        owner, page = await browser(), "/console/payment-account"
-        for account, question in (
-            (
-                {"provider": "practice"},
-                "End practice? Registrations that were paid in practice disappear: 0.",
-            ),
-            ({"provider": "stripe", "secret": "rk_test_1"}, "Remove the account? Until you enter one again,"),
-        ):
-            await house.organizer.put("/v1/payment-account", json=account)
-            await owner.open(page)
-            asks = await owner.client.post(page, data=owner.hidden() | {"action": "remove", "secret": "rk_2"})
-            assert "rk_2" not in asks.text
-            assert (await house.organizer.get("/v1/payment-account")).status_code == 200
-            await owner.send({"action": "remove"}, page)
-            assert owner.asked.startswith(question)
-            assert (await house.organizer.get("/v1/payment-account")).status_code == 409
 
 
 async def test_the_sums_and_the_list_of_payments_agree():
@@ -551,9 +477,9 @@ async def test_the_sums_and_the_list_of_payments_agree():
             assert paid.status_code == 200
         owner = await browser()
         text = await owner.open(f"/console/events/{desk.event}/payments")
-        assert "<dt>Income</dt><dd><strong>€25.50</strong>" in text
-        assert "recorded by hand €51.00 · given back -€25.50" in text
-        assert re.findall(r'<td class="number">([^<]+)<', text) == ["-€25.50", "€51.00"]
+        assert (figures(text)["Received"], figures(text)["Refunded"]) == ("€51", "€25.50")
+        assert "recorded by hand" in text
+        assert re.findall(r'<td class="at-end number">([^<]+)<', text) == ["\N{MINUS SIGN}€25.50", "€51.00"]
         assert "<dt>Income</dt><dd><strong>€25.50</strong>" in await owner.open(
             f"/console/events/{desk.event}"
         )
@@ -569,19 +495,19 @@ async def test_what_is_to_go_back_stands_at_one_payment():
         for _ in range(2):
             await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 2500})
         text = await (await browser()).open(f"/console/events/{event}/payments")
-        assert text.count("€25.00 to give back") == 1
+        assert text.count("€25 to refund") == 1
 
 
 async def test_cash_to_give_back_does_not_lead_to_the_file_for_the_bank():
     """The list there would be empty. An empty list of payments does not say that nobody has ever paid."""
     async with a_console() as (house, _, browser):
         event, owner = await house.open_event(payment={"at_door": True}), await browser()
-        assert "No payment is listed here." in await owner.open(f"/console/events/{event}/payments")
+        assert "No payments to show." in await owner.open(f"/console/events/{event}/payments")
         ada = (await house.register(event, person())).json()["registration"]
         path = f"/v1/registrations/{ada['id']}"
         await house.organizer.post(f"{path}/payments", json={"amount_minor": 5000, "source": "at_door"})
         text = await owner.open(f"/console/events/{event}/payments")
-        assert ("€25.00 to give back" in text, "/payments/refunds" in text) == (True, False)
+        assert ("€25 to refund" in text, "/payments/refunds" in text) == (True, False)
 
 
 async def test_an_organizer_gives_money_back_online_with_one_button():
@@ -723,7 +649,7 @@ async def test_nobody_owes_anything_for_a_cancelled_event():
             f"/v1/registrations/{ada['registration']['id']}/payments", json={"amount_minor": 1000}
         )
         text = await owner.open(f"{here}/payments")
-        assert "€10.00" in text and "€15.00 missing" not in text
+        assert "€10.00" in text and "€15 due" not in text
 
 
 async def test_the_end_of_practice_names_the_sales_that_it_stops():
@@ -736,7 +662,7 @@ async def test_the_end_of_practice_names_the_sales_that_it_stops():
         owner, page = await browser(), "/console/payment-account"
         await owner.open(page)
         await owner.send({"action": "remove"}, page)
-        assert "only paid online: Ball. Nobody can buy tickets for them until" in owner.asked
+        assert "only paid online: Ball. Their sales stop until" in owner.asked
         text = await owner.open(f"/console/events/{event}")
         assert "Nobody can pay online: you have no account" in text
         assert "Nothing waits for you" not in text
@@ -787,6 +713,6 @@ async def test_money_for_a_cancelled_event_is_to_be_refunded_or_decided():
 
         async def is_counted():
             text = await owner.open(f"/console/events/{event}/payments")
-            return re.search(r"To give back or decide[^€]*€25\.00", text)
+            return figures(text)["To refund"] == "€25"
 
         await eventually(is_counted)

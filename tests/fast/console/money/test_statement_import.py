@@ -9,7 +9,7 @@ UNKNOWN = "A1,B1,C1,D1\n2026-05-04,{},25.00,99.00\n"
 
 async def sent(browser, event, name, content, action):
     """Upload a bank's file; the page that follows."""
-    path = f"/console/events/{event}/files"
+    path = f"/console/events/{event}/payments/files"
     await browser.open(path)
     fields = {"csrf": browser.hidden()["csrf"], "kind": "payments", "action": action}
     browser.page = await browser.client.post(

@@ -35,17 +35,17 @@ async def test_unknown_payments_are_settled_on_a_page():
             return {item["provider_id"]: item["id"] for item in items} if len(items) == 3 else None
 
         payments, owner, path = await eventually(ids), await browser(), "/console/finances/unaccounted"
-        for page in (f"/console/events/{event}", "/console/finances"):
-            assert "that are unaccounted for: 3" in await owner.open(page)
+        assert "that are unaccounted for: 3" in await owner.open(f"/console/events/{event}")
+        assert "3 online payments or refunds are unaccounted for" in await owner.open("/console/finances")
         assert "cleo@example.org" in await owner.open(path)
         await owner.send({"payment": payments["cleo"], "action": "refund"})
-        assert owner.asked.startswith("Refund €25.00 to cleo@example.org?")
+        assert owner.asked.startswith("Refund €25 to cleo@example.org?")
         text = await owner.send({"payment": payments["dan"], "action": "handled"})
         assert ("cleo@" in text, "dan@" in text, "bo@" in text) == (False, False, True)
         assert (provider.pages["cleo"].refunded_minor, provider.pages["dan"].refunded_minor) == (2500, 0)
 
         bo, _ = await bought(house, event, "Bo")
-        assert "€25.00" in await owner.open(f"{path}?payment={payments['bo']}")
+        assert "owes €25" in await owner.open(f"{path}?payment={payments['bo']}")
         await owner.send({"action": "assign"})
-        assert owner.asked.startswith("Refund €15.00 to bo@example.org?")
+        assert owner.asked.startswith("Refund €15 to bo@example.org?")
         await came(house, bo, "confirmed")

@@ -619,7 +619,7 @@ async def test_dates_of_a_series_are_told_apart_or_named_once():
         last = (await dates(house, series))[-1]["event"]
         assert (await house.organizer.delete("/v1/payment-account")).is_success
         await ada.open("/console/payment-account")
-        assert "buy tickets now: Pottery. " in await ada.send({"provider": "stripe", "secret": "sk_test_1"})
+        assert "on sale: Pottery. " in await ada.send({"provider": "stripe", "secret": "sk_test_1"})
         await house.organizer.patch(f"/v1/events/{last}", json={"payment": {"online": None, "at_door": True}})
         assert (await house.register(last)).is_success
         page = (await ada.open(f"/console/events/{last}")).replace("\xa0", " ")

@@ -75,9 +75,9 @@ async def test_a_refund_that_the_bank_returns_is_owed_again(sent_under):
             await house.decide()
             await house.adopted()
         page = f"/console/events/{office.event}/payments/refunds?file={file['id']}"
-        assert "The bank returned it" in await member.open(page)
+        assert "Returned by the bank" in await member.open(page)
         await member.send({"action": "returned", "file": file["id"], "transfer": "2"})
-        assert member.asked.startswith("Did the bank return the €25.00")
+        assert member.asked.startswith("Did the bank return the €25?")
         assert (await house.organizer.post(f"{path}/returned", json={"transfer": 3})).status_code == 404
         assert await office.owed() == [("Bo", 2500, None, None)]
         await house.organizer.put(f"/v1/registrations/{bo['id']}/refund-account", json=STRANGERS)

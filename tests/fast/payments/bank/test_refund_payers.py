@@ -384,7 +384,7 @@ async def test_a_refund_for_a_registration_that_0_7_transferred(paid_from, enter
         (refund,) = await office.refunds()
         assert (refund["unknown_payer"], refund["other_account"]) == (True, not paid_from)
         text = await (await browser()).open(f"/console/events/{office.event}/payments/refunds")
-        assert "Paid by a previous holder" in text
+        assert "Paid by a previous ticket holder" in text
         assert ("Not the account that paid" in text) == (not paid_from)
         text = await (await browser()).open(f"/console/events/{office.event}/people/{ada['id']}")
         assert ("Not the account that paid" in text) == (not paid_from)

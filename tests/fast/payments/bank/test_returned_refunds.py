@@ -50,7 +50,7 @@ async def test_a_returned_refund_is_owed_once(marked, has_reference):
         assert [await treasurer.results(row) for _ in range(2)] == [["returned_refund"]] * 2
         (question,) = await treasurer.questions()
         text = await member.open("/console/finances")
-        assert ("the refund that the bank returned" in text, "Yes, record it" in text) == (True, False)
+        assert ("a refund that the bank returned" in text, ">Assign<" in text) == (True, False)
         await member.send({"action": "record", "payment": question["id"]})
         if marked == "after":
             await mark_returned(house, file)

@@ -149,7 +149,8 @@ async def test_a_reversed_transfer_names_whom_it_was_taken_from():
         (question,) = await treasurer.questions()
         assert (question["taken_from"]["registration"], question["taken_from"]["name"]) == (ada["id"], "Ada")
         page = await (await browser()).open("/console/finances")
-        assert f'Taken from: <a href="/console/events/{ada["event"]}/people/{ada["id"]}"' in page
+        after = page.partition("It was recorded for")[2].lstrip()
+        assert after.startswith(f'<a href="/console/events/{ada["event"]}/people/{ada["id"]}"')
 
 
 @pytest.mark.parametrize("was_reversed", [False, True])

@@ -94,7 +94,7 @@ async def test_a_refund_that_waits_for_balance_is_sent_only_when_it_leaves(provi
         file = await house.organizer.get(f"/v1/events/{shop.event}/payment-books/file?format=csv")
         assert sum(int(row["amount_minor"]) for row in csv.DictReader(io.StringIO(file.text))) == 5000
         assert "top up your balance at the payment provider by €50.00" in await shop.console()
-        assert "€25.00 waits until you top up" in await shop.console("/payments/online")
+        assert "€25 waits until you top up" in await shop.console("/payments/online")
         person = await shop.console(f"/people/{ada.id}")
         assert "€25.00 waits until you top up" in person and "Give money back online" not in person
         (check,) = await examine_documents(house.documents, house.signer, house.clock)
@@ -351,7 +351,7 @@ async def test_a_dispute_in_another_currency_blocks_refunds_until_it_is_won():
         await shop.settle()
         await shop.cancel(ada)
         assert (shop.refunds(ada), await refund_mails(shop), (await books(shop))["left_minor"]) == ([], 0, 0)
-        assert "Answer that at" in await shop.console("/payments")
+        assert "Respond at your payment provider" in await shop.console("/payments")
         shop.double.exchange_rate = Decimal("1.04")
         shop.double.win_dispute(ada.page)
         await shop.settle()
@@ -374,7 +374,7 @@ async def test_what_a_bank_has_taken_is_no_refund_to_make(provider):
         await shop.cancel(ada)
         assert "to refund" not in await shop.console()
         money, person = await shop.console("/payments"), await shop.console(f"/people/{ada.id}")
-        assert "returned the money otherwise" not in money and "payment=refund_owed" not in money
+        assert "Refunded another way" not in money and "payment=refund_owed" not in money
         assert "already been refunded" not in money
         assert "The dispute is lost" in person and "I have sent it back" not in person
 
@@ -382,7 +382,7 @@ async def test_what_a_bank_has_taken_is_no_refund_to_make(provider):
         shop.double.settle_refund(shop.double.payments[bo.page].refunds[0].id, "failed")
         await shop.settle()
         assert "€20 to refund" in await shop.console()
-        assert (await shop.console("/payments")).count("returned the money otherwise") == 1
+        assert (await shop.console("/payments")).count("Refunded another way") == 1
 
         owner = await signed_in(shop.house, shop._members)
         await owner.open(f"/console/events/{shop.event}/people/{ada.id}")

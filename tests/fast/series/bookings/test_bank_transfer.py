@@ -148,7 +148,7 @@ async def test_whoever_is_chosen_for_a_payment_owes_all_dates():
         (question,) = await desk.questions()
         ada = await browser()
         page = await ada.open(f"/console/events/{desk.event}/payments?payment={question['id']}")
-        assert ("€150.00" in page, "€25.00" in page) == (True, False)
+        assert ("owes €150" in page, "€25" in page) == (True, False)
         done = await ada.send({"action": "divide", "payment": question["id"], f"amount.{ids[0]}": "150"})
         assert ("Saved." in done, "Only this date has changed" in done) == (True, False)
 

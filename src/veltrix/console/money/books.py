@@ -1,0 +1,107 @@
+"""The page of a month's books: the file for the accountant, its VAT, and the open invoices."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from datetime import date, timedelta
+from typing import Final
+from urllib.parse import quote
+
+from veltrix.console.common.confirmation import ask, confirmed
+from veltrix.console.common.events import names_of
+from veltrix.console.common.invoice_details import document_words, invoice_details
+from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
+from veltrix.console.money.finances import chosen_month, present_month
+from veltrix.console.money.unmatched_payments import read_questions
+from veltrix.console.money.views import field_faults
+from veltrix.domain import limits
+from veltrix.organizers.bulk.job_operations import JobOut, JobPage, OpenInvoice, TaxSum
+from veltrix.payments.bank.unmatched_payments import is_of_month
+from veltrix.ports.access import Scope
+from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpResponse, Sendable
+
+_PAGE: Final = "/console/finances/books"
+_JOBS: Final = 50
+"""Of the latest jobs, the page shows the newest one that wrote books."""
+_MONTHS: Final = 24
+
+
+class MonthlyBookPages:
+    def __init__(self, console: ConsolePages) -> None:
+        self.console = console
+
+    @console_page("GET", "/finances/books", "monthlyBooks", Scope.ADMIN)
+    @signed_in
+    async def show(self, visitor: Visitor) -> HttpResponse:
+        return await _page(visitor)
+
+    @console_page("POST", "/finances/books", "makeMonthlyBooks", Scope.ADMIN)
+    @signed_in
+    async def make(self, visitor: Visitor) -> HttpResponse:
+        return await make_books(visitor, await visitor.form())
+
+    @console_page("GET", "/invoices/books/{job}", "invoiceBooks", Scope.ADMIN)
+    @signed_in
+    async def file(self, visitor: Visitor) -> Sendable:
+        return await visitor.api.send("GET", f"/v1/jobs/{quote(visitor.call.params['job'])}/file")
+
+
+async def make_books(visitor: Visitor, fields: Fields) -> HttpResponse:
+    """Asks first if bank transfers of the month wait for a decision."""
+    month = fields.get("month", "")
+    try:
+        questions = [] if confirmed(fields) else (await read_questions(visitor)).items
+        if count := sum(is_of_month(question.day, question.created_at, month) for question in questions):
+            waiting = visitor.text["invoices"]["open_questions"].format(count=count)
+            return ask(visitor, None, fields, "books_with_questions", 0, who=waiting)
+        await visitor.api.post(
+            "/v1/invoice-books", {"month": month, "files": fields.get("action") == "archive"}
+        )
+    except Problem as problem:
+        return await _page(visitor, problem)
+    return visitor.go(f"{_PAGE}?month={quote(month)}")
+
+
+async def _page(visitor: Visitor, problem: Problem | None = None) -> HttpResponse:
+    jobs = (await visitor.api.read(JobPage, "/v1/jobs", limit=_JOBS)).items
+    job = next((job for job in jobs if job.kind == "invoice_books"), None)
+    unpaid, chosen = (job.open_invoices or []) if job else [], chosen_month(visitor)
+    months = [present_month(visitor)]
+    while len(months) < _MONTHS:
+        months.append((months[-1] - timedelta(days=1)).replace(day=1))
+    return visitor.page(
+        "books.html",
+        problem,
+        i=document_words(visitor, receipts=bool((await invoice_details(visitor)).get("receipts"))),
+        fields={"month": f"{chosen:%Y-%m}"},
+        faults=field_faults(visitor, problem),
+        months=[
+            (f"{month:%Y-%m}", visitor.fmt.month(month).capitalize())
+            for month in sorted({chosen, *months}, reverse=True)
+        ],
+        job=job,
+        job_month=job and visitor.fmt.month(date.fromisoformat(f"{job.order['month']}-01")),
+        taxes=_tax_groups(job) if job else [],
+        unpaid=unpaid,
+        names=await _names(visitor, unpaid),
+        more_unpaid=len(unpaid) == limits.OPEN_INVOICES_LISTED,
+    )
+
+
+def _tax_groups(job: JobOut) -> list[tuple[str, list[TaxSum]]]:
+    """Sales with and without an invoice, and their sum if there are both."""
+    groups = [
+        (name, sums) for name, sums in (("invoiced", job.taxes), ("uninvoiced", job.taxes_uninvoiced)) if sums
+    ]
+    return [*groups, ("together", job.taxes_together)] if len(groups) > 1 and job.taxes_together else groups
+
+
+async def _names(visitor: Visitor, invoices: list[OpenInvoice]) -> dict[str, str | None]:
+    """By registration."""
+    by_event, names = defaultdict[str, list[str]](list), dict[str, str | None]()
+    for invoice in invoices:
+        by_event[invoice.event].append(invoice.registration)
+    for event, registrations in by_event.items():
+        names |= await names_of(visitor, event, registrations)
+    return names

@@ -1,0 +1,224 @@
+"""What stands on all invoices: the first setup, the summary, and a dialog for each of its rows."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator
+from typing import Any, Final, NamedTuple
+
+import msgspec
+
+from veltrix.console.common.invoice_details import document_words, invoice_details
+from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
+from veltrix.console.money.books import make_books
+from veltrix.console.money.views import country_options, field_faults, query_of, translated
+from veltrix.domain import limits
+from veltrix.formatting.postal_addresses import needs_postcode
+from veltrix.invoices.content import Profile
+from veltrix.invoices.issuer import InvoiceDetails
+from veltrix.invoices.profiles import FRENCH_VAT_PERCENTS, missing_for
+from veltrix.organizers.branding import BrandingOut
+from veltrix.ports.access import Scope
+from veltrix.schemas.countries import country_names
+from veltrix.schemas.events import CategoryOut, EventPage
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpResponse
+
+_PAGE: Final = "/console/invoices"
+_SWITCHES: Final = ("receipts", "deductible")
+_PARTS: Final = {
+    "seller": ("name", "street", "postal_code", "city", "region", "country"),
+    "tax": ("vat_id", "tax_number", "registration"),
+    "vat": ("receipts", "deductible", "exempt"),
+    "note": ("note",),
+    "xrechnung": ("contact", "phone", "email"),
+    "france": ("late_penalty", "email"),
+}
+"""The fields of each dialog. A form without a part has all fields."""
+_SETUP: Final = (*_PARTS["seller"], "vat_id", "tax_number", "receipts", "exempt")
+_PROFILES: Final = {"DE": Profile.XRECHNUNG, "FR": Profile.FRANCE}
+"""By the seller's country."""
+_ADDRESS: Final = re.compile(r"(?P<street>.+)[,\n]\s*(?P<postal_code>\d{4,5}) (?P<city>[^,\n]+)")
+
+
+class Setting(NamedTuple):
+    part: str
+    sentence: str
+
+
+class InvoiceSettingPages:
+    def __init__(self, console: ConsolePages) -> None:
+        self.console = console
+
+    @console_page("GET", "/invoices", "invoices", Scope.READ)
+    @signed_in
+    async def show(self, visitor: Visitor) -> HttpResponse:
+        """With `part`, a dialog."""
+        saved, part = await _saved(visitor), query_of(visitor).get("part", "")
+        may_save = visitor.api.may(Scope.ADMIN)
+        if may_save and saved is None:
+            return _form(visitor, await _seller_of_branding(visitor))
+        if may_save and saved is not None and part in _PARTS:
+            saved.email = saved.email or (await _seller_of_branding(visitor))["email"]
+            return _form(visitor, msgspec.structs.asdict(saved), part)
+        return visitor.page(
+            "invoices.html",
+            i=document_words(visitor, receipts=bool(saved and saved.receipts)),
+            settings=list(_settings(visitor, saved)) if saved else [],
+            warnings=await _warnings(visitor, saved) if saved and may_save else [],
+            may_save=may_save,
+        )
+
+    @console_page("POST", "/invoices", "saveInvoices", Scope.ADMIN)
+    @signed_in
+    async def save(self, visitor: Visitor) -> HttpResponse:
+        fields = await visitor.form()
+        if fields.get("action") in ("archive", "workbook"):
+            return await make_books(visitor, fields)
+        saved, part = await _saved(visitor), fields.get("part", "")
+        part = part if saved and part in _PARTS else ""
+        body = msgspec.structs.asdict(saved or InvoiceDetails(""))
+        for name in _PARTS.get(part, InvoiceDetails.__struct_fields__):
+            body[name] = name in fields if name in _SWITCHES else fields.get(name, "").strip()
+        if part in ("", "vat") and (faults := await _vat_faults(visitor, body, saved)):
+            return _form(visitor, body, part, invalid_body(), faults)
+        try:
+            if part in ("", "seller") and _lacks_postcode(body):
+                raise invalid_body(FieldFault("/postal_code", "missing"))
+            await visitor.api.ask("PUT", "/v1/invoice-details", body)
+        except Problem as problem:
+            return _form(visitor, body, part, problem, field_faults(visitor, problem))
+        return visitor.go(_PAGE, "saved")
+
+
+async def _saved(visitor: Visitor) -> InvoiceDetails | None:
+    details = await invoice_details(visitor)
+    return InvoiceDetails(**details) if details else None
+
+
+def _form(
+    visitor: Visitor,
+    values: dict[str, Any],
+    part: str = "",
+    problem: Problem | None = None,
+    faults: Fields | None = None,
+) -> HttpResponse:
+    """The dialog of a part. It is the whole setup if there is none, or if a fault is beyond the part."""
+    faults = {name: text for name, text in (faults or {}).items() if name in values}
+    is_dialog = bool(part) and faults.keys() <= set(_PARTS[part])
+    shown = _PARTS[part] if is_dialog else tuple(dict.fromkeys((*_SETUP, *faults)))
+    return visitor.page(
+        "invoice_setting.html" if is_dialog else "invoice_setup.html",
+        problem,
+        i=document_words(visitor, receipts=bool(values.get("receipts"))),
+        part=part,
+        shown=shown,
+        kept={
+            name: "1" if value is True else value
+            for name, value in values.items()
+            if value and name not in shown
+        },
+        fields=values,
+        faults=faults,
+        countries=country_options(visitor),
+    )
+
+
+def _settings(visitor: Visitor, details: InvoiceDetails) -> Iterator[Setting]:
+    words = visitor.text["invoices"]
+    says, seller = words["summary"], details.seller
+    country = country_names(visitor.language).get(seller.country, "")
+    town = f"{seller.postal_code} {seller.city}".strip()
+    yield Setting(
+        "seller", ", ".join(filter(None, (seller.name, seller.street, town, seller.region, country)))
+    )
+    numbers = [f"{words[name]} {value}" for name in _PARTS["tax"] if (value := getattr(details, name))]
+    yield Setting("tax", " · ".join(numbers) or says["none"])
+    if details.receipts:
+        yield Setting("vat", says["gift_receipts" if details.deductible else "receipts"])
+    else:
+        yield Setting("vat", says["exempt" if details.exempt else "invoices"].format(reason=details.exempt))
+    yield Setting("note", details.note or says["none"])
+    profile = _profile(details)
+    if profile is Profile.XRECHNUNG or details.contact or details.phone:
+        missing = _missing(visitor, details) if profile is Profile.XRECHNUNG else ""
+        contact = " · ".join(filter(None, (details.contact, details.phone)))
+        yield Setting("xrechnung", words["xrechnung_missing"].format(missing=missing) if missing else contact)
+    if profile is Profile.FRANCE or details.late_penalty:
+        yield Setting("france", details.late_penalty or says["default_penalty"])
+
+
+async def _warnings(visitor: Visitor, details: InvoiceDetails) -> list[str]:
+    words, warnings = document_words(visitor, receipts=details.receipts), []
+    if details.receipts and (ticket := await _ticket(visitor, _has_vat, "draft", "open")):
+        warnings.append(words["vat_shown"].format(ticket=ticket))
+    if _profile(details) is Profile.FRANCE:
+        if missing := _missing(visitor, details):
+            warnings.append(words["france_missing"].format(missing=missing))
+        if ticket := await _ticket(visitor, _has_foreign_vat, "draft", "open"):
+            warnings.append(words["france_vat"].format(ticket=ticket))
+    return warnings
+
+
+def _profile(details: InvoiceDetails) -> Profile | None:
+    return None if details.receipts else _PROFILES.get(details.country)
+
+
+def _missing(visitor: Visitor, details: InvoiceDetails) -> str:
+    """The labels of what the profile of the seller's country still needs."""
+    profile = _profile(details)
+    names = missing_for(profile, details.seller) if profile else []
+    return ", ".join(visitor.text["invoices"][name] for name in names)
+
+
+async def _vat_faults(visitor: Visitor, body: dict[str, Any], saved: InvoiceDetails | None) -> Fields:
+    """Invoices need a reason for tickets without VAT, and receipts would show VAT."""
+    words = visitor.text["invoices"]
+    if body["receipts"]:
+        ticket = "" if saved and saved.receipts else await _ticket(visitor, _has_vat, "draft", "open")
+        return {"receipts": words["vat_entered"].format(ticket=ticket)} if ticket else {}
+    ticket = "" if body["exempt"] else await _ticket(visitor, _lacks_vat, "draft", "open", "closed")
+    return {"exempt": words["exempt_needed"].format(ticket=ticket)} if ticket else {}
+
+
+def _lacks_postcode(body: dict[str, Any]) -> bool:
+    """The API takes an address without the postcode that it needs, as released versions did."""
+    return bool(
+        not body["receipts"]
+        and body["country"]
+        and needs_postcode(body["country"])
+        and not body["postal_code"]
+    )
+
+
+def _lacks_vat(category: CategoryOut) -> bool:
+    return not category.tax_percent
+
+
+def _vat_percents(category: CategoryOut) -> set[float]:
+    return {category.tax_percent, *(part.tax_percent for part in category.tax_parts)}
+
+
+def _has_vat(category: CategoryOut) -> bool:
+    return any(_vat_percents(category))
+
+
+def _has_foreign_vat(category: CategoryOut) -> bool:
+    return not _vat_percents(category) <= FRENCH_VAT_PERCENTS
+
+
+async def _ticket(visitor: Visitor, fits: Callable[[CategoryOut], bool], *statuses: str) -> str:
+    """The name of a paid ticket that fits, with that of its event with one of these statuses; or empty."""
+    for event in (await visitor.api.read(EventPage, "/v1/events", limit=limits.PAGE_MAX_ROWS)).items:
+        for category in event.categories if event.status in statuses else ():
+            if category.price.amount_minor and fits(category):
+                return f"{translated(visitor, category.title)}, {translated(visitor, event.title)}"
+    return ""
+
+
+async def _seller_of_branding(visitor: Visitor) -> Fields:
+    """What the organizer has entered already. An address of an unknown form stays in one field."""
+    branding = await visitor.api.read(BrandingOut, "/v1/branding")
+    address = _ADDRESS.fullmatch(branding.address)
+    parts = address.groupdict() if address else {"street": ", ".join(branding.address.splitlines())}
+    return {"name": branding.name, "email": branding.contact, **parts}

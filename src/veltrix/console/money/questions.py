@@ -1,0 +1,151 @@
+"""The questions about money that only the organizer can answer, as `money_parts.html` shows them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from veltrix.console.common.failed_refunds import why_failed
+from veltrix.console.common.pages import Visitor
+from veltrix.console.money.views import event_name, payments_page, person_page
+from veltrix.kit.parts import Link
+from veltrix.payments.bank.unmatched_operations import PaymentQuestion, SuggestedPart
+from veltrix.payments.online.operations import PaymentShown, RefundOut
+
+
+class PersonLink(NamedTuple):
+    name: str
+    href: str
+    note: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Question:
+    """`explanation` leads up to `people`. Answers with an action post it with the id of the `payment`."""
+
+    payment: str
+    amount: str
+    payer: str
+    source: str = ""
+    explanation: str = ""
+    people: Sequence[PersonLink] = ()
+    answers: Sequence[Link] = ()
+    menu: Sequence[Link] = ()
+    payer_href: str = ""
+    account: str = ""
+
+
+def transfer_question(visitor: Visitor, question: PaymentQuestion) -> Question:
+    """A bank transfer that could not be matched."""
+    words = visitor.text["payments"]
+    explanation, parts = words["reasons"][question.reason], question.suggestion
+    if parts:
+        explanation += f" {words['by'][question.suggested_by]}"
+    elif question.taken_from:
+        explanation, parts = f"{explanation} {words['taken_from']}", [question.taken_from]
+    text = words["erased"] if question.text is None else question.text
+    day = question.day and visitor.fmt.day(question.day, short=True)
+    is_dismissed_by_answer = question.reason in ("recorded_before", "other_currency")
+    dismiss = words["dismiss" if "event" in visitor.call.params else "dismiss_everywhere"]
+    return Question(
+        question.id,
+        visitor.fmt.money(question.amount_minor, question.currency),
+        question.payer or "",
+        " · ".join(filter(None, (text, day))),
+        explanation,
+        [_person(visitor, question, part) for part in parts],
+        _transfer_answers(visitor, question),
+        () if is_dismissed_by_answer else [Link(dismiss, "", action="dismiss")],
+        account=question.account or "",
+    )
+
+
+def _person(visitor: Visitor, question: PaymentQuestion, part: SuggestedPart) -> PersonLink:
+    words, notes = visitor.text["payments"], []
+    if part.event.id != visitor.call.params.get("event"):
+        notes.append(event_name(visitor, part.event))
+    if question.suggestion and part.due_minor != question.amount_minor:
+        notes.append(words["owes"].format(due=visitor.fmt.money(max(0, part.due_minor), question.currency)))
+    href = person_page(part.event.id, part.registration)
+    return PersonLink(part.name or words["erased_person"], href, ", ".join(notes))
+
+
+def _transfer_answers(visitor: Visitor, question: PaymentQuestion) -> list[Link]:
+    """The suggested answer comes first."""
+    words, reason = visitor.text["payments"], question.reason
+
+    def answer(text: str, action: str) -> Link:
+        return Link(words[text], "", action=action)
+
+    def choose(text: str) -> Link:
+        return Link(words[text], f"{payments_page(visitor)}?payment={question.id}", dialog=True)
+
+    missing_minor = sum(part.due_minor for part in question.suggestion) - question.amount_minor
+    if reason == "other_currency":
+        return [answer("dealt_with", "dismiss")]
+    if reason == "returned_refund":
+        return [answer("refund_returned", "record"), choose("new_payment")]
+    if reason == "recorded_before" and question.suggestion:
+        return [answer("same", "dismiss"), answer("another", "record"), choose("other")]
+    if reason == "recorded_before":
+        return [answer("same", "dismiss"), choose("choose")]
+    if reason == "too_little" and missing_minor > 0:
+        ask = words["ask"].format(amount=visitor.fmt.money(missing_minor, question.currency))
+        return [answer("accept", "accept"), Link(ask, "", action="record"), choose("other")]
+    return [answer("yes", "record"), choose("other")] if question.suggestion else [choose("choose")]
+
+
+def failed_refunds(payment: PaymentShown) -> list[RefundOut]:
+    return [refund for refund in payment.refunds if refund.owed or refund.unsettled]
+
+
+def owed_refunds(payment: PaymentShown) -> list[RefundOut]:
+    """The failed refunds that the organizer should send another way: none while a bank may take the money."""
+    is_disputed = payment.disputed and not payment.dispute_won
+    return [] if is_disputed else [refund for refund in payment.refunds if refund.owed]
+
+
+def concerned_registration(payment: PaymentShown) -> str:
+    failed = failed_refunds(payment)
+    return failed[-1].registration if failed else payment.registration
+
+
+def online_question(visitor: Visitor, payment: PaymentShown, name: str | None) -> Question:
+    """An online payment that is disputed, or whose refund failed."""
+    words, failed = visitor.text["payments"], failed_refunds(payment)
+    amount_minor = payment.amount_minor if payment.disputed else sum(refund.amount_minor for refund in failed)
+    sentences = _about_dispute(visitor, payment) if payment.disputed else []
+    for refund in failed:
+        amount = visitor.fmt.money(refund.amount_minor, payment.currency)
+        why = why_failed(refund.detail, visitor.language)
+        sentences.append(
+            words["refund_failed_because" if why else "refund_failed"].format(amount=amount, why=why)
+        )
+        if giver := refund.owed_to:
+            owed_to = visitor.text["online_payment"]["owed_to" if giver.email else "owed_to_unknown"]
+            sentences.append(owed_to.format(name=giver.name, email=giver.email))
+    answers = [Link(words["dealt_with"], "", action="dealt_with")]
+    if owed_refunds(payment):
+        answers.insert(0, Link(words["returned_otherwise"], "", dialog=True, action="returned"))
+    return Question(
+        payment.id,
+        visitor.fmt.money(amount_minor, payment.currency),
+        name or words["erased_person"],
+        explanation=" ".join(sentences),
+        answers=answers,
+        payer_href=person_page(visitor.call.params["event"], concerned_registration(payment)),
+    )
+
+
+def _about_dispute(visitor: Visitor, payment: PaymentShown) -> list[str]:
+    words = visitor.text["online_payment"]
+    if payment.dispute_won:
+        return [words["dispute_won"]]
+    refunded_minor = sum(
+        refund.amount_minor
+        for refund in payment.refunds
+        if refund.state in ("on_its_way", "done") and not refund.awaits_balance
+    )
+    refunded = words["already_refunded"].format(amount=visitor.fmt.money(refunded_minor, payment.currency))
+    return [words["disputed"], refunded] if refunded_minor else [words["disputed"]]

@@ -1,0 +1,85 @@
+"""What the views of the money pages share."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from veltrix.console.common.events import event_of
+from veltrix.console.common.pages import Visitor
+from veltrix.domain import limits
+from veltrix.domain.event import Text
+from veltrix.schemas.countries import country_names
+from veltrix.schemas.events import EventOut, EventPage
+from veltrix.schemas.payment_methods import TextOut
+from veltrix.web.problems import OtherEvent, Problem
+from veltrix.web.url_repair import lenient_query
+
+FINANCES_PAGE: Final = "/console/finances"
+
+
+def query_of(visitor: Visitor) -> dict[str, str]:
+    return lenient_query(visitor.call.scope)
+
+
+def payments_page(visitor: Visitor) -> str:
+    """The Money tab of the event in the path, or else Finances."""
+    event = visitor.call.params.get("event")
+    return f"/console/events/{event}/payments" if event else FINANCES_PAGE
+
+
+async def read_event(visitor: Visitor) -> EventOut:
+    return msgspec.convert(await event_of(visitor), EventOut)
+
+
+async def event_in_path(visitor: Visitor) -> EventOut | None:
+    return await read_event(visitor) if "event" in visitor.call.params else None
+
+
+def translated(visitor: Visitor, text: TextOut) -> str:
+    return Text(text.default, text.values).best(visitor.language)
+
+
+def event_name(visitor: Visitor, event: OtherEvent) -> str:
+    """With its start, if it is an occurrence of a series."""
+    if not event.starts_at:
+        return event.title
+    return f"{event.title}, {visitor.fmt.when(event.starts_at, 'UTC', short=True)}"
+
+
+def person_page(event: str, registration: str) -> str:
+    return f"/console/events/{event}/people/{registration}"
+
+
+def fault_texts(visitor: Visitor, problem: Problem | None) -> list[str]:
+    """For forms whose faults belong to no single field."""
+    return [] if problem is None else list(visitor.faults(problem).values())
+
+
+def field_faults(visitor: Visitor, problem: Problem | None) -> dict[str, str]:
+    """By the name of the field."""
+    faults = {} if problem is None else visitor.faults(problem)
+    return {pointer.rpartition("/")[2]: text for pointer, text in faults.items()}
+
+
+async def paid_events(visitor: Visitor) -> list[EventOut]:
+    """The member's events that take payments, the latest first."""
+    events, cursor = list[EventOut](), ""
+    while True:
+        page = await visitor.api.read(EventPage, "/v1/events", limit=limits.PAGE_MAX_ROWS, cursor=cursor)
+        events += [event for event in page.items if event.payment and event.status != "draft"]
+        if not (cursor := page.next_cursor or ""):
+            return sorted(events, key=lambda event: event.start_time, reverse=True)
+
+
+def event_options(visitor: Visitor, events: list[EventOut]) -> list[tuple[str, str]]:
+    def label(event: EventOut) -> str:
+        starts = visitor.fmt.when(event.start_time, event.time_zone, short=True)
+        return f"{translated(visitor, event.title)}, {starts}"
+
+    return [(event.id, label(event)) for event in events]
+
+
+def country_options(visitor: Visitor) -> list[tuple[str, str]]:
+    return [("", ""), *country_names(visitor.language).items()]

@@ -1,0 +1,109 @@
+"""The page of the account at a payment provider."""
+
+from __future__ import annotations
+
+from tests.support.console.browsing import a_console
+from tests.support.house import strong_key
+from veltrix.lab.simulator.payment_provider import SimulatedProvider
+
+
+async def test_the_console_leads_from_practice_to_real_payments():
+    """The overview says that nobody pays real money, and the page of the account what going live does."""
+    async with a_console(payment_providers={"stripe": SimulatedProvider()}) as (house, _, browser):
+        await house.adopted()
+        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        event = await house.open_event(payment={"online": {}})
+        made = (await house.register(event)).json()
+        path = f"/v1/registrations/{made['link']}/online-payments"
+        payment = await house.public.post(path, json={}, headers={"idempotency-key": strong_key()})
+        await house.public.post(f"/practice-payments/{payment.json()['id']}", data={"do": "pay"})
+        await house.public.get(f"/r/{made['link']}/paid")
+        owner = await browser()
+        text = await owner.open(f"/console/events/{event}")
+        assert "People pay online with practice money only." in text
+        assert 'href="/console/payment-account">Go live' in text
+        text = await owner.open("/console/payment-account")
+        assert 'value="practice"' not in text
+        text = await owner.open("/console/payment-account?provider=stripe")
+        assert "1 practice order will be deleted" in text
+        text = await owner.send({"provider": "stripe", "secret": "rk_test_1"})
+        assert "Practice tickets" not in text
+        assert 'value="practice"' in text
+        assert "practice money" not in await owner.open(f"/console/events/{event}")
+
+
+async def test_a_test_key_does_not_end_a_sale_by_mistake():
+    """Tickets would be valid, and nobody would pay for them any more. The page says which events sell now,
+    and does not have the key."""
+    provider = SimulatedProvider()
+    async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
+        await house.adopted()
+        owner, page = await browser(), "/console/payment-account"
+        provider.live = True
+        live = {"provider": "stripe", "secret": "rk_live_1"}
+        assert not (await house.organizer.put("/v1/payment-account", json=live)).json()["test"]
+        await house.open_event(payment={"online": {}})
+        provider.live = False
+        await owner.open(page)
+        test = {"provider": "stripe", "secret": "rk_test_1"}
+        text = await owner.send(test)
+        assert "tickets are on sale: Party" in text
+        assert "rk_test_1" not in text
+        assert not (await house.organizer.get("/v1/payment-account")).json()["test"]
+        await owner.send(test | {"test": "1"})
+        assert (await house.organizer.get("/v1/payment-account")).json()["test"]
+
+
+async def test_the_page_says_whether_the_signing_secret_is_checked():
+    """Saving does not check it; a webhook does."""
+    async with a_console(payment_providers={"stripe": SimulatedProvider()}) as (house, _, browser):
+        owner, page = await browser(), "/console/payment-account"
+        account = {"provider": "stripe", "secret": "rk_test_1", "notice_secret": "whsec_1"}
+        await house.organizer.put("/v1/payment-account", json=account)
+        assert "The next payment will test it." in await owner.open(page)
+        await house.public.post("/payment-notices/stripe/acme", content="pay_" + "1" * 32)
+        assert "Working" in await owner.open(page)
+
+
+async def test_no_account_is_removed_without_a_question():
+    """It says what is lost, and the page of the question has no secrets."""
+    async with a_console(payment_providers={"stripe": SimulatedProvider()}) as (house, _, browser):
+        owner, page = await browser(), "/console/payment-account"
+        for account, question in (
+            (
+                {"provider": "practice"},
+                "End practice? There are no practice orders to delete.",
+            ),
+            (
+                {"provider": "stripe", "secret": "rk_test_1"},
+                "Remove the account? Online payments and refunds stop",
+            ),
+        ):
+            await house.organizer.put("/v1/payment-account", json=account)
+            await owner.open(page)
+            asks = await owner.client.post(page, data=owner.hidden() | {"action": "remove", "secret": "rk_2"})
+            assert "rk_2" not in asks.text
+            assert (await house.organizer.get("/v1/payment-account")).status_code == 200
+            await owner.send({"action": "remove"}, page)
+            assert owner.asked.startswith(question)
+            assert (await house.organizer.get("/v1/payment-account")).status_code == 409
+
+
+async def test_each_dialog_of_the_account_keeps_the_other_parts():
+    """Connecting offers cards. The webhook's address can be copied."""
+    async with a_console(payment_providers={"stripe": SimulatedProvider()}) as (house, _, browser):
+        owner, dialog = await browser(), "/console/payment-account?provider=stripe"
+
+        async def saved(part, fields):
+            await owner.open(f"{dialog}&part={part}")
+            await owner.send(fields)
+            account = (await house.organizer.get("/v1/payment-account")).json()
+            return account["methods"], account["notice_secret_set"]
+
+        assert await saved("key", {"secret": "rk_test_1"}) == (["card"], False)
+        assert "Without a webhook" in owner.page.text
+        assert await saved("methods", {"stripe.paypal": "1"}) == (["paypal"], False)
+        assert await saved("webhook", {"notice_secret": "whsec_1"}) == (["paypal"], True)
+        assert await saved("key", {"secret": "rk_test_2"}) == (["paypal"], True)
+        address = (await house.organizer.get("/v1/payment-account")).json()["notice_url"]
+        assert f'data-copy="{address}"' in await owner.open(f"{dialog}&part=webhook")

@@ -1,0 +1,48 @@
+"""The pages about money in a browser."""
+
+from __future__ import annotations
+
+import json
+
+from tests.support.browser import browser
+from tests.support.console.in_browser import a_site, look
+from tests.support.payments.questions import Treasurer, statement
+from tests.support.payments.transfers import TERMS, paid_by_transfer
+
+DROP = """{{
+  const files = new DataTransfer(), field = document.querySelector("[type=file]");
+  files.items.add(new File([{}], "bank.csv"));
+  field.files = files.files;
+  field.dispatchEvent(new Event("change", {{ bubbles: true }}));
+}}"""
+
+
+async def test_a_dropped_bank_file_is_checked_recorded_and_its_question_answered(tmp_path):
+    """The file is chosen once. Axe finds nothing on the way, on a small phone by night."""
+    async with a_site() as (house, url, link):
+        event, treasurer = await house.open_event(**TERMS), Treasurer(house)
+        ada, bob = [await paid_by_transfer(house, event, name) for name in ("Ada", "Bob")]
+        rows = (f"25.00,Ada,,{ada['payment']['reference']}", "9.00,Aunt,,a gift", "-5.00,,,fee")
+        with browser(tmp_path) as tab:
+            await tab.look(width=320, dark=True, language="en")
+            await tab.open(link)
+            await tab.follow("Sign in")
+            await tab.open(f"{url}/console/finances")
+            await tab.run(DROP.format(json.dumps(statement(*(f"2026-04-20,{row}" for row in rows)))))
+            await tab.until(
+                "document.querySelector('dialog h1')?.textContent === '1 payment to record (€25)'"
+            )
+            await look(tab)
+            assert await treasurer.paid(ada) == [0]
+            await tab.open_dialog("Record payments")
+            await tab.follow("Answer questions")
+            await look(tab)
+            await tab.open_dialog("Find the order")
+            await tab.fill({"Name, e-mail or reference": "Bob"})
+            await tab.open_dialog("Search")
+            await look(tab)
+            await tab.follow("Record payment")
+            assert await treasurer.paid(ada, bob) == [2500, 900]
+            for path in ("finances?month=2026-04", f"events/{event}/payments", "invoices", "payment-account"):
+                await tab.open(f"{url}/console/{path}")
+                await look(tab)
