@@ -11,7 +11,7 @@ from veltrix.domain.commands import Actor, AddTicket, AdoptRules, Cancel, Cancel
 from veltrix.domain.event import BankTransfer, OnlinePayment, PaymentTerms
 from veltrix.domain.registration import MoneySource, PaymentMethod
 from veltrix.encoding.encryption import Person
-from veltrix.lab.invariants.notices import NoticeState, wrong_notice_counts
+from veltrix.lab.invariants.notices import NoticeState, unfinished_notices, wrong_notice_counts
 
 DELAY_MS = limits.PAYMENT_REQUEST_DELAY_MS
 ACCOUNT = BankTransfer("Friends of Autumn", "DE02120300000000202051", 14)
@@ -107,7 +107,7 @@ async def test_the_confirmation_mentions_an_earlier_order():
 
 
 async def test_the_delayed_request_is_the_one_notice_of_its_fact():
-    """The law counts it, misses it, and allows no other notice to be delayed."""
+    """The law counts it, misses it, wants it to end, and allows no other notice to be delayed."""
     stage, held = await held_order()
     await pay(stage, held)
     await subjects_after(stage, 0)
@@ -118,3 +118,4 @@ async def test_the_delayed_request_is_the_one_notice_of_its_fact():
     assert "2 notices to one" in next(wrong_notice_counts(stage.facts, [request, immediate, confirmation]))
     late = replace(request, notice=replace(request.notice, seq=confirmation.notice.seq))
     assert "asks for no online payment" in next(wrong_notice_counts(stage.facts, [request, late]))
+    assert "is still pending" in next(unfinished_notices([request]))

@@ -88,7 +88,8 @@ def _recipient_count(fact: Fact, holders: Mapping[tuple[str, str], str]) -> int:
 def unfinished_notices(states: Iterable[NoticeState]) -> Iterator[str]:
     """Find notices that have not ended, or were given up, when nothing is left to do."""
     for state in states:
-        if state.notice.partition <= FOLLOW_UPS and state.status is NoticeStatus.PENDING:
+        is_reminder = state.notice.partition <= FOLLOW_UPS and not state.notice.is_delayed_request
+        if is_reminder and state.status is NoticeStatus.PENDING:
             continue  # it is due later
         if state.status not in OVER:
             attempts = f"after {state.attempts} attempts"

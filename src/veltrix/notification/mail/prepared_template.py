@@ -451,8 +451,7 @@ class PreparedTemplate:
         return "".join(parts).encode("utf-8", "replace")
 
     def _main_amount(self, balance: Balance | None) -> str:
-        label, minor = ("", 0) if balance is None else balance.main_amount(self._kind)
-        return self._fmt.money(minor, balance.statement.currency) if balance and label else ""
+        return "" if balance is None else self._fmt.money(balance.main_minor, balance.statement.currency)
 
     def _deadline(self, at_ms: int) -> str:
         """For a withdrawal, it is the time of its arrival, in full because the mail is a legal record."""
@@ -483,7 +482,7 @@ class PreparedTemplate:
             seats = [seat._replace(ticket="") for seat in personal.seats]
             self._lines.tickets(below, seats, personal.notice, pictures)
         if balance is not None and balance.has_money:
-            sums = balance.other_sums(*balance.main_amount(self._kind)) if layout.sums else {}
+            sums = balance.other_sums() if layout.sums else {}
             self._lines.sums(below, sums, balance.statement.currency)
         elif layout.tickets and layout.sums and not layout.ended:
             self._lines.costs(below, personal.seats)

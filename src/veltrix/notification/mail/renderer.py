@@ -109,7 +109,7 @@ class Renderer:
         balance = None if single or variant.for_dates or not LAYOUTS[kind].seats else _balance(data, kind)
         variant = variant._replace(
             ticket_count=max(1, len(lines if single else registration.tickets())),
-            amount_label="" if balance is None else balance.main_amount(kind)[0],
+            amount_label="" if balance is None else balance.main_label,
         )
         template = self._template(event, variant, custom, self.brandings.find(notice.organizer, notice.event))
         if balance and balance.statement.total_minor and registration.status in SEATED and shows_seats:
@@ -414,10 +414,12 @@ def _balance(data: NoticeData, kind: NoticeKind) -> Balance | None:
     if balance is None:
         return None
     refunds = balance.statement.sent_refunds
-    return balance._replace(
+    balance = balance._replace(
         this_refund_minor=refunds[-1].amount_minor if kind is NoticeKind.REFUNDED and refunds else 0,
         booked=buyer is None and data.person.booked_with_others(data.registration),
     )
+    label, minor = balance.main_amount(kind)
+    return balance._replace(main_label=label, main_minor=minor)
 
 
 def _attendee(data: NoticeData, index: int, seat: Seat) -> str:

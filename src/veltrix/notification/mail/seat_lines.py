@@ -61,7 +61,8 @@ class Balance(NamedTuple):
     """The recipient's statement, and how to pay. `deadline_ms` and `reference` are those of a bank transfer.
     `at_door`: it is paid there, and the event is not over. `refunds_others`: a refund for the recipient's
     tickets goes to a previous holder. `this_refund_minor` is set in a mail about a refund, and `terms` where
-    the refund terms are shown. `booked`: other occurrences may be unpaid too."""
+    the refund terms are shown. `booked`: other occurrences may be unpaid too. The mail shows
+    `main_minor` first, if there is a `main_label`."""
 
     statement: Statement
     method: PaymentMethod
@@ -72,6 +73,8 @@ class Balance(NamedTuple):
     this_refund_minor: int = 0
     booked: bool = False
     terms: str = ""
+    main_label: str = ""
+    main_minor: int = 0
 
     @property
     def has_money(self) -> bool:
@@ -111,8 +114,9 @@ class Balance(NamedTuple):
         sums = self.sums()
         return next(((label, sums[label]) for label in _MAIN_AMOUNTS if sums.get(label)), ("", 0))
 
-    def other_sums(self, main_label: str, main_minor: int) -> dict[str, int]:
+    def other_sums(self) -> dict[str, int]:
         """The sums that say more than the main amount."""
+        main_label, main_minor = self.main_label, self.main_minor
         said = _SAME_AMOUNTS.get(main_label, (main_label,))
         omitted = ("total", "paid", "paid_by_others") if main_label == "refunded" else ()
         sums = {
