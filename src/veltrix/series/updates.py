@@ -31,7 +31,7 @@ from veltrix.domain.money.orders import buyer_link
 from veltrix.domain.notices import paying_previous_holders
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.encoding.encryption import Person
-from veltrix.events.copies import shift_event
+from veltrix.events.copies import copy_request_body, shift_event
 from veltrix.jobs.runner import Job, JobContext, JobKind, JobRunner
 from veltrix.ports.access import ApiKey
 from veltrix.ports.notification.previews import CalendarEntry
@@ -39,7 +39,7 @@ from veltrix.ports.queries import EventView, Filter, Queries
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 from veltrix.schemas.event_parsing import parse_event_spec
-from veltrix.schemas.events import EventIn, editable_fields
+from veltrix.schemas.events import EventIn, editable_fields, event_out
 from veltrix.schemas.personal_data import PersonalData, decrypt_payloads, decrypt_registrations
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.series.occurrence_generator import (
@@ -220,7 +220,8 @@ class SeriesUpdates:
             old_values = changed_fields(series, occurrence, view, entry.hashes)
             if what is What.OPEN:
                 old_values = {name: old for name, old in old_values.items() if name in _OPENING_FIELDS}
-            old_values.pop("access_codes", None)  # their ids differ from date to date
+            if not all(code.encrypted for code in view.event.spec.access_codes):
+                old_values.pop("access_codes", None)  # a code without its text cannot be copied
         now_ms, opens = self._clock.now_ms(), what is What.OPEN
         affected = []
         for candidate in upcoming_occurrences(series, now_ms) if opens else series.dates:
@@ -354,6 +355,10 @@ class SeriesUpdates:
         if occurrence is None or view is None:
             raise Problem("unknown_event")
         progress.source_fields = editable_fields(view.event)
+        if "access_codes" in params.fields:  # with their texts, because their ids differ in each event
+            hashes = (await self._event_cache.latest(params.event)).hashes
+            source = msgspec.to_builtins(event_out(view.event, "", full=True, hashes=hashes))
+            progress.source_fields["access_codes"] = copy_request_body(source)["access_codes"]
         progress.source_at = occurrence.at
 
         def change(current: Series) -> Series:
@@ -362,7 +367,7 @@ class SeriesUpdates:
                     current, calendar=truncate_recurrence(current.calendar, occurrence.at, current.zone)
                 )
             offset = datetime.fromisoformat(current.model) - datetime.fromisoformat(occurrence.at)
-            template = current.template | shifted_fields(editable_fields(view.event), params.fields, offset)
+            template = current.template | shifted_fields(progress.source_fields, params.fields, offset)
             occurrences = [
                 msgspec.structs.replace(stored, made=spec_fingerprint(view.event.spec))
                 if stored.number == occurrence.number and not params.by_hand

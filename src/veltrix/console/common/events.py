@@ -6,9 +6,13 @@ from collections import Counter
 from collections.abc import Collection
 from typing import Any
 
+import msgspec
+
 from veltrix.console.common.pages import Visitor
 from veltrix.domain.event import Text
 from veltrix.formatting.formats import amount
+from veltrix.schemas.events import EventOut
+from veltrix.schemas.payment_methods import TextOut
 from veltrix.texts import LANGUAGES
 from veltrix.web.problems import Problem
 
@@ -23,6 +27,16 @@ async def event_of(visitor: Visitor) -> dict[str, Any]:
     if series and not (visitor.api.sees(series) and await reader.exists(event["organizer"], series)):
         event["series"] = None
     return event
+
+
+async def read_event(visitor: Visitor) -> EventOut:
+    """`event_of`, as the API's response type."""
+    return msgspec.convert(await event_of(visitor), EventOut)
+
+
+def text_of(text: TextOut, visitor: Visitor) -> str:
+    """An organizer's text in the member's language."""
+    return Text(text.default, text.values).best(visitor.language)
 
 
 def titles_of(visitor: Visitor, event: dict[str, Any]) -> dict[str, str]:

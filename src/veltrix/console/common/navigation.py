@@ -35,6 +35,8 @@ _TAB_OF_PAGE: Final = {
     "print": "people",
     "privacy": "people",
     "live": "",
+    "vat": "tickets",
+    "doors": "door",
     "reports": "",
     "invoice-numbers": "payments",
     "branding": "settings",
@@ -236,10 +238,31 @@ class Navigation:
             sells_passes = event["categories"][0].get("card")
             if not (event["series"] or sells_passes or event["status"] in _FINISHED):
                 yield Link(self._text["series"]["repeat"], f"{base}/repeat", "calendar", dialog=True)
+        if event["status"] != "draft":
+            yield Link(self._text["reports"]["title"], f"{base}/reports", "document")
+        if event["status"] == "open":
+            yield Link(self._text["live"]["title"], f"{base}/live", "clock")
         yield Link(self._text["files"]["title"], f"{base}/files", "download", dialog=True)
-        if self._may_write and event["status"] in _FINISHED:
+        if self._may_write:
+            yield from self._ending_actions(event, base)
+
+    def _ending_actions(self, event: Event, base: str) -> Iterator[Link]:
+        words, status = self._text["event"], event["status"]
+        if status in _FINISHED:
             action = "restore" if event["archived"] else "archive"
-            yield Link(self._text["event"][action], base, "document", action=action)
+            yield Link(words[action], base, "document", action=action)
+            return
+        if status == "draft":
+            yield Link(words["delete"], base, "trash", dialog=True, action="delete", danger=True)
+            return
+        if status == "open":
+            yield Link(words["close"], base, "minus", dialog=True, action="close")
+        is_date = event["series"] and not event["categories"][0].get("card")
+        label = self._text["later"]["cancel_one"] if is_date else words["cancel"]
+        yield Link(label, base, "close", dialog=True, action="cancel", danger=True)
+        if is_date:
+            later = f"/console/series/{event['series']}/later?event={event['id']}&what=cancel"
+            yield Link(self._text["later"]["cancel"], later, "close", dialog=True, danger=True)
 
     def _translated(self, text: Mapping[str, Any]) -> str:
         return Text(text["default"], text["values"]).best(self._fmt.language)

@@ -24,7 +24,7 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, Sendable
 from veltrix.web.routing import InProcessRouter
 
-SERIES_WIDE_PAGES: Final = ("tickets", "settings", "programme", "picture", "branding")
+SERIES_WIDE_PAGES: Final = ("tickets", "vat", "settings", "programme", "picture", "branding")
 _EDITABLE: Final = ("draft", "open", "closed")
 
 

@@ -12,6 +12,7 @@ from veltrix.console.common.api import MemberApi
 from veltrix.console.common.cookies import cookies_of
 from veltrix.console.common.pages import ConsolePages
 from veltrix.door.access import DoorAccess, DoorDevice
+from veltrix.formatting.formatter import Formatter
 from veltrix.ports.members import Member, Role
 from veltrix.records.store import Record
 from veltrix.web.problems import Problem
@@ -48,6 +49,9 @@ class Devices:
         self._event_cache = event_cache
         self._console = console
         self.access = access
+
+    def formatter(self, helper: Helper) -> Formatter:
+        return Formatter(helper.language, self._console.clock.now_ms())
 
     async def helper(self, request: HttpRequest, event: str) -> Helper | None:
         """The helper who sent a request; None if this browser is no door of the event."""

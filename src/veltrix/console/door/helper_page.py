@@ -20,7 +20,7 @@ from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.event import EventStatus
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.money.pricing import is_past_step
-from veltrix.formatting.formats import format_time_span, language_of
+from veltrix.formatting.formats import language_of
 from veltrix.formatting.qr_codes import qr_code
 from veltrix.ports.queries import Queries
 from veltrix.schemas.registration_responses import format_timestamp
@@ -268,11 +268,10 @@ class HelperPages:
         if claim is None or entry.event.status is EventStatus.DRAFT:
             raise Problem("invalid_ticket")
         spec, language = entry.event.spec, self.console.language(request)
+        title, venue = spec.title.best(language), "" if spec.venue is None else spec.venue.best(language)
         return self.console.render(
-            request, "ticket_link.html", ticket=ticket, number=claim.seat, title=spec.title.best(language),
-            time=format_time_span(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language),
-            venue="" if spec.venue is None else spec.venue.best(language),
-        )  # fmt: skip
+            request, "ticket_link.html", ticket=ticket, spec=spec, title=title, venue=venue
+        )
 
     async def _settings(self, helper: Helper, request: HttpRequest) -> dict[str, Any]:
         """What the page needs to know about the event and its device."""

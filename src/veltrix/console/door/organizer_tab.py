@@ -2,27 +2,38 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from datetime import datetime, time, timedelta
 from typing import Any, Final
+from zoneinfo import ZoneInfo
+
+import msgspec
 
 from veltrix.commands.event_cache import EventCache
-from veltrix.console.common.events import event_of, titles_of
+from veltrix.console.common.events import read_event, text_of, titles_of
 from veltrix.console.common.forms import new_key, short_name, unique
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.door.devices import Devices
 from veltrix.console.door.helper_page import HelperPages
-from veltrix.console.door.scans import RESULTS, ticket_of
-from veltrix.console.setup.event_patches import instant_of
+from veltrix.console.door.scans import RESULTS
+from veltrix.domain import limits
+from veltrix.door.access import DoorLinkOut, DoorsOut
+from veltrix.formatting.number_parsing import parse_count
 from veltrix.formatting.qr_codes import qr_code
 from veltrix.ports.access import Scope
+from veltrix.schemas.events import CheckInListOut, EventOut
+from veltrix.schemas.registration_responses import CheckedIn
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
+from veltrix.web.url_repair import lenient_query
 
 _HERE_MS: Final = 18 * 3_600_000
+_DAY: Final = timedelta(days=1)
+_FORMS: Final = {"link": "new_door_link.html", "lists": "new_check_in_list.html"}
+_LIST_FIELDS: Final = {"opens_at": "opens", "closes_at": "closes", "times": "times"}
 
 
 class DoorPages:
-    """Handlers of the check-in tab."""
-
     def __init__(
         self, console: ConsolePages, event_cache: EventCache, devices: Devices, helpers: HelperPages
     ) -> None:
@@ -34,76 +45,119 @@ class DoorPages:
     @console_page("GET", "/events/{event}/door", "door", Scope.CHECK_IN)
     @signed_in
     async def page(self, visitor: Visitor) -> HttpResponse:
-        """Everything about checking in."""
-        return await self._page(visitor)
+        """`show` opens a dialog: for a ticket's code, a new link or list, or the link with this id."""
+        event, shown = await read_event(visitor), lenient_query(visitor.call.scope).get("show", "")
+        if shown == "ticket":
+            return _render(visitor, "check_ticket.html", event, seat=None, fields={})
+        if shown in _FORMS:
+            visitor.require(Scope.WRITE)
+            return _render(visitor, _FORMS[shown], event, fields={"times": "1"})
+        return await self._page(visitor, event, link=shown)
 
     @console_page("POST", "/events/{event}/door", "checkTicket", Scope.CHECK_IN)
     @signed_in
     async def check(self, visitor: Visitor) -> HttpResponse:
         """Check a ticket in, or undo that. Sending the same form again is the same scan."""
-        fields = await visitor.form()
-        ticket = fields.get("ticket", "").strip()
-        scan = {"ticket": ticket, "scan_id": fields.get("key", ""), "undo": bool(fields.get("undo"))}
+        fields, event = await visitor.form(), await read_event(visitor)
+        scan = {"ticket": fields.get("ticket", "").strip(), "undo": bool(fields.get("undo"))}
+        scan["scan_id"] = fields.get("key") or new_key(visitor)
         if fields.get("list"):
             scan["list"] = fields["list"]
         try:
-            seat = await visitor.api.post(f"/v1/events/{visitor.call.params['event']}/check-ins", scan)
+            seat = await visitor.api.call(CheckedIn, "POST", f"/v1/events/{event.id}/check-ins", scan)
         except Problem as problem:
-            return await self._page(visitor, problem)
-        undone, key = bool(fields.get("undo")), fields.get("list", "")
-        return await self._page(visitor, seat=ticket_of(seat), ticket=ticket, list=key, undone=undone)
+            faults = {"ticket": " ".join(visitor.faults(problem).values())}
+            if earlier := problem.members.get("checked_in"):
+                when = visitor.fmt.ago(earlier.time, event.time_zone, with_time=True)
+                faults["ticket"] = visitor.text["door"]["used"].format(time=when)
+            return _render(
+                visitor, "check_ticket.html", event, problem, seat=None, fields=fields, faults=faults
+            )
+        return _render(visitor, "check_ticket.html", event, seat=seat, fields=fields)
 
     @console_page("POST", "/events/{event}/door/here", "openDoor", Scope.DOOR)
     @signed_in
     async def here(self, visitor: Visitor) -> HttpResponse:
         """Open the check-in page on this device, under the member's name, until they sign out."""
         await visitor.form()
-        event = await event_of(visitor)
-        known = await self._devices.helper(visitor.call, event["id"])
+        event = await read_event(visitor)
+        known = await self._devices.helper(visitor.call, event.id)
         if known is not None:
             await self._devices.access.bind_to_session(known.device, visitor.visit.session)
-            return visitor.go(f"/door/{event['id']}")
-        entry = await self._event_cache.find(event["id"])
+            return visitor.go(f"/door/{event.id}")
+        entry = await self._event_cache.find(event.id)
         name = self.console.sign_ins.profile(visitor.member).name or visitor.member.organizer
         until_ms = self.console.clock.now_ms() + _HERE_MS
         browser = visitor.call.headers.get(b"user-agent", b"").decode("latin-1")
         secret = await self._devices.access.create_device(
             entry, name, browser, until_ms, [], session=visitor.visit.session
         )
-        return self._helpers.opened(event["id"], secret, until_ms)
+        return self._helpers.opened(event.id, secret, until_ms)
 
     @console_page("POST", "/events/{event}/doors", "manageDoors", Scope.WRITE)
     @signed_in
     async def manage(self, visitor: Visitor) -> HttpResponse:
         """Make or end a link, lock out a device, or change the check-in lists."""
-        fields = await visitor.form()
-        event = await event_of(visitor)
-        path, action = f"/v1/events/{event['id']}", fields.get("action", "")
+        fields, event = await visitor.form(), await read_event(visitor)
+        path, action = f"/v1/events/{event.id}", fields.get("action", "")
         try:
             if action == "link":
-                lists = [each["key"] for each in event["check_in_lists"] if fields.get(f"list.{each['key']}")]
-                await visitor.api.post(f"{path}/doors", {"label": fields.get("label", ""), "lists": lists})
-            elif action == "end":
+                lists = [entry.key for entry in event.check_in_lists if fields.get(f"list.{entry.key}")]
+                body, key = {"label": fields.get("label", ""), "lists": lists}, fields.get("key", "")
+                link = await visitor.api.call(DoorLinkOut, "POST", f"{path}/doors", body, key=key)
+                return _render(
+                    visitor, "door_link.html", event, link=link, qr=qr_code(link.url), changed=True
+                )
+            if action == "end":
                 await visitor.api.ask("DELETE", f"{path}/doors/{fields.get('door', '')}")
             else:
-                changed = _changed_lists(event, fields)
-                await visitor.api.patch(path, {"check_in_lists": changed}, version=event["version"])
+                changed = _changed_lists(visitor, event, fields)
+                await visitor.api.patch(path, {"check_in_lists": changed}, version=event.version)
         except Problem as problem:
-            return await self._page(visitor, problem, fields=fields)
-        return visitor.go(f"/console/events/{event['id']}/door", "saved")
+            if action not in _FORMS or fields.get("remove"):
+                return await self._page(visitor, event, problem)
+            first = "label" if action == "link" else "title"
+            faults = {
+                _LIST_FIELDS.get(pointer.rpartition("/")[2], first): text
+                for pointer, text in visitor.faults(problem).items()
+            }
+            return _render(visitor, _FORMS[action], event, problem, fields=fields, faults=faults)
+        return visitor.go(f"/console/events/{event.id}/door", "saved")
 
-    async def _page(self, visitor: Visitor, problem: Problem | None = None, **values: object) -> HttpResponse:
-        event = await event_of(visitor)
-        doors: dict[str, Any] = {"links": [], "devices": [], "conflicts": []}
+    async def _page(
+        self, visitor: Visitor, event: EventOut, problem: Problem | None = None, link: str = ""
+    ) -> HttpResponse:
+        doors = DoorsOut([], [], [])
         if visitor.api.may(Scope.WRITE):
-            doors = await visitor.api.get(f"/v1/events/{event['id']}/doors")
-        shown: dict[str, object] = {"seat": None, "undone": False, "ticket": "", "list": "", "fields": {}}
-        shown["faults"] = [] if problem is None else list(visitor.faults(problem).values())
-        shown["secure"] = _can_scan(self.console.settings.current.base_url)
-        return visitor.page(
-            "door.html", problem, event=event, key=new_key(visitor), doors=doors, qr=qr_code,
-            titles=titles_of(visitor, event), reasons=RESULTS, **(shown | values),
-        )  # fmt: skip
+            doors = await visitor.api.read(DoorsOut, f"/v1/events/{event.id}/doors")
+        if shown := next((candidate for candidate in doors.links if candidate.id == link), None):
+            return _render(visitor, "door_link.html", event, link=shown, qr=qr_code(shown.url))
+        return _render(
+            visitor,
+            "door.html",
+            event,
+            problem,
+            doors=doors,
+            reasons=RESULTS,
+            rules={entry.key: " · ".join(_rules(visitor, event, entry)) for entry in event.check_in_lists},
+            offers_days=not event.check_in_lists and len(_days(visitor, event)) > 1,
+            secure=_can_scan(self.console.settings.current.base_url),
+        )
+
+
+def _render(
+    visitor: Visitor, template: str, event: EventOut, problem: Problem | None = None, **values: Any
+) -> HttpResponse:
+    return visitor.page(
+        template,
+        problem,
+        event=event,
+        key=new_key(visitor),
+        back=f"/console/events/{event.id}/door",
+        titles=titles_of(visitor, msgspec.to_builtins(event)),
+        lists={entry.key: text_of(entry.title, visitor) for entry in event.check_in_lists},
+        **values,
+    )
 
 
 def _can_scan(base_url: str) -> bool:
@@ -111,20 +165,59 @@ def _can_scan(base_url: str) -> bool:
     return base_url.startswith(("https://", "http://localhost", "http://127.0.0.1"))
 
 
-def _changed_lists(event: dict[str, Any], fields: Fields) -> list[dict[str, Any]]:
-    """The event's check-in lists without the one to remove, or with the new one."""
-    lists: list[dict[str, Any]] = event["check_in_lists"]
-    removed = fields.get("remove")
-    if removed:
-        return [each for each in lists if each["key"] != removed]
-    title, zone = fields.get("title", "").strip(), event["time_zone"]
-    times = fields.get("times", "").strip()
-    made = {
-        "key": unique(short_name(title) or "list", {each["key"] for each in lists}),
+def _rules(visitor: Visitor, event: EventOut, entry: CheckInListOut) -> Iterator[str]:
+    """Whom a list admits, how often, and when."""
+    words, fmt, zone = visitor.text["door"], visitor.fmt, event.time_zone
+    titles = titles_of(visitor, msgspec.to_builtins(event)) if entry.categories else {}
+    yield ", ".join(titles[key] for key in entry.categories) or words["everybody"]
+    yield words["often"].format(count=entry.times) if entry.times else words["any_times"]
+    if entry.opens_at:
+        yield words["from"].format(time=fmt.when(entry.opens_at, zone, short=True))
+    if entry.closes_at:
+        yield fmt.deadline(entry.closes_at, zone)
+
+
+def _days(visitor: Visitor, event: EventOut) -> list[datetime]:
+    """The midnights at which the event's days begin. An overnight event has one day."""
+    zone, fmt = event.time_zone, visitor.fmt
+    first = datetime.combine(datetime.fromisoformat(event.starts_at), time(), ZoneInfo(zone))
+    count = ((datetime.fromisoformat(event.ends_at) - timedelta(minutes=1)).date() - first.date()).days + 1
+    is_one_day = fmt.days(event.start_time, event.end_time, zone) == fmt.day(event.start_time, zone)
+    if is_one_day or count > limits.CHECK_IN_LISTS_MAX:
+        return [first]
+    return [first + number * _DAY for number in range(count)]
+
+
+def _changed_lists(visitor: Visitor, event: EventOut, fields: Fields) -> list[Any]:
+    """The event's check-in lists without the one to remove, or with new ones."""
+    lists = event.check_in_lists
+    if removed := fields.get("remove"):
+        return [entry for entry in lists if entry.key != removed]
+    if fields.get("action") == "days":
+        return [*lists] or [
+            {
+                "key": f"{day:%Y-%m-%d}",
+                "title": visitor.fmt.day(day.date(), event.time_zone, weekday=True),
+                "opens_at": day.isoformat(),
+                "closes_at": (day + _DAY).isoformat(),
+            }
+            for day in _days(visitor, event)
+        ]
+    title, times = fields.get("title", "").strip(), fields.get("times", "").strip()
+    added = {
+        "key": unique(short_name(title) or "list", {entry.key for entry in lists}),
         "title": title,
-        "categories": [each["key"] for each in event["categories"] if fields.get(f"for.{each['key']}")],
-        "times": int(times) if times.isdecimal() else 1,
-        "opens_at": instant_of(fields, "opens", zone),
-        "closes_at": instant_of(fields, "closes", zone),
+        "categories": [category.key for category in event.categories if fields.get(f"for.{category.key}")],
+        "times": parse_count(times) if times else 1,
+        "opens_at": _instant(fields.get("opens", ""), event.time_zone),
+        "closes_at": _instant(fields.get("closes", ""), event.time_zone),
     }
-    return [*lists, made]
+    return [*lists, added]
+
+
+def _instant(local: str, zone: str) -> str | None:
+    """The time of a `datetime-local` input. What cannot be read is the API's to refuse."""
+    try:
+        return datetime.fromisoformat(local).replace(tzinfo=ZoneInfo(zone)).isoformat()
+    except ValueError:
+        return local or None

@@ -13,7 +13,6 @@ from veltrix.domain import limits
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.outcomes import Refusal
 from veltrix.door.access import OfflineConflict
-from veltrix.formatting.formats import format_local_datetime
 from veltrix.ports.queries import Queries
 from veltrix.schemas.registration_requests import parse_instant
 from veltrix.web.problems import Problem
@@ -141,7 +140,7 @@ class Scanner:
         if other is not None:
             result.result, result.event = "other_event", other.title
             if other.starts_at:
-                result.event += f" · {format_local_datetime(other.starts_at, helper.language)}"
+                result.event += f" · {self._devices.formatter(helper).when(other.starts_at, 'UTC')}"
         before = problem.members.get("checked_in")
         if before is not None:
             result.time = before.time

@@ -3,43 +3,65 @@
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Any, Final, NamedTuple
+from typing import Final
+from urllib.parse import urlencode
 from zoneinfo import ZoneInfo
 
+import msgspec
+
+from veltrix.console.common.events import text_of
 from veltrix.console.common.pages import ANY_ROLE, ConsolePages, Visitor, console_page, signed_in
-from veltrix.console.common.sale_status import Event, Room, room_of
+from veltrix.console.common.sale_status import Room, room_of
 from veltrix.domain import limits
 from veltrix.formatting.name_matching import fold_name
+from veltrix.kit.parts import Badge, Link
+from veltrix.organizers.drafts import DraftList
 from veltrix.ports.access import Scope
+from veltrix.registrations.summaries import EventSummary
+from veltrix.schemas.events import EventOut, EventPage, Seats
+from veltrix.schemas.payment_methods import TextOut
+from veltrix.series.recurrence_text import describe_recurrence, shift_recurrence
+from veltrix.series.schemas import SeriesDatePage, SeriesOut, SeriesPage, recurrence_of
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 from veltrix.web.url_repair import lenient_query
 
 _FILTERS: Final = ("coming", "drafts", "past", "archived")
 _EARLIER_DAYS: Final = 100
+_NEXT_DATES: Final = 5
 _COUNTING_S: Final = 0.5
 """After this time the page is shown, also if not all money is counted yet."""
 
 
-class Card(NamedTuple):
-    """An event of the list. `payments` are those of its summary, if they are counted already."""
+class ListedSeries(msgspec.Struct):
+    """A series with the fields by which events are sorted."""
 
-    event: Event
-    room: Room
-    waiting: int
-    payments: dict[str, Any] | None
+    id: str
+    title: TextOut
+    status: str
+    start_time: str
+    series: SeriesOut
 
 
-class SeriesCard(NamedTuple):
-    """A series of the list, which is one line however many dates it has."""
+Listed = EventOut | ListedSeries
 
-    series: Event
+
+@dataclass(frozen=True, slots=True)
+class Card:
+    """An event, or a series with the `room` of its next date. `figure` stands beside that."""
+
+    id: str
+    href: str
+    title: str
+    status: Badge
+    when: str
+    room: Room | None
+    figure: str
 
 
 class EventListPages:
-    """The handler of the list."""
-
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
 
@@ -47,121 +69,156 @@ class EventListPages:
     @signed_in
     async def listed(self, visitor: Visitor) -> HttpResponse:
         """The events of one filter, in pages. A search is for all events."""
-        given, drafts = lenient_query(visitor.call.scope), []
-        if visitor.api.may(Scope.WRITE) and not visitor.member.events:
-            drafts = (await visitor.api.get("/v1/drafts"))["items"]
-        sorted_in: dict[str, list[Event]] = {name: [] for name in _FILTERS}
-        for event in [*await all_events(visitor), *await all_series(visitor)]:
-            sorted_in[_filter_of(event)].append(event)
-        sorted_in["coming"].sort(key=lambda each: each["start_time"])
-        sorted_in["past"].reverse()
-        words = fold_name(given.get("q", "")[: limits.SEARCH_TEXT_MAX_CHARS]).split()
-        shown = given.get("show", "")
+        query, groups = lenient_query(visitor.call.scope), await _by_filter(visitor)
+        search = query.get("q", "")[: limits.SEARCH_TEXT_MAX_CHARS]
+        words, shown = fold_name(search).split(), query.get("show", "")
         if shown not in _FILTERS:
-            shown = next((name for name in _FILTERS if sorted_in[name]), "coming")
-        found = sorted_in[shown]
+            shown = next((name for name in _FILTERS if groups[name]), "coming")
+        events = groups[shown]
         if words:
-            found = [each for name in _FILTERS for each in sorted_in[name] if _matches(each, words)]
-        number = int(given["page"]) if re.fullmatch(r"[1-9]\d{0,3}", given.get("page", "")) else 1
+            events = [event for name in _FILTERS for event in groups[name] if _matches(event, words)]
+        number = int(query["page"]) if re.fullmatch(r"[1-9]\d{0,3}", query.get("page", "")) else 1
         end = number * limits.EVENTS_SHOWN
-        cards, counted = await self._cards(visitor, found[end - limits.EVENTS_SHOWN : end])
+        cards, counted = await self._cards(visitor, events[end - limits.EVENTS_SHOWN : end])
+        may_create = visitor.api.may(Scope.WRITE) and not visitor.member.events
+        is_start = may_create and not words and number == 1
+        page = f"/console?{urlencode({'show': shown, 'q': search})}&page="
         return visitor.page(
             "events.html",
-            filters={name: len(events) for name, events in sorted_in.items()},
-            shown="" if words else shown,
+            filters=[
+                Link(
+                    f"{visitor.text['events'][name]} {len(group)}",
+                    f"/console?show={name}",
+                    current=name == shown and not words,
+                )
+                for name, group in groups.items()
+                if group or name == "coming"
+            ],
+            has_events=any(groups.values()),
+            may_create=may_create,
             cards=cards,
             counted=counted,
-            q=given.get("q", ""),
-            next_page=number + 1 if len(found) > end else 0,
-            drafts=[] if words or number > 1 else drafts,
+            search=search,
+            next_page=f"{page}{number + 1}" if len(events) > end else "",
+            previous_page=f"{page}{number - 1}" if number > 1 else "",
+            unfinished=(await visitor.api.read(DraftList, "/v1/drafts")).items if is_start else [],
         )
 
-    async def _cards(self, visitor: Visitor, events: list[Event]) -> tuple[list[Card | SeriesCard], bool]:
+    async def _cards(self, visitor: Visitor, events: list[Listed]) -> tuple[list[Card], bool]:
         """The events with their figures, and whether all money is counted."""
-        now_s, cards, counted = self.console.clock.monotonic_s, list[Card | SeriesCard](), True
+        now_s, fmt, cards, counted = self.console.clock.monotonic_s, visitor.fmt, list[Card](), True
         until_s, sums_left = now_s() + _COUNTING_S, limits.SEARCHED_EVENTS_MAX
         for event in events:
-            if "coming" in event:
-                cards.append(SeriesCard(event))
+            if isinstance(event, ListedSeries):
+                cards.append(await _series_card(visitor, event.series))
                 continue
-            seats = await visitor.api.get(f"/v1/events/{event['id']}/seats")
-            room, payments = room_of(event, seats), None
-            charges = any(each["price"]["amount_minor"] for each in event["categories"])
-            if charges and room.taken and sums_left:
+            seats = await visitor.api.read(Seats, f"/v1/events/{event.id}/seats")
+            room = room_of(msgspec.to_builtins(event), msgspec.to_builtins(seats))
+            figure = visitor.text["event"]["waiting"].format(count=seats.waiting) if seats.waiting else ""
+            if any(category.price.amount_minor for category in event.categories) and room.taken and sums_left:
                 sums_left -= 1
-                late = now_s() > until_s
-                totals = None if late else await visitor.api.get(f"/v1/events/{event['id']}/summary")
-                if totals and totals["complete"]:
-                    payments = totals["payments"]
-                else:
+                path = f"/v1/events/{event.id}/summary"
+                totals = None if now_s() > until_s else await visitor.api.read(EventSummary, path)
+                if not (totals and totals.complete):
                     counted = False
-            cards.append(Card(event, room, seats["waiting"], payments))
+                elif totals.payments:
+                    figure = fmt.money(totals.payments.paid_minor, totals.payments.currency)
+            cards.append(_event_card(visitor, event, room, figure))
         return cards, counted
 
 
-async def all_events(visitor: Visitor) -> list[Event]:
+def _event_card(visitor: Visitor, event: EventOut, room: Room, figure: str) -> Card:
+    fmt, zone = visitor.fmt, event.time_zone
+    when = fmt.days(event.start_time, event.end_time, zone)
+    if when == fmt.day(event.start_time, zone):
+        when = fmt.when(event.start_time, zone, short=True)
+    title, status = text_of(event.title, visitor), visitor.navigation.status(event)
+    return Card(event.id, f"/console/events/{event.id}", title, status, when, room, figure)
+
+
+async def _series_card(visitor: Visitor, series: SeriesOut) -> Card:
+    words, dates = visitor.text["events"], []
+    if series.next_at:
+        query = {"from": series.next_at[:10], "limit": _NEXT_DATES}
+        dates = (await visitor.api.read(SeriesDatePage, f"/v1/series/{series.id}/dates", **query)).items
+    moves = ((date.planned_at, date.starts_at) for date in dates)
+    when = describe_recurrence(shift_recurrence(recurrence_of(series), moves), visitor.language)
+    upcoming = next((date for date in dates if date.starts_at == series.next_at and date.event), None)
+    state = (
+        upcoming.status if upcoming else "ended" if not series.next_at else "open" if series.open else "draft"
+    )
+    if series.next_at:
+        when += " · " + words["next"].format(day=visitor.fmt.day(series.next_at, series.time_zone))
+    return Card(
+        series.id,
+        f"/console/series/{series.id}",
+        text_of(series.title, visitor),
+        Badge(visitor.text["status"][state], "good" if state == "open" else "plain"),
+        when,
+        Room(upcoming.taken, upcoming.capacity) if upcoming else None,
+        words["dates"].format(count=series.coming) if series.coming else "",
+    )
+
+
+async def _by_filter(visitor: Visitor) -> dict[str, list[Listed]]:
+    groups: dict[str, list[Listed]] = {name: [] for name in _FILTERS}
+    listed: list[Listed] = [*await all_events(visitor), *await all_series(visitor)]
+    for event in sorted(listed, key=lambda event: datetime.fromisoformat(event.start_time)):
+        name = {"draft": "drafts", "ended": "past", "cancelled": "past"}.get(event.status, "coming")
+        groups["archived" if isinstance(event, EventOut) and event.archived else name].append(event)
+    groups["past"].reverse()
+    return groups
+
+
+async def all_events(visitor: Visitor) -> list[EventOut]:
     """The organizer's single events that the member sees: first those that are not over, each by their
     start."""
-    events: list[Event] = []
-    cursor = ""
+    events: list[EventOut] = []
+    cursor: str | None = None
     while visitor.api.may(Scope.READ):
-        page = await visitor.api.get("/v1/events", limit=200, cursor=cursor, series="none")
-        events += page["items"]
-        cursor = page["next_cursor"]
-        if not cursor:
+        page = await visitor.api.read(EventPage, "/v1/events", limit=200, cursor=cursor, series="none")
+        events += page.items
+        if not (cursor := page.next_cursor):
             break
-    over = {"ended", "cancelled"}
-    return sorted(events, key=lambda each: (each["status"] in over, each["start_time"]))
+    return sorted(events, key=lambda event: (event.status in ("ended", "cancelled"), event.start_time))
 
 
-async def earlier_dates(visitor: Visitor, event: Event) -> list[Event]:
+async def earlier_dates(visitor: Visitor, event: EventOut) -> list[EventOut]:
     """The last dates of an event's series before it, if it belongs to one that the member sees."""
-    if not event["series"]:
+    if not event.series:
         return []
-    starts = datetime.fromisoformat(event["starts_at"])
-    path, first = f"/v1/series/{event['series']}/dates", starts - timedelta(days=_EARLIER_DAYS)
+    starts = datetime.fromisoformat(event.starts_at)
+    path, first = f"/v1/series/{event.series}/dates", starts - timedelta(days=_EARLIER_DAYS)
     days = {"from": f"{first:%Y-%m-%d}", "to": f"{starts - timedelta(days=1):%Y-%m-%d}"}
     try:
-        dates = (await visitor.api.get(path, **days, limit=200))["items"]
+        dates = (await visitor.api.read(SeriesDatePage, path, **days, limit=200)).items
     except Problem as problem:
         if problem.code != "unknown_series":
             raise
         return []
-    ids = [each["event"] for each in dates if each["event"] and each["status"] != "cancelled"]
-    return [await visitor.api.get(f"/v1/events/{each}") for each in ids[-limits.COMPARED_EVENTS_MAX :]]
+    ids = [date.event for date in dates if date.event and date.status != "cancelled"]
+    latest = ids[-limits.COMPARED_EVENTS_MAX :]
+    return [await visitor.api.read(EventOut, f"/v1/events/{event_id}") for event_id in latest]
 
 
-async def all_series(visitor: Visitor) -> list[Event]:
-    """The series that the member sees, with the fields by which events are sorted and searched."""
+async def all_series(visitor: Visitor) -> list[ListedSeries]:
     if not visitor.api.may(Scope.READ):
         return []
-    found = (await visitor.api.get("/v1/series"))["items"]
     return [
-        each
-        | {
-            "status": "open" if each["coming"] else "ended",
-            "start_time": _instant(each["next_at"] or each["starts_at"], each["time_zone"]),
-            "venue": None,
-            "slug": "",
-        }
-        for each in found
+        ListedSeries(series.id, series.title, "open" if series.coming else "ended", _start_of(series), series)
+        for series in (await visitor.api.read(SeriesPage, "/v1/series")).items
     ]
 
 
-def _instant(local: str, zone: str) -> str:
-    """A local time with its offset."""
-    return datetime.fromisoformat(local).replace(tzinfo=ZoneInfo(zone)).isoformat()
+def _start_of(series: SeriesOut) -> str:
+    local = datetime.fromisoformat(series.next_at or series.starts_at)
+    return local.replace(tzinfo=ZoneInfo(series.time_zone)).isoformat()
 
 
-def _filter_of(event: Event) -> str:
-    """The filter that shows an event."""
-    if event.get("archived"):
-        return "archived"
-    return {"draft": "drafts", "ended": "past", "cancelled": "past"}.get(event["status"], "coming")
-
-
-def _matches(event: Event, words: list[str]) -> bool:
+def _matches(event: Listed, words: list[str]) -> bool:
     """Whether an event's name, place, address or date has words that begin with each of these."""
-    texts = [*event["title"]["values"].values(), *((event["venue"] or {}).get("values") or {}).values()]
-    known = fold_name(" ".join([*texts, event["slug"], event["starts_at"][:10]])).split()
-    return all(any(each.startswith(word) for each in known) for word in words)
+    texts = [*event.title.values.values(), event.start_time[:10]]
+    if isinstance(event, EventOut):
+        texts += [event.slug, *(event.venue.values.values() if event.venue else ())]
+    known = fold_name(" ".join(texts)).split()
+    return all(any(text.startswith(word) for text in known) for word in words)

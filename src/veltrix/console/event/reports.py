@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from datetime import date
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
+from urllib.parse import urlencode
 
-from veltrix.console.common.events import event_of, titles_of
+import msgspec
+
+from veltrix.console.common.events import read_event, titles_of
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page, signed_in
-from veltrix.formatting.formats import format_day
 from veltrix.ports.access import Scope
+from veltrix.registrations.reports import AnswerTotal, QuestionTotals, Report
+from veltrix.schemas.events import EventOut
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
 from veltrix.web.url_repair import lenient_query
@@ -18,36 +21,54 @@ _LISTED: Final = (*_CHOSEN, "text", "long_text", "number")
 _FILES: Final = {"workbook": "report-workbook", "answers": "answer-list"}
 _ASKED: Final = "q."
 _SHORT: Final = 5
+_LONG: Final = 10
+_FILTER_MAX_CHARS: Final = 200
+
+
+class AnswerLine(NamedTuple):
+    """`href` lists the people who gave the answer; empty if it is too long to filter by."""
+
+    label: str
+    href: str
+    detail: str
+    people: int
+
+
+class Answers(NamedTuple):
+    question: QuestionTotals
+    lines: list[AnswerLine]
+    is_shortened: bool = False
 
 
 class ReportPages:
-    """Handlers of reports."""
-
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
 
     @console_page("GET", "/events/{event}/reports", "reports", Scope.READ)
     @signed_in
     async def page(self, visitor: Visitor) -> HttpResponse:
-        """All counts, or those of people with one ticket or add-on."""
-        event, chosen = await event_of(visitor), lenient_query(visitor.call.scope).get("category", "")
-        path, problem = f"/v1/events/{event['id']}/report", None
+        """All counts, or those of people with one ticket or add-on. `question` and `print` open dialogs."""
+        event, query = await read_event(visitor), lenient_query(visitor.call.scope)
+        path, chosen, problem = f"/v1/events/{event.id}/report", query.get("category", ""), None
         try:
-            report = await visitor.api.get(path, category=chosen)
+            report = await visitor.api.read(Report, path, category=chosen)
         except Problem as refused:
-            report, problem = await visitor.api.get(path), refused
-        for question in report["questions"]:
-            if question["unanswered"] is not None:
-                question["unanswered"] |= {"answer": "", "label": visitor.text["reports"]["unanswered"]}
+            report, problem, chosen = await visitor.api.read(Report, path), refused, ""
+        values: dict[str, Any] = {"event": event, "chosen": chosen}
+        if "print" in query:
+            listed = [question.question for question in report.questions if question.kind in _LISTED]
+            return visitor.page("print_answers.html", questions=report.questions, listed=listed, **values)
+        for question in report.questions:
+            if question.question == query.get("question"):
+                answers = _answers(visitor, event, question)
+                return visitor.page("all_answers.html", answers=answers, **values)
         return visitor.page(
             "reports.html",
             problem,
-            event=event,
             report=report,
-            chosen=chosen,
-            titles=titles_of(visitor, event),
-            listed=[each["question"] for each in report["questions"] if each["kind"] in _LISTED],
-            day=lambda text: format_day(date.fromisoformat(text), visitor.language),
+            questions=[_answers(visitor, event, question, _LONG) for question in report.questions],
+            titles=titles_of(visitor, msgspec.to_builtins(event)),
+            **values,
         )
 
     @console_page("GET", "/events/{event}/reports/{name}", "reportFile", Scope.READ)
@@ -58,25 +79,37 @@ class ReportPages:
         if name not in _FILES:
             raise Problem("not_found")
         query = {"category": given["category"]} if given.get("category") else {}
-        if questions := [each.removeprefix(_ASKED) for each in given if each.startswith(_ASKED)]:
+        if questions := [field.removeprefix(_ASKED) for field in given if field.startswith(_ASKED)]:
             query["questions"] = ",".join(questions)
         path = f"/v1/events/{visitor.call.params['event']}/{_FILES[name]}"
         return await visitor.api.send("GET", path, query=query)
 
 
-async def short_answers(visitor: Visitor, event: dict[str, Any]) -> dict[str, Any] | None:
-    """The answers to the first question with choices, for the overview. None if there is none, or if the
-    member may not see people."""
-    asked = [each for each in event["form"]["questions"] if each["kind"] in _CHOSEN]
-    if not asked or not visitor.api.may(Scope.READ):
+async def short_answers(visitor: Visitor, event: EventOut) -> Answers | None:
+    """The answers to the first question with choices that has any, for the overview."""
+    if not any(question.kind in _CHOSEN for question in event.form.questions):
         return None
-    report = await visitor.api.get(f"/v1/events/{event['id']}/report")
-    found = {each["question"]: each for each in report["questions"]}
-    given = [found[each["key"]] for each in asked if found[each["key"]]["answered"]["places"]]
-    return next(
-        (
-            each | {"answers": [answer for answer in each["answers"] if answer["places"]][:_SHORT]}
-            for each in given
-        ),
-        None,
-    )
+    for question in (await visitor.api.read(Report, f"/v1/events/{event.id}/report")).questions:
+        if question.kind in _CHOSEN and question.answered.places:
+            given = [answer for answer in question.answers if answer.places][:_SHORT]
+            return Answers(question, [_line(event, question, answer, "") for answer in given])
+    return None
+
+
+def _answers(visitor: Visitor, event: EventOut, question: QuestionTotals, most: int | None = None) -> Answers:
+    words, answers, blank = visitor.text["reports"], question.answers[:most], question.unanswered
+    if blank and blank.places + blank.waiting:
+        answers.append(AnswerTotal(blank.places, blank.unpaid, blank.waiting, "", words["unanswered"]))
+    lines = []
+    for answer in answers:
+        counts = {"unpaid": answer.unpaid, "waiting": answer.waiting}
+        detail = " · ".join(words[name].format(count=count) for name, count in counts.items() if count)
+        lines.append(_line(event, question, answer, detail))
+    return Answers(question, lines, most is not None and len(question.answers) > most)
+
+
+def _line(event: EventOut, question: QuestionTotals, answer: AnswerTotal, detail: str) -> AnswerLine:
+    asked = f"{question.question}:{answer.answer}"
+    query = urlencode({"answer": asked, "status": "confirmed,held,waitlisted"})
+    href = f"/console/events/{event.id}/people?{query}" if len(asked) <= _FILTER_MAX_CHARS else ""
+    return AnswerLine(answer.label, href, detail, answer.places)

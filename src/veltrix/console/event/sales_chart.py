@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from datetime import datetime, timedelta
-from typing import Any, Final, NamedTuple
+from datetime import datetime
+from typing import Final, NamedTuple
 from zoneinfo import ZoneInfo
 
-from veltrix.formatting.formats import format_relative_day, format_time_of_day
+from veltrix.formatting.formatter import Formatter
+from veltrix.registrations.summaries import HourTotal
+from veltrix.schemas.events import EventOut
 
 HOUR_MS: Final = 3_600_000
 _DAY_H: Final = 24
@@ -42,17 +44,15 @@ class Chart(NamedTuple):
     height: int = _HEIGHT
 
 
-def curve_of(event: dict[str, Any], totals: dict[str, Any]) -> Curve:
-    """The tickets of an event by its summary."""
-    hours = {_ms(each["time"]) // HOUR_MS: each["tickets"] for each in totals["hours"]}
-    return Curve(hours, _ms(event["start_time"]))
+def curve_of(event: EventOut, hours: Sequence[HourTotal]) -> Curve:
+    return Curve({_ms(hour.time) // HOUR_MS: hour.tickets for hour in hours}, _ms(event.start_time))
 
 
-def chart_of(ours: Curve, theirs: Curve | None, now_ms: int, zone: str, language: str) -> Chart | None:
+def chart_of(ours: Curve, theirs: Curve | None, zone: str, fmt: Formatter) -> Chart | None:
     """The chart until now or, beside an earlier event, until the start; None before the first ticket."""
     if not any(ours.hours.values()):
         return None
-    now, starts = now_ms // HOUR_MS, ours.starts_ms // HOUR_MS
+    now, starts = fmt.now_ms // HOUR_MS, ours.starts_ms // HOUR_MS
     shifted = {}
     if theirs is not None:
         shift = (ours.starts_ms - theirs.starts_ms) // HOUR_MS
@@ -78,7 +78,7 @@ def chart_of(ours: Curve, theirs: Curve | None, now_ms: int, zone: str, language
         beside=line(shifted, end) if shifted else "",
         then=sum(count for hour, count in shifted.items() if hour <= now),
         counts=counts,
-        times=list(_times(first, hours, zone, language)),
+        times=list(_times(first, hours, zone, fmt)),
     )
 
 
@@ -92,17 +92,14 @@ def _span(first: int, end: int, zone: str) -> tuple[int, int]:
     return midnight, -(-days // _PARTS) * _PARTS * _DAY_H
 
 
-def _times(first: int, hours: int, zone: str, language: str) -> Iterator[str]:
-    """The labels of the axis of time. Days have their year if it is not that of the last one."""
-    after_ms = (first + hours + _DAY_H) * HOUR_MS
+def _times(first: int, hours: int, zone: str, fmt: Formatter) -> Iterator[str]:
+    """The labels of the axis of time."""
     for part in range(_PARTS + 1):
         time_ms = (first + hours * part // _PARTS) * HOUR_MS
         if hours <= _SHORT_H:
-            yield format_time_of_day(time_ms, zone, language)
+            yield fmt.time(time_ms, zone)
         else:  # the clocks may have changed since the first midnight
-            near = datetime.fromtimestamp(time_ms / 1000, ZoneInfo(zone)) + timedelta(hours=2)
-            midnight = near.replace(hour=0, minute=0, second=0, microsecond=0)
-            yield format_relative_day(round(midnight.timestamp() * 1000), after_ms, zone, language)
+            yield fmt.day(time_ms + 2 * HOUR_MS, zone, short=True)
 
 
 def _scale(highest: int) -> list[int]:
@@ -115,14 +112,11 @@ def _scale(highest: int) -> list[int]:
     return list(range(top, -1, -step))
 
 
-def choices_for(event: dict[str, Any], events: Sequence[dict[str, Any]], most: int) -> list[dict[str, Any]]:
+def choices_for(event: EventOut, events: Sequence[EventOut], most: int) -> list[EventOut]:
     """The events that this one can be compared with: earlier ones that were opened, the latest first."""
-    earlier = [
-        each
-        for each in events
-        if _ms(each["start_time"]) < _ms(event["start_time"]) and each["status"] != "draft"
-    ]
-    return sorted(earlier, key=lambda each: _ms(each["start_time"]), reverse=True)[:most]
+    starts_ms = _ms(event.start_time)
+    earlier = [other for other in events if _ms(other.start_time) < starts_ms and other.status != "draft"]
+    return sorted(earlier, key=lambda other: _ms(other.start_time), reverse=True)[:most]
 
 
 def _ms(time: str) -> int:

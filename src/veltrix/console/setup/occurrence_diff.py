@@ -118,7 +118,9 @@ class _Values:
                 edges = (each["opens_at"], each["closes_at"])
                 yield " – ".join(self._visitor.fmt.when(at, self._zone) if at else "" for at in edges).strip()
             else:
-                title = each.get("title") or each.get("label") or each["key"]
+                title = (
+                    each.get("title") or each.get("label") or each.get("code") or each.get("key", _NOTHING)
+                )
                 yield title if isinstance(title, str) else best(title, self._visitor)
 
     def _price(self, ticket: Mapping[str, Any]) -> str:

@@ -13,11 +13,12 @@ from veltrix.console.setup.event_presets import kept_translations
 from veltrix.formatting.formats import format_amount_input
 from veltrix.formatting.formats import format_percent as written
 from veltrix.formatting.number_parsing import ParseFailure, parse_amount, parse_count, parse_percent
+from veltrix.schemas.payment_methods import TextOut
 
 
-def plain(text: Mapping[str, Any] | None) -> str:
+def plain(text: TextOut | None) -> str:
     """A text in its first language, which the form edits."""
-    return "" if text is None else str(text["values"][text["default"]])
+    return "" if text is None else text.values[text.default]
 
 
 def worded(before: Mapping[str, Any] | None, text: str, language: str) -> Any:

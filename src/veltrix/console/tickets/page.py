@@ -1,165 +1,203 @@
-"""The page with an event's tickets, extras, codes and limits. One button saves all of it."""
+"""The page with an event's tickets, extras, codes and limits. One row is open at a time."""
 
 from __future__ import annotations
 
 import csv
 import io
-from typing import Any, Final
-from urllib.parse import quote
+from typing import Final
+
+import msgspec
 
 from veltrix.console.common.confirmation import ask, confirmed, people_of
 from veltrix.console.common.course_prices import course_prices
 from veltrix.console.common.edit_conflicts import CHANGED, OUTDATED, faults_of
-from veltrix.console.common.events import event_of
+from veltrix.console.common.events import read_event
 from veltrix.console.common.forms import CURRENCIES, new_key
 from veltrix.console.common.invoice_details import receipts_hint
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.common.provider_limits import refused_price_of
 from veltrix.console.tickets.form_fields import fields_of
 from veltrix.console.tickets.form_parsing import Sales
+from veltrix.console.tickets.form_values import Row
 from veltrix.console.tickets.patches import Patch, patch_of
-from veltrix.console.tickets.row_actions import arranged
-from veltrix.console.tickets.ticket_types import on_sale
-from veltrix.console.tickets.view import Views
+from veltrix.console.tickets.row_actions import LETTERS, open_row, with_action, with_open_row, with_option
+from veltrix.console.tickets.view import TicketsView, link_with_code
 from veltrix.domain import limits
+from veltrix.events.code_batches import SingleUseCodes
 from veltrix.ports.access import Scope
+from veltrix.registrations.summaries import EventSummary
+from veltrix.schemas.events import EventOut
 from veltrix.site.common.pages import SECURITY_HEADERS
 from veltrix.web.form_merging import field_hashes, merge_form
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
+from veltrix.web.url_repair import lenient_query
 
-_ROUNDS: Final = 5
+_ATTEMPTS: Final = 5
 _CSV: Final = b"text/csv; charset=utf-8"
+_DIALOGS: Final = {
+    "seats": ("p",),
+    "limits": ("seats_each", "seats_person", "one_per_email"),
+    "currency": ("currency",),
+}
+"""The dialogs, with how the names of their fields begin."""
 
 
 class TicketPages:
-    """Handlers of the page Tickets."""
-
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
 
     @console_page("GET", "/events/{event}/tickets", "tickets", Scope.READ)
     @signed_in
     async def page(self, visitor: Visitor) -> HttpResponse:
-        """The tickets as they are."""
-        event = await event_of(visitor)
-        return await self._page(visitor, event, self._fields(visitor, event))
+        """`edit` opens a row or a dialog, and `add` a new row."""
+        event, query = await read_event(visitor), lenient_query(visitor.call.scope)
+        edit, add = query.get("edit", ""), query.get("add", "")
+        if add or edit in _DIALOGS:
+            visitor.require(Scope.WRITE)
+        fields = with_open_row(_fields(visitor, event), edit, add)
+        return await _page(visitor, event, fields | {"dialog": edit})
 
     @console_page("POST", "/events/{event}/tickets", "saveTickets", Scope.WRITE)
     @signed_in
     async def save(self, visitor: Visitor) -> HttpResponse:
-        """Save everything on the page, or only show it with a new row. What others changed meanwhile stays,
+        """Save the fields that were sent, or only show another option. What others changed meanwhile stays,
         or is shown."""
         sent = await visitor.form(limits.TICKETS_FORM_MAX_BYTES)
-        for attempt in range(_ROUNDS):
-            event = await event_of(visitor)
-            both = merge_form(sent, self._fields(visitor, event))
-            if not both.is_conflict_free:
-                return await self._page(visitor, event, both.fields, CHANGED, faults_of(visitor, both))
+        key = sent.get("key") or new_key(visitor)
+        for attempt in range(_ATTEMPTS):
+            event = await read_event(visitor)
+            merged = merge_form(sent, _fields(visitor, event))
+            fields = merged.fields
+            if not merged.is_conflict_free:
+                return await _page(visitor, event, fields, CHANGED, faults_of(visitor, merged))
             if "do" in sent:
-                return await self._page(visitor, event, arranged(both.fields, sent["do"]), unsaved=True)
-            patch = Patch({}, {})
+                fields, added = with_option(fields, sent["do"])
+                return await _page(visitor, event, fields, added=added)
+            patch, sales = Patch({}, {}), await _sales(visitor, event)
             try:
-                patch = patch_of(both.fields, event, self._now_ms, await self._sales(visitor, event))
-                if not confirmed(sent) and (question := self._question(event, patch.body)):
-                    return ask(visitor, event, sent, question, await people_of(visitor, event))
-                await visitor.api.patch(
-                    f"/v1/events/{event['id']}",
-                    patch.body,
-                    key=f"{sent.get('key', '')}{'+' * attempt}",
-                    version=event["version"],
-                )
+                if "action" in sent:
+                    deleted = TicketsView(visitor, event, sales).deleted
+                    fields = with_action(fields, sent["action"], sent.get("row", ""), deleted)
+                patch = patch_of(fields, event, visitor.fmt.now_ms, sales)
+                if not confirmed(sent) and (question := await _ask(visitor, event, sent, patch, sales)):
+                    return question
+                path = f"/v1/events/{event.id}"
+                await visitor.api.patch(path, patch.body, key=key + "+" * attempt, version=event.version)
             except Problem as problem:
-                if problem.code in OUTDATED:
+                if problem.code in OUTDATED and patch.body:
                     continue  # somebody was faster
-                faults = visitor.faults(problem)
-                named = {_place(pointer, patch.places): text for pointer, text in faults.items()}
-                return await self._page(visitor, event, both.fields, problem, named)
-            together = event["version"] != _number(sent.get("version", ""))
-            return visitor.go(f"/console/events/{event['id']}/tickets", "merged" if together else "saved")
+                faults = {patch.field_at(pointer): text for pointer, text in visitor.faults(problem).items()}
+                return await _page(visitor, event, fields, problem, faults)
+            is_merged = sent.get("version", str(event.version)) != str(event.version)
+            return visitor.go(f"/console/events/{event.id}/tickets", "merged" if is_merged else "saved")
         raise Problem("event_busy")
 
     @console_page("GET", "/events/{event}/tickets/codes/{batch}", "codes", Scope.READ)
     @signed_in
     async def codes(self, visitor: Visitor) -> HttpResponse:
         """The codes of a batch, to read or print."""
-        event = await event_of(visitor)
-        batch = await self._batch(visitor)
-        return visitor.page("codes.html", event=event, batch=batch)
+        return visitor.page("codes.html", event=await read_event(visitor), batch=await _batch(visitor))
 
     @console_page("GET", "/events/{event}/tickets/codes/{batch}/file", "codesFile", Scope.READ)
     @signed_in
     async def codes_file(self, visitor: Visitor) -> HttpResponse:
-        """The codes of a batch as a table, with the address that each opens."""
-        event, batch, words = await event_of(visitor), await self._batch(visitor), visitor.text["tickets"]
+        """The codes of a batch as a table, with the link that applies each."""
+        event, batch, words = await read_event(visitor), await _batch(visitor), visitor.text["tickets"]
         table = io.StringIO()
         rows = csv.writer(table)
         rows.writerow([words["code"], words["used"], words["code_address"]])
-        for each in batch["codes"]:
-            address = f"{event['url']}?code={quote(each['code'])}"
-            rows.writerow([each["code"], words["used"] if each["used"] else "", address])
-        name = f'attachment; filename="{batch["key"]}.csv"'.encode()
-        return HttpResponse(
-            200,
-            table.getvalue().encode("utf-8-sig"),
-            [*SECURITY_HEADERS, (b"content-disposition", name)],
-            _CSV,
-        )
-
-    @staticmethod
-    async def _batch(visitor: Visitor) -> Any:
-        params = visitor.call.params
-        return await visitor.api.get(f"/v1/events/{params['event']}/code-batches/{params['batch']}")
-
-    @property
-    def _now_ms(self) -> int:
-        return self.console.clock.now_ms()
-
-    def _fields(self, visitor: Visitor, event: dict[str, Any]) -> Fields:
-        return fields_of(event, visitor.language, self._now_ms)
-
-    def _question(self, event: dict[str, Any], changes: dict[str, Any]) -> str:
-        """The question before changes after which nobody can register, or nobody without a code."""
-        after = {**event, **changes}
-        if event["status"] != "open" or not on_sale(event, self._now_ms) or on_sale(after, self._now_ms):
-            return ""
-        return "lock_event" if on_sale(after, self._now_ms, with_code=True) else "close_event"
-
-    @staticmethod
-    async def _sales(visitor: Visitor, event: dict[str, Any]) -> Sales:
-        totals = (await visitor.api.get(f"/v1/events/{event['id']}/summary"))["tickets"]
-        return Sales(
-            {each["category"]: each["taken"] for each in totals},
-            {each["category"]: each["taken"] + each["waiting"] for each in totals},
-        )
-
-    async def _page(
-        self,
-        visitor: Visitor,
-        event: dict[str, Any],
-        fields: Fields,
-        problem: Problem | None = None,
-        faults: dict[str, str] | None = None,
-        *,
-        unsaved: bool = False,
-    ) -> HttpResponse:
-        views = Views(visitor, event, fields, await self._sales(visitor, event))
-        wrong = next(iter(faults or {}), "")
-        return visitor.page(
-            "tickets.html", problem, event=event, fields=fields, faults=faults or {}, key=new_key(visitor),
-            seen=field_hashes(self._fields(visitor, event), event["version"]), currencies=CURRENCIES,
-            views=views, refused=await refused_price_of(visitor, event), unsaved=unsaved,
-            course=await course_prices(visitor, event), tax_hint=await receipts_hint(visitor),
-            open=wrong.partition(".")[0] + "." if wrong else fields.get("open", ""),
-        )  # fmt: skip
+        for code in batch.codes:
+            rows.writerow([code.code, words["used"] if code.used else "", link_with_code(event, code.code)])
+        disposition = (b"content-disposition", f'attachment; filename="{batch.key}.csv"'.encode())
+        return HttpResponse(200, table.getvalue().encode("utf-8-sig"), [*SECURITY_HEADERS, disposition], _CSV)
 
 
-def _number(text: str) -> int:
-    return int(text) if text.isdecimal() else -1
+async def _batch(visitor: Visitor) -> SingleUseCodes:
+    params = visitor.call.params
+    path = f"/v1/events/{params['event']}/code-batches/{params['batch']}"
+    return await visitor.api.read(SingleUseCodes, path)
 
 
-def _place(pointer: str, places: Any) -> str:
-    """The input where a fault is shown: the one of the longest pointer that matches."""
-    while pointer and pointer not in places:
-        pointer = pointer.rpartition("/")[0]
-    return str(places.get(pointer, ""))
+def _fields(visitor: Visitor, event: EventOut) -> Fields:
+    return fields_of(event, visitor.language, visitor.fmt.now_ms)
+
+
+async def _sales(visitor: Visitor, event: EventOut) -> Sales:
+    totals = (await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")).tickets
+    return Sales(
+        {total.category: total.taken for total in totals},
+        {total.category: total.taken + total.waiting for total in totals},
+    )
+
+
+async def _ask(
+    visitor: Visitor, event: EventOut, sent: Fields, patch: Patch, sales: Sales
+) -> HttpResponse | None:
+    """The question before the sale closes, or before a row is deleted. What will be refused needs none."""
+    plain = msgspec.to_builtins(event)
+    if not patch.is_readable:
+        return None
+    if patch.question:
+        return ask(visitor, plain, sent, patch.question, await people_of(visitor, plain))
+    if sent.get("action") != "delete":
+        return None
+    letter = sent["row"][0]
+    rows = TicketsView(visitor, event, sales).rows[letter]
+    title = next((row.title for row in rows if row.name == sent["row"]), "")
+    return ask(visitor, plain, sent, "delete_ticket" if letter in "tx" else "delete_code", 0, title)
+
+
+async def _page(
+    visitor: Visitor,
+    event: EventOut,
+    fields: Fields,
+    problem: Problem | None = None,
+    faults: dict[str, str] | None = None,
+    *,
+    added: str = "",
+) -> HttpResponse:
+    view, faults = TicketsView(visitor, event, await _sales(visitor, event)), faults or {}
+    fields = fields | {"lang": visitor.language}
+    form = {"key": new_key(visitor), "version": event.version}
+    form["seen"] = field_hashes(_fields(visitor, event), event.version)
+    row, dialog = _place_of(fields, faults)
+    shown = (*_DIALOGS.get(dialog, ()), *([row.prefix] if row else []))
+    unplaced = [
+        f"{_title_of(view, fields, name)} {text}".strip()
+        for name, text in faults.items()
+        if not name.startswith(shown) or name.endswith(".gone")
+    ]
+    values = {"event": event, "fields": fields, "faults": faults, "view": view, "form": form}
+    if dialog:
+        values |= {"dialog": dialog, "currencies": CURRENCIES}
+        return visitor.page("ticket_limits.html", problem, unplaced=unplaced, **values)
+    plain = msgspec.to_builtins(event)
+    editor = row and view.editor(row, fields, faults)
+    return visitor.page(
+        "tickets.html",
+        problem,
+        unplaced=unplaced,
+        editor=editor,
+        added=added,
+        refused=await refused_price_of(visitor, plain),
+        course=await course_prices(visitor, plain),
+        tax_hint=await receipts_hint(visitor) if editor else "",
+        **values,
+    )
+
+
+def _place_of(fields: Fields, faults: dict[str, str]) -> tuple[Row | None, str]:
+    """The open row, or else the dialog. A form that names neither is shown where its first fault is."""
+    if (row := open_row(fields)) or fields.get("dialog") in _DIALOGS:
+        return row, "" if row else fields["dialog"]
+    wrong = "" if "action" in fields else next(iter(faults), "")
+    dialog = next((name for name, starts in _DIALOGS.items() if wrong.startswith(starts)), "")
+    is_in_row = not dialog and wrong.startswith(LETTERS) and not wrong.endswith(".gone")
+    return Row(fields, {}, wrong.partition(".")[0] + ".") if is_in_row else None, dialog
+
+
+def _title_of(view: TicketsView, fields: Fields, name: str) -> str:
+    """The title of the row that a field belongs to."""
+    key = fields.get(f"{name.partition('.')[0]}.key")
+    return next((row.title for row in view.rows.get(name[:1], ()) if row.key == key), "")

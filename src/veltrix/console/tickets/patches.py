@@ -9,14 +9,17 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
+import msgspec
+
 from veltrix.console.common.forms import short_name, unique
 from veltrix.console.common.pages import Fields
+from veltrix.console.common.ticket_types import closed_to_public, codes_of, currency_of, is_over, key_of
 from veltrix.console.tickets.access_codes import as_sent, code_of
-from veltrix.console.tickets.form_fields import ROWS, currency_of, fields_of
+from veltrix.console.tickets.form_fields import ROWS, fields_of
 from veltrix.console.tickets.form_parsing import Offer, Sales
 from veltrix.console.tickets.form_values import Row, plain
-from veltrix.console.tickets.ticket_types import EVENT, closed_to_public
 from veltrix.formatting.number_parsing import ParseFailure
+from veltrix.schemas.events import EventOut
 
 _CODES: Final = {"c": "access_codes", "b": "code_batches"}
 _NEW_CODE: Final[Mapping[str, Any]] = {
@@ -25,13 +28,25 @@ _NEW_CODE: Final[Mapping[str, Any]] = {
 
 
 class Patch(NamedTuple):
-    """A merge patch for an event. `places` has the fields of the form by JSON pointer."""
+    """A merge patch for an event. `places` has the fields of the form by JSON pointer. `question` is asked
+    first, because nobody could register afterwards, or nobody without a code."""
 
     body: dict[str, Any]
     places: Mapping[str, str]
+    question: str = ""
+
+    @property
+    def is_readable(self) -> bool:
+        return not _has_failure(self.body)
+
+    def field_at(self, pointer: str) -> str:
+        """The field where a fault is shown: that of the longest pointer that matches."""
+        while pointer and pointer not in self.places:
+            pointer = pointer.rpartition("/")[0]
+        return self.places.get(pointer, "")
 
 
-def patch_of(fields: Fields, event: EVENT, now_ms: int, sales: Sales) -> Patch:
+def patch_of(fields: Fields, event: EventOut, now_ms: int, sales: Sales) -> Patch:
     """What the form changes. `fields` are complete: what the form did not have is as the event has it."""
     form = Row(fields, fields_of(event, fields.get("lang", "en"), now_ms))
     offer = Offer(event, form, now_ms, sales)
@@ -49,39 +64,75 @@ def patch_of(fields: Fields, event: EVENT, now_ms: int, sales: Sales) -> Patch:
         **codes,
         **_mentions(event, offer),
     }
-    if event["payment"] is None and offer.costs:
+    if event.payment is None and offer.costs:
         body["payment"] = {"at_door": True}
-    before = {name: [as_sent(code, letter) for code in event[name]] for letter, name in _CODES.items()}
-    changed = {name: value for name, value in body.items() if value != {**event, **before}.get(name)}
+    before = msgspec.to_builtins(event)
+    before |= {_CODES[letter]: [*map(as_sent, known)] for letter, known in codes_of(event).items()}
+    changed = {name: value for name, value in body.items() if value != before.get(name)}
     places = {
         "/seats_per_registration": "seats_each",
         "/seats_per_person": "seats_person",
         "/payment": "currency",
     }
-    return Patch(changed, places | offer.places() | _places_of_codes(form) | _places_of_removed(body, offer))
+    places |= offer.places() | _places_of_codes(form) | _places_of_removed(body, offer)
+    is_public = event.status == "open" and not event.needs_access_code and _is_on_sale(before, now_ms)
+    if not is_public or _has_failure(changed) or _is_on_sale(body, now_ms):
+        return Patch(changed, places)
+    return Patch(
+        changed, places, "lock_event" if _is_on_sale(body, now_ms, with_code=True) else "close_event"
+    )
 
 
-def _codes(form: Row, letter: str, event: EVENT, offer: Offer) -> Iterator[dict[str, Any]]:
+def _has_failure(value: object) -> bool:
+    if isinstance(value, dict | list):
+        return any(map(_has_failure, value.values() if isinstance(value, dict) else value))
+    return isinstance(value, ParseFailure)
+
+
+def _is_on_sale(body: Mapping[str, Any], now_ms: int, *, with_code: bool = False) -> bool:
+    """Whether people can buy a ticket, now or later: those without a code, or `with_code` anybody."""
+    locked = {
+        key for name in _CODES.values() for code in body[name] if code["locks"] for key in code["categories"]
+    }
+    return any(
+        category["addon_to"] is None
+        and (with_code or not (category["hidden"] or category["needs_code"] or category["key"] in locked))
+        and not is_over(category["closes_at"], now_ms)
+        for category in body["categories"]
+    )
+
+
+def _codes(form: Row, letter: str, event: EventOut, offer: Offer) -> Iterator[dict[str, Any]]:
     """The single codes or the batches: those that are kept, and new ones."""
-    name = _CODES[letter]
-    known = {code.get("id") or code["key"]: as_sent(code, letter) for code in event[name]}
+    known = {key_of(code): as_sent(code) for code in codes_of(event)[letter]}
     taken = {*known}
     for row in form.rows(letter):
         code = known.get(row.text("key"))
-        if row.text("gone") or (code is None and not row.text("code") and not row.text("count")):
+        if not _is_kept(row):
             continue
         if code is None and letter == "c":
-            code = {"code": row.text("code"), "uses": None, **_NEW_CODE}
+            code = {"code": row.text("code") or ParseFailure("missing"), "uses": None, **_NEW_CODE}
         elif code is None:
             key = unique(short_name(row.text("label")) or "codes", taken)
             taken.add(key)
-            code = {"key": key, "count": 1, **_NEW_CODE}
-        made = code_of(row, code, currency_of(event), event["time_zone"])
+            code = {"key": key, "count": ParseFailure("missing"), **_NEW_CODE}
+        code = code_of(row, code, currency_of(event), event.time_zone)
         if offer.chosen(row) != offer.chosen(row, before=True):
-            made["categories"] = offer.all_prices(offer.chosen(row))
+            code["categories"] = offer.all_prices(offer.chosen(row))
         else:
-            made["categories"] = _kept(made["categories"], offer, made["label"] or row.text("key"))
-        yield made
+            code["categories"] = _kept(
+                code["categories"], offer, code["label"] or _text_of(event, row.text("key"))
+            )
+        yield code
+
+
+def _text_of(event: EventOut, key: str) -> str:
+    return next((code.code for code in event.access_codes or () if code.id == key and code.code), key)
+
+
+def _is_kept(row: Row) -> bool:
+    """Whether a code is neither deleted nor an empty row."""
+    return not row.text("gone") and any(row.text(name) for name in ("key", "code", "count", "open"))
 
 
 def _places_of_codes(form: Row) -> dict[str, str]:
@@ -89,21 +140,19 @@ def _places_of_codes(form: Row) -> dict[str, str]:
     places: dict[str, str] = {}
     fields = {"": "code", "/discount": "value", "/uses": "uses", "/count": "count", "/closes_at": "until"}
     for letter, name in _CODES.items():
-        rows = [row for row in form.rows(letter) if not row.text("gone")]
-        rows = [row for row in rows if any(row.text(each) for each in ("key", "code", "count"))]
-        for index, row in enumerate(rows):
+        for index, row in enumerate(filter(_is_kept, form.rows(letter))):
             places |= {f"/{name}/{index}{end}": row.prefix + field for end, field in fields.items()}
             places[f"/{name}/{index}/label"] = f"{row.prefix}label"
     return places
 
 
-def _open_to_all(event: EVENT, offer: Offer, codes: Mapping[str, list[dict[str, Any]]]) -> None:
+def _open_to_all(event: EventOut, offer: Offer, codes: Mapping[str, list[dict[str, Any]]]) -> None:
     """Let everybody buy the tickets of which the form says so, where codes kept others out.
 
     From then on each ticket itself says whether it needs a code, and all codes stay good for what they were.
     """
     closed = closed_to_public(event)
-    whole = event["needs_access_code"]
+    whole = event.needs_access_code
     if not any(offer.is_for_all(each) and (whole or each["key"] in closed) for each in offer.categories):
         return
     for category in offer.categories:
@@ -113,20 +162,21 @@ def _open_to_all(event: EVENT, offer: Offer, codes: Mapping[str, list[dict[str, 
         code["categories"] = code["categories"] or [each["key"] for each in offer.categories]
 
 
-def _mentions(event: EVENT, offer: Offer) -> dict[str, Any]:
+def _mentions(event: EventOut, offer: Offer) -> dict[str, Any]:
     """Check-in lists and questions for some tickets, which are also for new prices of these."""
     lists = [
-        each | {"categories": _kept(each["categories"], offer, plain(each["title"]))}
-        for each in event["check_in_lists"]
+        msgspec.to_builtins(entry) | {"categories": _kept(entry.categories, offer, plain(entry.title))}
+        for entry in event.check_in_lists
     ]
     questions = [
-        each | {"categories": _kept(each["categories"], offer, plain(each["label"]))}
-        for each in event["form"]["questions"]
+        msgspec.to_builtins(question)
+        | {"categories": _kept(question.categories, offer, plain(question.label))}
+        for question in event.form.questions
     ]
-    made: dict[str, Any] = {"check_in_lists": lists}
-    if questions != event["form"]["questions"]:
-        made["form"] = {"version": event["form"]["version"] + 1, "questions": questions}
-    return made
+    parts: dict[str, Any] = {"check_in_lists": lists}
+    if questions != msgspec.to_builtins(event.form.questions):
+        parts["form"] = {"version": event.form.version + 1, "questions": questions}
+    return parts
 
 
 def _kept(keys: list[str], offer: Offer, name: str) -> list[str] | ParseFailure:

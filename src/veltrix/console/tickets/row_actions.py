@@ -1,7 +1,4 @@
-"""Changes the form of the page Tickets without saving it: adds rows, and moves them up and down.
-
-So the page works without scripts: such a button sends the form, and gets it back with everything typed.
-"""
+"""What the buttons of the page Tickets do to its fields, so that it works without scripts."""
 
 from __future__ import annotations
 
@@ -10,36 +7,66 @@ from typing import Final
 
 from veltrix.console.common.pages import Fields
 from veltrix.console.tickets.form_values import Row
+from veltrix.web.problems import Problem
 
-_ADDED: Final = {"t": "title", "x": "title", "c": "code", "b": "count"}
-"""The rows that can be added, each with a field that it begins with."""
-_STEPS: Final = {"up": -1, "down": 1}
-
-
-def arranged(fields: Fields, action: str) -> Fields:
-    """The fields after a button: `t` adds a ticket, `t0.s` an earlier price of one, `up t1.` moves it up."""
-    name, _, prefix = action.partition(" ")
-    if name in _STEPS and (match := re.fullmatch(r"([tx])(\d{1,4})\.", prefix)):
-        return _moved(fields, match[1], prefix, _STEPS[name])
-    if match := re.fullmatch(r"(?:([tx]\d{1,4}\.)s|([txcb]))", action):
-        inner, letter = match[1] or "", "s" if match[1] else match[2]
-        rows = Row(fields, {}, inner).rows(letter)
-        number = max((int(row.prefix[len(inner) + 1 : -1]) for row in rows), default=-1) + 1
-        added = f"{inner}{letter}{number}."
-        return fields | {
-            f"{added}{_ADDED.get(letter, 'price')}": "",
-            f"{added}place": str(max((row.place(0) for row in rows), default=-1) + 1),
-            f"{added}new": added.rstrip("."),
-            "open": inner or added,
-        }
-    return fields
+LETTERS: Final = ("t", "x", "c", "b")
+STEP_FIELDS: Final = ("price", "until", "sold", "title")
+_MOVES: Final = {"up": -1, "down": 1}
+_SWITCHES: Final = {"off": ("off", "1"), "on": ("off", ""), "delete": ("gone", "1")}
 
 
-def _moved(fields: Fields, letter: str, prefix: str, by: int) -> Fields:
-    """A row changes places with the one before or after it."""
-    order = [row.prefix for row in Row(fields, {}).rows(letter)]
-    if prefix in order:
-        at = order.index(prefix)
-        other = min(max(at + by, 0), len(order) - 1)
-        order[at], order[other] = order[other], order[at]
-    return fields | {f"{each}place": str(place) for place, each in enumerate(order)}
+def find_row(fields: Fields, name: str) -> Row | None:
+    """The row that a link names by its letter and key: `t-regular`."""
+    letter, _, key = name.partition("-")
+    rows = Row(fields, {}).rows(letter) if letter in LETTERS else []
+    return next((row for row in rows if row.text("key") == key), None)
+
+
+def open_row(fields: Fields) -> Row | None:
+    """The row that is being edited."""
+    rows = (row for letter in LETTERS for row in Row(fields, {}).rows(letter))
+    return next((row for row in rows if row.text("open")), None)
+
+
+def with_open_row(fields: Fields, edit: str, add: str) -> Fields:
+    """The fields with an existing row open, or with a new one of this letter."""
+    if add in LETTERS:
+        return fields | {f"{add}{len(Row(fields, {}).rows(add))}.open": "1"}
+    row = find_row(fields, edit)
+    return fields if row is None else fields | {f"{row.prefix}open": "1"}
+
+
+def with_option(fields: Fields, option: str) -> tuple[Fields, str]:
+    """The fields after a button of the open row, which saves nothing; and the option that it added.
+
+    `step` adds an earlier price, `remove s1` empties one, and any other name shows that option.
+    """
+    row = open_row(fields)
+    if row is None:
+        return fields, ""
+    shown = row.text("options").split()
+    if removed := re.fullmatch(r"remove (s\d{1,4})", option):
+        emptied = {f"{row.prefix}{removed[1]}.{name}": "" for name in STEP_FIELDS}
+        kept = " ".join(name for name in shown if name != removed[1])
+        return fields | emptied | {f"{row.prefix}options": kept}, ""
+    if option == "step":
+        option = f"s{len(row.rows('s'))}"
+        fields = fields | {f"{row.prefix}{option}.price": ""}
+    return fields | {f"{row.prefix}options": " ".join([*shown, option])}, option
+
+
+def with_action(fields: Fields, action: str, row_name: str, hidden_keys: set[str]) -> Fields:
+    """The fields after an item of a row's menu. A move skips `hidden_keys`. Raises `Problem`."""
+    row = find_row(fields, row_name)
+    if row is None:
+        raise Problem("precondition_failed")
+    if action in _SWITCHES:
+        name, text = _SWITCHES[action]
+        return fields | {row.prefix + name: text}
+    if action not in _MOVES:
+        raise Problem("not_found")
+    rows = Row(fields, {}).rows(row_name[0])
+    prefixes = [other.prefix for other in rows if other.text("key") not in hidden_keys - {row.text("key")}]
+    index = min(max(prefixes.index(row.prefix) + _MOVES[action], 0), len(prefixes) - 1)
+    own, other = f"{row.prefix}place", f"{prefixes[index]}place"
+    return fields | {own: fields.get(other, ""), other: fields.get(own, "")}

@@ -5,10 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from veltrix.console.tickets.form_values import Row, worded
-from veltrix.console.tickets.ticket_types import CATEGORY
 
 
-def with_part(row: Row, category: CATEGORY) -> list[dict[str, Any]]:
+def with_part(row: Row, category: dict[str, Any]) -> list[dict[str, Any]]:
     """The parts with the first one as typed. Others, which only the API makes, stay."""
     parts: list[dict[str, Any]] = category["tax_parts"]
     first, others = parts[:1], parts[1:]
@@ -23,7 +22,7 @@ def with_part(row: Row, category: CATEGORY) -> list[dict[str, Any]]:
     return [part, *others]
 
 
-def scaled_parts(last: CATEGORY, price_minor: Any) -> list[dict[str, Any]]:
+def scaled_parts(last: dict[str, Any], price_minor: Any) -> list[dict[str, Any]]:
     """The parts at an earlier price: all are lower alike."""
     usual_minor = last["price"]["amount_minor"]
     numbers = [usual_minor, price_minor, *(each["amount_minor"] for each in last["tax_parts"])]

@@ -1,207 +1,285 @@
-"""What the page Tickets shows of each ticket, extra and code before somebody opens it."""
+"""What the page Tickets shows: a row for each ticket, extra and code, and the form of the open one."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from contextlib import suppress
-from datetime import date
-from typing import NamedTuple
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final, NamedTuple
+from urllib.parse import quote
 
-from veltrix.console.common.events import best
 from veltrix.console.common.pages import Fields, Visitor
-from veltrix.console.tickets.access_codes import sentence
-from veltrix.console.tickets.form_fields import ROWS, currency_of
-from veltrix.console.tickets.form_parsing import Sales
-from veltrix.console.tickets.form_values import Row, day_before
-from veltrix.console.tickets.ticket_types import (
-    EVENT,
-    Kind,
+from veltrix.console.common.ticket_types import (
+    Code,
+    TicketType,
     closed_to_public,
+    codes_of,
+    currency_of,
     house_pool,
     is_over,
-    kinds_of,
+    key_of,
+    step_pool,
+    ticket_types,
+    vat_rate,
+    with_own_vat,
 )
-from veltrix.formatting.formats import amount, format_day, format_percent
-from veltrix.formatting.number_parsing import ParseFailure
+from veltrix.console.tickets.form_parsing import Sales
+from veltrix.console.tickets.form_values import Row, day_before, percent_text
+from veltrix.console.tickets.row_actions import STEP_FIELDS
+from veltrix.domain.event import Text
+from veltrix.kit.parts import Badge
+from veltrix.schemas.access_codes import AccessCodeOut
+from veltrix.schemas.events import CategoryOut, EventOut
+
+_OPTIONS: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
+    "t": {
+        "least": ("least",),
+        "period": ("opens", "closes"),
+        "tax": ("tax",),
+        "part": ("part", "part_price", "part_tax"),
+        "worth": ("worth",),
+    },
+    "x": {
+        "group": ("group",),
+        "for": (),
+        "period": ("opens", "closes"),
+        "tax": ("tax",),
+        "part": ("part", "part_price", "part_tax"),
+        "worth": ("worth",),
+    },
+    "c": {"uses": ("uses",), "until": ("until",), "label": ("label",)},
+    "b": {"until": ("until",)},
+}
+"""What a form shows only once it is used or asked for, with its fields; by the letter of its row."""
 
 
-class RowView(NamedTuple):
-    """A row of the page. `prefix` begins its fields' names; `steps` are the prefixes of its earlier prices.
+@dataclass(frozen=True, slots=True)
+class RowView:
+    """`name` identifies it in links: `t-regular`. `sold` of `most` are sold or used; 0 is no limit. `link`
+    applies a code."""
 
-    `sold` of `most` are sold, which is 0 without a limit. `badges` say what is special about it.
+    name: str
+    key: str
+    title: str
+    detail: str
+    sold: int
+    most: int
+    price: str = ""
+    badges: list[Badge] = field(default_factory=list)
+    is_off_sale: bool = False
+    link: str = ""
+
+
+class Editor(NamedTuple):
+    """The form of the open row. `prefix` begins its fields' names, and `row` is None for a new one.
+
+    `steps` says for each earlier price whether it is shown. `siblings` are the keys of the other rows of its
+    letter, after which a new one is numbered.
     """
 
+    letter: str
     prefix: str
-    key: str
-    name: str
-    about: str = ""
-    price: str = ""
-    sold: int = 0
-    most: int = 0
-    badges: tuple[str, ...] = ()
-    steps: tuple[str, ...] = ()
+    row: RowView | None
+    options: list[str]
+    more_options: list[str]
+    steps: dict[str, bool]
+    siblings: Fields
+    tax: str
 
 
-class Views:
-    """Makes the rows of an event for the page, with the fields as somebody typed them."""
-
-    def __init__(self, visitor: Visitor, event: EVENT, fields: Fields, sales: Sales) -> None:
-        self._words: Mapping[str, str] = visitor.text["tickets"]
-        self._visitor = visitor
+class TicketsView:
+    def __init__(self, visitor: Visitor, event: EventOut, sales: Sales) -> None:
+        self._words: Mapping[str, Any] = visitor.text["tickets"]
+        self._fmt = visitor.fmt
         self._event = event
         self._sales = sales
-        self._form = Row(fields | {"lang": visitor.language}, {})
         self._closed = closed_to_public(event)
-        self._now_ms = visitor.console.clock.now_ms()
-        self._capacities = {pool["key"]: pool["capacity"] for pool in event["pools"]}
-        self._kinds = {kind.key: kind for extras in ROWS.values() for kind in kinds_of(event, extras=extras)}
-        self.names = {key: best(kind.last["title"], visitor) for key, kind in self._kinds.items()}
+        self._capacities = {pool.key: pool.capacity for pool in event.pools}
+        self._own_vat = {ticket.key for ticket in with_own_vat(event)}
+        self._codes = codes_of(event)
+        types = ticket_types(event)
+        self.deleted = {ticket.key for ticket in types if self._is_deleted(ticket)}
+        self._types = [ticket for ticket in types if ticket.key not in self.deleted]
+        self.names = {
+            ticket.key: Text(ticket.last.title.default, ticket.last.title.values).best(visitor.language)
+            for ticket in types
+        }
+        self.costs = any(ticket.may_cost for ticket in self._types)
+        self.rows = {
+            "t": [self._ticket_row("t", ticket) for ticket in self._types if not ticket.is_extra],
+            "x": [self._ticket_row("x", ticket) for ticket in self._types if ticket.is_extra],
+            **{
+                letter: [self._code_row(letter, code, number) for number, code in enumerate(codes, 1)]
+                for letter, codes in self._codes.items()
+            },
+        }
 
-    def kinds(self, letter: str) -> list[RowView]:
-        """The tickets, or the extras. What was removed after people could buy it is left out."""
-        return [
-            self._new(row, letter) if kind is None else self._known(row, kind)
-            for row in self._form.rows(letter)
-            if (kind := self._kinds.get(row.text("key"))) is None or not self._is_gone(kind)
-        ]
+    def editor(self, row: Row, fields: Fields, faults: Collection[str]) -> Editor:
+        letter, key, asked = row.prefix[0], row.text("key"), row.text("options").split()
+        used = {name for name in self.names if row.text(f"for.{name}")} and {"for"}
+        has_own_vat = key in self._own_vat or "tax" in asked or f"{row.prefix}tax" in faults
+        for option, names in _OPTIONS[letter].items():
+            if any(row.text(name) or row.prefix + name in faults for name in names):
+                used.add(option)
+        used = used - {"tax"} | ({"tax"} if has_own_vat else set())
+        options = [option for option in _OPTIONS[letter] if option in used or option in asked]
+        steps = {
+            name: name in asked or any(step.text(part) for part in STEP_FIELDS)
+            for step in row.rows("s")
+            if (name := step.prefix.removeprefix(row.prefix).rstrip("."))
+        }
+        siblings = (
+            {} if key else {f"{other.prefix}key": other.text("key") for other in Row(fields, {}).rows(letter)}
+        )
+        default_tax = "0" if key in self._own_vat else percent_text(vat_rate(self._event), row.language)
+        return Editor(
+            letter,
+            row.prefix,
+            next((view for view in self.rows[letter] if view.key == key), None),
+            options,
+            [
+                *(["step"] if letter == "t" else []),
+                *(name for name in _OPTIONS[letter] if name not in options),
+            ],
+            steps,
+            {name: text for name, text in siblings.items() if text},
+            row.text("tax") or default_tax,
+        )
 
-    def choices(self, letters: str) -> dict[str, str]:
-        """The names of tickets (`t`) and extras (`x`), also of new ones, to tick some of them."""
-        rows = [each for letter in letters for each in self.kinds(letter)]
-        return {each.key or f"+{self._form.text(each.prefix + 'new')}": each.name for each in rows}
+    def pools(self, fields: Fields) -> dict[str, str]:
+        """The labels of the shared capacities, by the prefix of their fields."""
+        labels = {}
+        for row in Row(fields, {}).rows("p"):
+            pool = row.text("key")
+            users = [self.names[ticket.key] for ticket in self._types if pool in ticket.last.pools]
+            is_house = pool == house_pool(self._event)
+            names = self._words["all_tickets"] if is_house else ", ".join(users) or pool
+            labels[row.prefix] = names
+        return labels
 
     @property
-    def shared(self) -> list[RowView]:
-        """The capacities of all tickets together, and of several ones."""
-        house, made = house_pool(self._event), []
-        for row in self._form.rows("p"):
-            pool = row.text("key")
-            names = [
-                name
-                for key, name in self.names.items()
-                if any(pool in each["pools"] for each in self._kinds[key].categories)
-            ]
-            text = self._words["seats_for"].format(names=", ".join(names) or pool)
-            made.append(RowView(row.prefix, pool, self._words["seats"] if pool == house else text))
-        return made
+    def vat(self) -> str:
+        rate = vat_rate(self._event)
+        return str(
+            self._words["vat_included"].format(rate=self._percent(rate)) if rate else self._words["no_vat"]
+        )
 
-    def codes(self, letter: str) -> list[RowView]:
-        """The single codes, or the batches."""
-        known = {
-            code.get("id") or code["key"]: (place, code)
-            for place, code in enumerate(self._event["access_codes" if letter == "c" else "code_batches"], 1)
-        }
-        made = []
-        for row in self._form.rows(letter):
-            place, code = known.get(row.text("key"), (0, None))
-            if code is None:
-                made.append(RowView(row.prefix, "", row.text("code") or self._words[f"new_{letter}"]))
-                continue
-            name = code["label"] or self._words["code_named"].format(number=place)
-            most = code["count"] if "count" in code else code["uses"] or 0
-            about = sentence(code, self._words, self.names, self._closed, self)
-            made.append(RowView(row.prefix, row.text("key"), name, about, sold=code["used"] or 0, most=most))
-        return made
+    @property
+    def limits(self) -> str:
+        event, words = self._event, self._words
+        parts = [words["per_order"].format(count=event.seats_per_registration)]
+        if event.seats_per_person:
+            parts.append(words["per_person"].format(count=event.seats_per_person))
+        return ", ".join([*parts, *([words["one_order"]] if event.one_per_email else [])])
 
-    # -- how a code's sentence writes numbers and days
-
-    def percent(self, share: float) -> str:
-        """A percentage."""
-        return format_percent(round(share * 100), self._visitor.language)
-
-    def amount(self, minor: int) -> str:
-        """An amount in the event's currency."""
-        return amount(minor, currency_of(self._event), self._visitor.language)
-
-    def day(self, instant: str) -> str:
-        """The last day before a time."""
-        return format_day(day_before(instant, self._event["time_zone"]), self._visitor.language)
-
-    # -- rows
-
-    def _new(self, row: Row, letter: str) -> RowView:
-        name = row.text("title") or self._words[f"new_{letter}"]
+    def _ticket_row(self, letter: str, ticket: TicketType) -> RowView:
+        last = ticket.last
         return RowView(
-            row.prefix, "", name, self._about(row, None), self._price(row), steps=_steps(row, letter)
+            f"{letter}-{ticket.key}",
+            ticket.key,
+            self.names[ticket.key],
+            " · ".join(self._details(ticket)),
+            sum(self._sales.taken.get(key, 0) for key in ticket.keys),
+            self._limit(ticket),
+            self._price(last),
+            list(self._badges(ticket)),
+            is_over(last.closes_at, self._fmt.now_ms),
         )
 
-    def _known(self, row: Row, kind: Kind) -> RowView:
-        capacity = self._capacities.get(kind.pool) or max(
-            (self._capacities[pool] for pool in kind.last["pools"]), default=0
-        )
+    def _limit(self, ticket: TicketType) -> int:
+        """How many there are; 0 if it only shares all seats with other tickets."""
+        most = min((self._capacities[pool] for pool in ticket.last.pools), default=0)
+        is_shared = not ticket.is_extra and sum(not other.is_extra for other in self._types) > 1
+        return 0 if is_shared and most == self._capacities.get(house_pool(self._event)) else most
+
+    def _badges(self, ticket: TicketType) -> Iterator[Badge]:
+        if is_over(ticket.last.closes_at, self._fmt.now_ms):
+            yield Badge(self._words["badge_off"], "plain")
+        elif ticket.last.hidden or ticket.key in self._closed:
+            codes = [code for codes in self._codes.values() for code in codes]
+            has_code = any(
+                ticket.key in code.categories or (code.locks and not code.categories) for code in codes
+            )
+            yield (
+                Badge(self._words["badge_code"], "plain") if has_code else Badge(self._words["badge_no_code"])
+            )
+
+    def _price(self, category: CategoryOut) -> str:
+        currency = category.price.currency
+        if category.minimum_minor is None:
+            return self._fmt.price(category.price.amount_minor, currency)
+        least = self._fmt.money(category.minimum_minor, currency)
+        return str(self._words["price_from" if category.minimum_minor else "price_open"].format(least=least))
+
+    def _details(self, ticket: TicketType) -> Iterator[str]:
+        words, last, fmt, zone = self._words, ticket.last, self._fmt, self._event.time_zone
+        if last.summary:
+            yield Text(last.summary.default, last.summary.values).best(fmt.language)
+        for step in ticket.steps:
+            if not is_over(step.closes_at, fmt.now_ms):
+                ends = [fmt.deadline(step.closes_at, zone)] if step.closes_at else []
+                if pool := step_pool(step, last):
+                    ends.append(words["first"].format(count=self._capacities[pool]))
+                yield f"{self._price(step)} {words['or'].join(ends)}".strip()
+        if last.opens_at and not is_over(last.opens_at, fmt.now_ms):
+            yield words["sale_starts"].format(time=fmt.when(last.opens_at, zone, short=True))
+        if last.closes_at and not is_over(last.closes_at, fmt.now_ms):
+            yield fmt.deadline(last.closes_at, zone)
+        alternatives = sum(other.last.group == last.group for other in self._types)
+        if last.group and alternatives > 1:
+            yield words["one_of"].format(count=alternatives)
+        if names := self._names_of(last.addon_to or ()):
+            yield words["goes_with"].format(tickets=names)
+        if ticket.key in self._own_vat:
+            rate = last.tax_percent
+            yield words["own_vat"].format(rate=self._percent(rate)) if rate else words["no_vat"]
+
+    def _code_row(self, letter: str, code: Code, number: int) -> RowView:
+        text = code.code or "" if isinstance(code, AccessCodeOut) else ""
+        details = [code.label if text else "", self._effect(code)]
+        if code.closes_at:
+            day = self._fmt.day(day_before(code.closes_at, self._event.time_zone), self._event.time_zone)
+            details.append(self._words["until_day"].format(day=day))
+        unnamed = self._words["code_named" if letter == "c" else "batch_named"].format(number=number)
         return RowView(
-            row.prefix,
-            kind.key,
-            row.text("title") or self.names[kind.key],
-            self._about(row, kind),
-            self._price(row),
-            sum(self._sales.taken.get(key, 0) for key in kind.keys),
-            capacity,
-            self._badges(kind),
-            _steps(row, row.prefix[0]),
+            f"{letter}-{key_of(code)}",
+            key_of(code),
+            text or code.label or unnamed,
+            " · ".join(filter(None, details)),
+            code.used or 0,
+            (code.uses or 0) if isinstance(code, AccessCodeOut) else code.count,
+            link=link_with_code(self._event, text) if text else "",
         )
 
-    def _badges(self, kind: Kind) -> tuple[str, ...]:
-        words, last = self._words, kind.last
-        closed = last["hidden"] or kind.key in self._closed
-        over = is_over(last, self._now_ms)
-        return tuple(words[name] for name, shown in (("badge_code", closed), ("badge_off", over)) if shown)
-
-    def _price(self, row: Row) -> str:
-        """What it costs, as typed."""
-        words, currency = self._words, self._form.text("currency")
-        if row.text("least"):
-            least = row.amount("least", currency)
-            if least == 0:
-                return words["price_open"]
-            return words["price_from"].format(least=self._written(least, row.text("least")))
-        return self._written(row.amount("price", currency), row.text("price"))
-
-    def _written(self, minor: int | ParseFailure, typed: str) -> str:
-        """An amount; as typed if it is none."""
-        if not isinstance(minor, int):
-            return typed
-        return (
-            amount(minor, self._form.text("currency"), self._visitor.language)
-            if minor
-            else self._words["free"]
+    def _effect(self, code: Code) -> str:
+        words, discount, currency = self._words, code.discount, currency_of(self._event)
+        what = self._names_of(code.categories) or words["everything"]
+        if discount is None:
+            locked = self._closed | {ticket.key for ticket in self._types if ticket.last.hidden}
+            unlocked = what if code.locks else self._names_of(locked & {*code.categories})
+            return str(words["unlocks"].format(what=unlocked) if unlocked else words["kind_none"])
+        if discount.percent is not None:
+            return str(words["discount"].format(what=what, value=self._percent(discount.percent)))
+        if discount.amount_minor is not None:
+            return str(
+                words["discount"].format(what=what, value=self._fmt.money(discount.amount_minor, currency))
+            )
+        price = self._fmt.money(discount.price_minor or 0, currency)
+        return str(
+            words["fixed_price" if discount.price_minor else "for_free"].format(what=what, value=price)
         )
 
-    def _about(self, row: Row, kind: Kind | None) -> str:
-        """A line under the name: its earlier prices and what it goes with, or else its own line."""
-        words, group = self._words, row.text("group")
-        over = {step["key"] for step in (kind.steps if kind else ()) if is_over(step, self._now_ms)}
-        parts = [self._step(step) for step in row.rows("s") if step.text("key") not in over]
-        if group:
-            count = sum(each.text("group") == group for each in self._form.rows("x"))
-            parts.append(words["one_of" if count > 1 else "alone"].format(count=count, group=group))
-        if names := [name for key, name in self.names.items() if row.text(f"for.{key}")]:
-            parts.append(words["goes_with"].format(tickets=", ".join(names)))
-        return " · ".join(filter(None, parts)) or row.text("summary")
+    def _names_of(self, keys: Collection[str]) -> str:
+        return ", ".join(name for key, name in self.names.items() if key in keys)
 
-    def _step(self, step: Row) -> str:
-        """An earlier price, and until when it is; empty if nothing was typed."""
-        words, ends = self._words, []
-        if until := step.text("until"):
-            with suppress(ValueError):
-                until = format_day(date.fromisoformat(until), self._visitor.language)
-            ends.append(words["until_day"].format(day=until))
-        if sold := step.text("sold"):
-            ends.append(words["until_sold"].format(count=sold))
-        if not ends:
-            return ""
-        minor = step.amount("price", self._form.text("currency"))
-        return f"{self._written(minor, step.text('price'))} {words['or'].join(ends)}"
+    def _percent(self, percent: float) -> str:
+        return percent_text(percent, self._fmt.language) or "0"
 
-    def _is_gone(self, kind: Kind) -> bool:
-        """Whether it was removed after people could have bought it."""
-        last = kind.last
-        removed = last["hidden"] and last["needs_code"] and is_over(last, self._now_ms)
-        return removed and not any(self._sales.wanted.get(key) for key in kind.keys)
+    def _is_deleted(self, ticket: TicketType) -> bool:
+        """Once people could buy it, a deleted ticket stays in the event: hidden, and off sale."""
+        last = ticket.last
+        removed = last.hidden and last.needs_code and is_over(last.closes_at, self._fmt.now_ms)
+        return removed and not any(self._sales.wanted.get(key) for key in ticket.keys)
 
 
-def _steps(row: Row, letter: str) -> tuple[str, ...]:
-    """The earlier prices in the form, or an empty row for the first one."""
-    if letter != "t":
-        return ()
-    return tuple(each.prefix for each in row.rows("s")) or (f"{row.prefix}s0.",)
+def link_with_code(event: EventOut, code: str) -> str:
+    return f"{event.url}?code={quote(code, safe='')}"

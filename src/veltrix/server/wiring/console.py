@@ -64,6 +64,7 @@ from veltrix.console.setup.series_updates import LaterDatePages
 from veltrix.console.setup.settings import SettingsPages
 from veltrix.console.setup.share import SharePages
 from veltrix.console.tickets.page import TicketPages
+from veltrix.console.tickets.vat import VatPages
 from veltrix.door.access import DoorAccess
 from veltrix.messaging.direct_mails import DirectMailer
 from veltrix.server.wiring.foundation import Foundation
@@ -77,7 +78,7 @@ _PAGES: Final = (
     NewEventPages, CopyPages, LaterDatePages, OpeningPages, SettingsPages, TicketPages,
     PrivacyPages, SharePages, ProgrammePages,
     # running events
-    EventListPages, PrintPages, ReportPages, FilePages, ImportPages, NewsPages, MessagePages,
+    VatPages, EventListPages, PrintPages, ReportPages, FilePages, ImportPages, NewsPages, MessagePages,
     JobPages,
     # money
     FinancePages, PaymentPages, BankRefundPages, BookPages, BankFilePages, PaymentAccountPages, InvoicePages,

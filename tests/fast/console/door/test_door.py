@@ -22,6 +22,7 @@ async def test_door_staff_check_tickets_in_and_undo_it():
         assert ">Ada<" in text
         again = await helper.send({"ticket": code})
         assert (helper.page.status_code, "Already checked in" in again) == (409, True)
+        assert "Checked in today, " in again
         await helper.open(path)
         await helper.send({"ticket": code})
         undone = await helper.send({"ticket": code, "undo": "1"})
@@ -40,9 +41,37 @@ async def test_a_typed_code_says_what_is_to_be_paid():
             member = await browser(role)
             await member.open(path)
             text = await member.send(scan)
-            assert (">Come in, and pay<" in text, "To pay: €25.00" in text) == (True, True)
+            assert (">Come in, and pay<" in text, "To pay: €25<" in text) == (True, True)
             assert (f"/people/{made['id']}" in text) == (role is Role.OWNER)
             assert "To pay" not in await member.send(scan | {"undo": "1"})
+
+
+async def test_an_event_of_two_days_offers_a_list_for_each():
+    """Otherwise its tickets are turned away on the second day. A night is one day."""
+    async with a_console() as (house, _, browser):
+        owner = await browser()
+        night = await house.open_event(starts_at="2031-05-01T20:00", ends_at="2031-05-02T03:00")
+        assert "Check in each day" not in await owner.open(f"/console/events/{night}/door")
+        event = await house.open_event(ends_at="2031-05-02T17:00")
+        assert "Check in each day" in await owner.open(f"/console/events/{event}/door")
+        assert "Check in each day" not in await owner.send(
+            {"action": "days"}, f"/console/events/{event}/doors"
+        )
+        lists = (await house.organizer.get(f"/v1/events/{event}")).json()["check_in_lists"]
+        assert [(entry["opens_at"][:13], entry["closes_at"][:13]) for entry in lists] == [
+            ("2031-04-30T22", "2031-05-01T22"),
+            ("2031-05-01T22", "2031-05-02T22"),
+        ]
+
+
+async def test_a_list_is_added_in_a_dialog():
+    """A mistake stands at its field."""
+    async with a_console() as (house, _, browser):
+        event, owner = await house.open_event(), await browser()
+        await owner.open(f"/console/events/{event}/door?show=lists")
+        page = await owner.send({"title": "Lunch", "times": "often"}, f"/console/events/{event}/doors")
+        assert 'id="times-error"' in page and 'value="Lunch"' in page
+        assert "Everybody · 2 times" in await owner.send({"title": "Lunch", "times": "2"})
 
 
 async def test_door_staff_see_no_list_of_people():
@@ -203,7 +232,7 @@ async def test_what_a_member_opened_ends_with_their_rights(end, ends):
         assert {each["name"]: each["revoked"] for each in devices} == {"Tom": False, "The manager": ends}
         shown = await owner.open("/console/team")
         assert "Back door" in shown
-        assert "Made by The manager" in shown
+        assert "Created by The manager" in shown
         await owner.send({"door": f"{event}/{link['id']}"})
         assert "Back door" not in owner.page.text
         assert (await helper.client.get(tickets)).status_code == 401

@@ -4,6 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 from tests.support.console.browsing import a_console
 from tests.support.house import person
+from tests.support.series.series import a_series
 from veltrix.console.common.sale_status import room_of, sale_of
 from veltrix.domain import limits
 
@@ -41,7 +42,7 @@ async def test_events_are_shown_by_what_became_of_them():
         await house.organizer.post(f"/v1/events/{cancelled}/cancel", headers={"idempotency-key": "k" * 32})
         text = await ada.open("/console")
         assert "Ball" in text and "Concert" not in text
-        assert 'Past <span class="number">1</span>' in text
+        assert ">Past 1<" in text
         text = await ada.open("/console?show=past")
         assert "Concert" in text and "Ball" not in text
 
@@ -58,10 +59,21 @@ async def test_an_event_says_what_was_sold():
         )
         made = await house.register(event, person("Ada"))
         text = await (ada := await browser()).open("/console")
-        assert "1 of 3" in text and "€0" in text
+        assert "<b>1</b> of 3" in text and "€0" in text
         await ada.open(f"/console/events/{event}/people/{made.json()['registration']['id']}")
         await ada.send({"action": "paid", "amount": "10,50"})
         assert "€10.50" in await ada.open("/console")
+
+
+async def test_a_series_is_one_card():
+    """With a picture, how it repeats, and the seats of its next date."""
+    async with a_console() as (house, _, browser):
+        series, ada = await a_series(house), await browser()
+        text = await ada.open("/console")
+        assert text.count('class="cover"') == 1
+        assert "Every Tuesday · next on" in text and "<b>0</b> of 3" in text
+        await ada.open(f"/console/events/{series}/cover")
+        assert ada.page.headers["content-type"].startswith("image/")
 
 
 def test_a_planned_sale_is_not_open():

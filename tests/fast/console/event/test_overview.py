@@ -8,6 +8,7 @@ from tests.support.house import EVENT, person
 from veltrix.console.common.api import MemberApi
 from veltrix.console.event import overview
 from veltrix.console.event.sales_chart import HOUR_MS, Curve, chart_of
+from veltrix.formatting.formatter import Formatter
 from veltrix.jobs.runner import Job
 from veltrix.ports.documents import Document
 
@@ -32,9 +33,9 @@ async def test_the_overview_shows_what_was_sold_and_who_has_not_paid():
             await house.register(event, person(name))
         ada = await browser()
         text = plain(await ada.open(f"/console/events/{event}"))
-        for shown in ("Tickets 2 of 3 · 2 since yesterday", "Still owed €20 2 have not paid yet"):
+        for shown in ("Tickets 2 of 3 · 2 since yesterday", "Still owed €20 2 orders"):
             assert shown in text
-        assert "Nothing waits for you" in text
+        assert "Needs you" not in text
         text = await ada.open(f"/console/events/{event}/people?payment=due")
         assert "Ada" in text and "Bo" in text
 
@@ -63,7 +64,7 @@ async def test_the_overview_does_not_wait_for_a_long_count(monkeypatch):
 
 
 async def test_what_needs_somebody_leads_to_the_page_that_solves_it():
-    """A refund that is owed; a draft; a sale that opens later, which is not called open."""
+    """A refund that is owed; a missing payment account; a sale that opens later, which is not called open."""
     async with a_console() as (house, _, browser):
         event = await house.open_event(**PRICED)
         made = (await house.register(event, person("Ada"))).json()["registration"]["id"]
@@ -72,17 +73,15 @@ async def test_what_needs_somebody_leads_to_the_page_that_solves_it():
         assert (await house.organizer.post(f"/v1/registrations/{made}/cancel", json={})).is_success
         ada = await browser()
         text = await ada.open(f"/console/events/{event}")
-        assert "People who get money back, or wait for your decision: 1" in text
-        assert f'href="/console/events/{event}/people?payment=refund_owed">Show them' in text
-        draft = (await house.organizer.post("/v1/events", json=EVENT | PRICED | {"slug": "draft"})).json()[
-            "id"
-        ]
-        text = await ada.open(f"/console/events/{draft}")
-        assert "People can pay only at the door" in text and "no description yet" in text
+        assert "1 refund to send or decide" in text
+        assert f'href="/console/events/{event}/people?payment=refund_owed">Show' in text
+        online = await house.open_event(**PRICED | {"payment": {"online": {}}})
+        await house.organizer.post(f"/v1/events/{online}/close")
+        assert 'href="/console/payment-account">Connect' in await ada.open(f"/console/events/{online}")
         planned = await house.open_event(windows=[{"opens_at": "2031-01-05T19:00:00Z", "closes_at": None}])
         text = await ada.open(f"/console/events/{planned}")
-        assert "Registration opens 5\u00a0January 2031" in text
-        assert '<span class="badge planned">Opens 5\u00a0January 2031' in text
+        assert "Registration opens Sun 5\u00a0Jan 2031, 20:00" in text
+        assert ">Opens Sun 5\u00a0Jan 2031" in text
 
 
 async def test_the_chosen_event_to_compare_with_stays():
@@ -94,11 +93,11 @@ async def test_the_chosen_event_to_compare_with_stays():
             events[title] = await house.open_event(title=title, **times)
             await house.register(events[title], person("Ada"))
         ada, page = await browser(), f"/console/events/{events['Party 2031']}"
-        assert "Party 2030, as long before it began" in await ada.open(page)
-        assert "Gala, as long before it began" in await ada.open(f"{page}?beside={events['Gala']}")
-        assert "Gala, as long before it began" in await ada.open(page)
-        assert "as long before" not in await ada.open(f"{page}?beside=none")
-        assert "as long before" not in await ada.open(page)
+        assert "Party 2030: 0 at this point" in await ada.open(page)
+        assert "Gala: 0 at this point" in await ada.open(f"{page}?beside={events['Gala']}")
+        assert "Gala: 0 at this point" in await ada.open(page)
+        assert "at this point" not in await ada.open(f"{page}?beside=none")
+        assert "at this point" not in await ada.open(page)
 
 
 async def test_the_live_view_has_the_numbers_of_the_api():
@@ -107,7 +106,7 @@ async def test_the_live_view_has_the_numbers_of_the_api():
         event = await house.open_event(**PRICED)
         await house.register(event, person("Ada"))
         text = plain(await (await browser()).open(f"/console/events/{event}/live"))
-        assert "Tickets 1 of 3 Tickets a second – In line 0 Waitlist 0" in text
+        assert "Tickets 1 of 3 Tickets per second – In line 0 Waitlist 0" in text
         assert (await house.organizer.get(f"/v1/events/{event}/seats")).json()["in_line"] == 0
         assert "in_line" not in (await house.public.get(f"/v1/events/{event}/seats")).json()
 
@@ -116,7 +115,7 @@ def test_a_chart_of_some_days_has_days():
     """Whole ones, in the event's time zone. The line ends now, and is flat where nobody came."""
     start = 500_000 * DAY  # at midnight in UTC
     ours = Curve({start + 10: 3, start + 4 * DAY: 2}, (start + 90 * DAY) * HOUR_MS)
-    made = chart_of(ours, None, (start + 5 * DAY) * HOUR_MS, "UTC", "en")
+    made = chart_of(ours, None, "UTC", Formatter("en", (start + 5 * DAY) * HOUR_MS))
     assert made.counts == [5, 4, 3, 2, 1, 0]
     assert len(made.times) == 4
     assert made.times[0].split("\u00a0")[0] != made.times[1].split("\u00a0")[0]
@@ -124,7 +123,7 @@ def test_a_chart_of_some_days_has_days():
     assert (
         made.line == f"M0 200H{10 * across:.1f}V80.0H{4 * DAY * across:.1f}V0.0H{(5 * DAY + 1) * across:.1f}"
     )
-    assert chart_of(Curve({}, 0), None, 0, "UTC", "en") is None
+    assert chart_of(Curve({}, 0), None, "UTC", Formatter("en", 0)) is None
 
 
 def test_an_earlier_event_is_moved_to_the_same_start():
@@ -133,7 +132,7 @@ def test_an_earlier_event_is_moved_to_the_same_start():
     ours = Curve({start: 10}, (start + 30 * DAY) * HOUR_MS)
     earlier = start - 365 * DAY
     theirs = Curve({earlier - DAY: 4, earlier + 2 * DAY: 5}, (earlier + 30 * DAY) * HOUR_MS)
-    made = chart_of(ours, theirs, (start + DAY) * HOUR_MS, "UTC", "en")
+    made = chart_of(ours, theirs, "UTC", Formatter("en", (start + DAY) * HOUR_MS))
     assert made.then == 4
     assert made.counts[0] == 10
     assert made.beside.count("V") == 2
@@ -142,7 +141,9 @@ def test_an_earlier_event_is_moved_to_the_same_start():
 def test_a_sale_of_hours_has_times_of_day():
     """Three equal parts of whole hours."""
     start = 500_000 * DAY
-    made = chart_of(Curve({start + 9: 1}, (start + 90) * HOUR_MS), None, (start + 10) * HOUR_MS, "UTC", "en")
+    made = chart_of(
+        Curve({start + 9: 1}, (start + 90) * HOUR_MS), None, "UTC", Formatter("en", (start + 10) * HOUR_MS)
+    )
     assert made.times == ["09:00", "10:00", "11:00", "12:00"]
 
 
@@ -220,3 +221,12 @@ async def test_refused_webhooks_need_the_organizer():
             await house.documents.add([refusal])
             page = await owner.open(f"/console/events/{event}")
             assert ("Check the signing secret" in page) is (organizer == "acme")
+
+
+async def test_the_waitlist_counts_people():
+    """As the list of people does, and not orders."""
+    async with a_console() as (house, _, browser):
+        event = await house.open_event(**PRICED, waitlist={"size": 9})
+        await house.register(event, person("Ada", seats=3))
+        await house.register(event, person("Bo", seats=2))
+        assert "Waitlist 2 Show" in plain(await (await browser()).open(f"/console/events/{event}"))

@@ -25,3 +25,6 @@ async def test_answers_and_sales_are_on_one_page():
             r'answer=diet%3A(\w+)&amp;status=[\w%]+">(\w+)</a>.*?<b class="number">(\d+)', text, re.DOTALL
         )
         assert answers == [("all", "Everything", "0"), ("vegan", "Vegan", "1")]
+        assert 'name="q.diet"' in await ada.open(f"/console/events/{event}/reports?print=1")
+        assert "Vegan" in await ada.open(f"/console/events/{event}/reports?question=diet")
+        assert ">Reports" in await ada.open(f"/console/events/{event}/tickets")

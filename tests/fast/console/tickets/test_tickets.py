@@ -5,12 +5,15 @@ from __future__ import annotations
 import re
 from typing import Any
 
+import msgspec
 import pytest
 
 from tests.support.console.browsing import a_console
 from tests.support.house import EVENT, person
+from tests.support.series.series import a_series, settled
 from veltrix.console.tickets.form_fields import fields_of
 from veltrix.ports.members import Role
+from veltrix.schemas.events import EventOut
 
 CONFERENCE: dict[str, Any] = {
     "time_zone": "Europe/Berlin",
@@ -71,7 +74,14 @@ async def sent(house: Any, browser: Any, event: str, **changes: str) -> str:
     path = f"/console/events/{event}/tickets"
     await browser.open(path)
     fields = {name.replace("__", "."): text for name, text in changes.items()}
-    return await browser.send(fields_of(await read(house, event), "en", house.clock.now_ms()) | fields, path)
+    stored = fields_of(msgspec.convert(await read(house, event), EventOut), "en", house.clock.now_ms())
+    return await browser.send(stored | fields, path)
+
+
+def typed(page: str) -> dict[str, str]:
+    """The text fields of a page, as a browser sends them."""
+    inputs = (dict(re.findall(r'([\w-]+)="([^"]*)"', tag)) for tag in re.findall(r"<input [^>]*>", page))
+    return {tag["name"]: tag["value"] for tag in inputs if tag.get("type") in ("text", "date")}
 
 
 async def test_saving_an_unchanged_page_changes_nothing():
@@ -157,8 +167,9 @@ async def test_mistakes_stand_at_their_fields_and_nothing_is_lost():
             assert ada.page.status_code == 422, name
             assert re.findall(r'<input id="([\w.]+)"[^>]*aria-invalid="true"', page) == [name]
             assert fault in page, name
-            assert 'value="Two days"' in page
-            assert len(re.findall(r'<details name="kind" open>', page)) == ("." in name and name[0] != "p")
+            assert typed(page)[name] == text
+            assert ('value="Two days"' in page) is name.startswith("t0.")
+            assert page.count('id="editor"') == ("." in name and name[0] != "p")
 
 
 async def test_amounts_are_read_as_people_write_them():
@@ -166,7 +177,7 @@ async def test_amounts_are_read_as_people_write_them():
     async with a_console() as (house, _, browser):
         event, ada = await a_draft(house), await browser()
         path = f"/console/events/{event}/tickets?lang=de"
-        await ada.open(path)
+        await ada.open(f"{path}&edit=t-seat")
         fields = {
             "t0.price": "1.250",
             "currency": "CHF",
@@ -178,34 +189,119 @@ async def test_amounts_are_read_as_people_write_them():
         made = await read(house, event)
         assert made["categories"][0]["price"] == {"amount_minor": 125000, "currency": "CHF"}
         assert made["access_codes"][0]["discount"]["percent"] == 7.5
-        assert "Alles: 7,5\u00a0% weniger." in await ada.open(path)
+        assert "Alles: 7,5\u00a0% Rabatt" in await ada.open(path)
 
 
-async def test_rows_are_added_and_moved_without_saving():
-    """What was typed stays, also without scripts, and a code can be for a ticket that is not saved yet."""
+async def test_options_appear_when_asked_for_and_save_nothing():
+    """What was typed stays, also without scripts. An earlier price can be removed again."""
     async with a_console() as (house, _, browser):
         event, ada = await a_draft(house), await browser()
         path = f"/console/events/{event}/tickets"
-        await ada.open(path)
-        typed = {"t0.title": "Regular", "t0.price": "20"}
-        page = await ada.send(typed | {"do": "t"}, path)
-        assert 'value="Regular"' in page
-        assert "Not saved yet" in page
-        assert '<span class="number">€20.00</span>' in page
-        typed |= {"t1.title": "Crew", "t1.who": "code"}
-        page = await ada.send(typed | {"do": "c"}, path)
-        assert re.search(r'name="c0.for.\+t1" value="1"[^>]*> Crew', page)
-        typed |= {"t1.new": "t1", "c0.code": "crew", "c0.for.+t1": "1"}
-        page = await ada.send(typed | {"do": "up t1."}, path)
-        assert page.index('value="Crew"') < page.index('value="Regular"')
+        assert not typed(await ada.open(path))
+        page = await ada.open(f"{path}?add=t")
+        assert list(typed(page)) == ["t1.title", "t1.price", "t1.summary", "t1.seats"]
+        page = await ada.send({"t1.title": "Crew", "t1.price": "20", "do": "step"})
+        page = await ada.send(typed(page) | {"t1.s0.price": "1", "t1.s0.sold": "1", "do": "step"})
+        page = await ada.send(typed(page) | {"t1.s1.price": "15", "t1.s1.sold": "50", "do": "remove s0"})
+        assert "t1.s0.price" not in typed(page)
+        page = await ada.send(typed(page) | {"do": "least"})
         assert (await read(house, event))["version"] == 1
-        await ada.send(typed, path)
-        made = await read(house, event)
-        assert [(each["key"], each["needs_code"]) for each in made["categories"]] == [
-            ("crew", True),
-            ("seat", False),
+        page = await ada.send(typed(page) | {"t1.least": "10"})
+        prices = [
+            (c["price"]["amount_minor"], c["minimum_minor"]) for c in (await read(house, event))["categories"]
         ]
-        assert [(each["categories"], each["locks"]) for each in made["access_codes"]] == [(["crew"], False)]
+        assert prices == [(0, None), (1500, None), (2000, 1000)]
+        assert "€15 for the first 50" in page
+        assert {"t1.least", "t1.s0.price"} <= typed(await ada.open(f"{path}?edit=t-crew")).keys()
+
+
+@pytest.mark.parametrize(("letter", "field"), [("t", "t1.title"), ("c", "c0.code"), ("b", "b0.count")])
+async def test_an_empty_new_row_is_not_called_saved(letter, field):
+    """It says what is missing."""
+    async with a_console() as (house, _, browser):
+        event, ada = await a_draft(house), await browser()
+        page = await ada.send(typed(await ada.open(f"/console/events/{event}/tickets?add={letter}")))
+        assert re.findall(r'<input id="([\w.]+)"[^>]*aria-invalid', page) == [field]
+
+
+async def test_the_menu_of_a_row_moves_and_deletes_it():
+    """Deleting asks first. A ticket that a code needs stays, and the page says why."""
+    async with a_console() as (house, _, browser):
+        event, ada = await a_draft(house, **CONFERENCE), await browser()
+
+        async def press(action: str, row: str) -> str:
+            await ada.open(f"/console/events/{event}/tickets")
+            return await ada.send({"action": action, "row": row})
+
+        await press("up", "t-speaker")
+        keys = [category["key"] for category in (await read(house, event))["categories"]]
+        assert keys == ["speaker", "early", "regular", "rust"]
+        assert "Speaker is still needed by “speakers”" in await press("delete", "t-speaker")
+        await press("delete", "b-speakers")
+        assert "Tickets bought with it stay valid" in ada.asked
+        await press("delete", "t-speaker")
+        assert ada.asked.startswith("Delete “Speaker”?")
+        assert len((await read(house, event))["categories"]) == 3
+        await press("delete", "t-speaker")
+        assert ada.page.status_code == 412
+
+
+async def test_a_code_is_shown_with_a_link_that_applies_it():
+    """Also after it was changed. The link shows the hidden ticket."""
+    async with a_console() as (house, _, browser):
+        event, ada = await house.open_event(**CONFERENCE), await browser()
+        path = f"/console/events/{event}/tickets"
+        await ada.open(f"{path}?add=c")
+        await ada.send({"c1.code": "Talk & Tea", "c1.for.speaker": "1"})
+        await ada.open(f"{path}?edit=c-{(await read(house, event))['access_codes'][1]['id']}")
+        page = await ada.send({"c1.uses": "5", "c1.for.speaker": "1"})
+        assert ">Talk &amp; Tea<" in page and "0 of 5 used" in page
+        link = re.findall(r'data-copy="([^"]+)"', page)[-1]
+        assert link.endswith("?code=Talk%20%26%20Tea")
+        assert "Speaker" not in (await house.public.get(link.partition("?")[0], follow_redirects=True)).text
+        assert "Speaker" in (await house.public.get(link, follow_redirects=True)).text
+
+
+async def test_an_old_code_is_shown_by_its_label():
+    """Its text is not stored."""
+    async with a_console(rules_version=10) as (house, _, browser):
+        event, ada = await house.open_event(**CONFERENCE), await browser()
+        page = await ada.open(f"/console/events/{event}/tickets")
+        assert ">Friends<" in page and "?code=" not in page
+
+
+async def test_codes_of_a_series_change_on_all_dates():
+    """A code that is added to the series works on its later dates."""
+    async with a_console() as (house, _, browser):
+        series, ada = await a_series(house), await browser()
+        await ada.open(f"/console/events/{series}/tickets?add=c")
+        await ada.send({"c0.code": "FRIENDS", "c0.kind": "free"})
+        await settled(house, series)
+        dates = (await house.organizer.get(f"/v1/series/{series}/dates")).json()["items"]
+        codes = [(await read(house, date["event"]))["access_codes"] for date in dates[:3]]
+        assert [[code["code"] for code in of_date] for of_date in codes] == [["FRIENDS"]] * 3
+
+
+async def test_vat_is_asked_once():
+    """It applies to all tickets, to new ones, and to a free one that gets a price. An own rate stays."""
+    async with a_console() as (house, _, browser):
+        event, ada = await a_draft(house, **CONFERENCE), await browser()
+
+        async def rates() -> list[float]:
+            return [category["tax_percent"] for category in (await read(house, event))["categories"]]
+
+        await sent(house, ada, event, t1__price="5", t2__title="Student", t2__price="9", x0__tax="7")
+        assert await rates() == [19, 19, 19, 19, 7]
+        assert "t0.tax" not in typed(await ada.open(f"/console/events/{event}/tickets?edit=t-regular"))
+        assert typed(await ada.open(f"/console/events/{event}/tickets?edit=x-rust"))["x0.tax"] == "7%"
+        assert "Workshop Rust keeps its own rate" in await ada.open(f"/console/events/{event}/vat")
+        for mistake in ("", "much", "120"):
+            assert "aria-invalid" in await ada.send({"tax": "included", "percent": mistake})
+        await ada.send({"tax": "included", "percent": "8,1"})
+        assert await rates() == [8.1, 8.1, 8.1, 8.1, 7]
+        await ada.open(f"/console/events/{event}/vat")
+        await ada.send({"tax": "none", "percent": "8,1"})
+        assert await rates() == [0] * 5
 
 
 async def test_two_people_never_undo_each_others_changes():
@@ -213,8 +309,8 @@ async def test_two_people_never_undo_each_others_changes():
     async with a_console() as (house, _, browser):
         event, ada, bo = await house.open_event(**CONFERENCE), await browser(), await browser()
         path = f"/console/events/{event}/tickets"
-        await ada.open(path)
-        await bo.open(path)
+        await ada.open(f"{path}?edit=t-regular")
+        await bo.open(f"{path}?edit=t-speaker")
         await ada.send({"t0.price": "210", "t0.summary": "Both days"}, path)
         await bo.send({"t1.title": "Speakers"}, path)
         assert bo.page.url.query == b"done=merged"
@@ -223,8 +319,8 @@ async def test_two_people_never_undo_each_others_changes():
             21000,
             "Speakers",
         )
-        await ada.open(path)
-        await bo.open(path)
+        await ada.open(f"{path}?edit=t-regular")
+        await bo.open(f"{path}?edit=t-regular")
         await ada.send({"t0.price": "220"}, path)
         page = await bo.send({"t0.price": "230"}, path)
         assert bo.page.status_code == 412
@@ -241,6 +337,7 @@ async def test_tickets_that_people_have_stay():
         assert "has been sold once" in page
         page = await sent(house, ada, event, p0__seats="0")
         assert "give at least 1" in page
+        page = await ada.open(f"/console/events/{event}/tickets")
         ending = re.search(r'href="([^"]+/tickets/regular/end)"', page)
         assert ending
         assert "does not take place" in await ada.open(ending[1])
@@ -298,22 +395,22 @@ async def test_the_codes_of_a_batch_can_be_had_again():
         await house.register(event, person(category="speaker", access_code=first))
         page = await ada.open(f"/console/events/{event}/tickets/codes/speakers")
         assert page.count("<code>") == 20
-        assert f"<code>{first}</code> <span" in page
+        assert re.search(rf"<code>{first}</code>\s*<span", page)
         table = await ada.open(f"/console/events/{event}/tickets/codes/speakers/file")
         assert table.splitlines()[0] == "\ufeffCode,Used,Address"
         assert f"{first},Used,http" in table
         page = await ada.open(f"/console/events/{event}/tickets")
         assert "1 of 20 used" in page
-        assert "Lets people buy Speaker, each code for one ticket." in page
+        assert "Unlocks: Speaker" in page
 
 
 async def test_viewers_read_the_page():
     """Its fields cannot be changed, and there is nothing to press."""
     async with a_console() as (house, _, browser):
         event, vic = await house.open_event(**CONFERENCE), await browser(Role.VIEWER)
-        page = await vic.open(f"/console/events/{event}/tickets")
-        assert '<fieldset class="plain stack" disabled>' in page
-        assert "<button" not in page.partition("<main")[2]
+        page = await vic.open(f"/console/events/{event}/tickets?edit=t-regular")
+        assert '<fieldset class="stack" disabled>' in page
+        assert not re.search(r'<button(?![^>]*type="button")', page.partition("<main")[2])
 
 
 async def test_a_limit_counts_for_all_prices_of_a_ticket():
@@ -330,7 +427,7 @@ async def test_a_limit_counts_for_all_prices_of_a_ticket():
             house, ada, event, t0__gone="1", t1__gone="1", x0__gone="1", b0__gone="1", c0__gone="1"
         )
         assert ada.page.status_code == 422
-        assert 'class="fault"' in page
+        assert 'class="notice bad"' in page
 
 
 @pytest.mark.parametrize("row", ["t1", "x0"])
@@ -382,7 +479,9 @@ async def test_a_part_of_the_price_has_another_tax():
         assert parts == [[1000, 7], [3000, 7]]
         assert last["worth_minor"] == 4000
         await sent(house, ada, event, t0__worth="0")
-        assert re.search(r'id="t0.worth"[^>]* value="0"', await ada.open(f"/console/events/{event}/tickets"))
+        assert re.search(
+            r'id="t0.worth"[^>]* value="0"', await ada.open(f"/console/events/{event}/tickets?edit=t-seat")
+        )
         assert (await read(house, event))["categories"][-1]["worth_minor"] == 0
         await sent(house, ada, event, t0__part="", t0__part_price="", t0__part_tax="")
         assert (await read(house, event))["categories"][-1]["tax_parts"] == []

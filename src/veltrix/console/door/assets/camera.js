@@ -6,7 +6,12 @@ const EVERY_MS = 90;
 const GONE_PICTURES = 12;
 const SIDE = 640;
 const WANTED = { facingMode: { ideal: "environment" }, width: { ideal: 1280 }, height: { ideal: 720 } };
-const REASONS = { NotAllowedError: "refused", SecurityError: "refused", NotFoundError: "missing", OverconstrainedError: "missing" };
+const REASONS = {
+  NotAllowedError: "refused",
+  SecurityError: "refused",
+  NotFoundError: "missing",
+  OverconstrainedError: "missing",
+};
 
 /**
  * Show the camera's picture in a `<video>` and call `onCode` with the text of each code that comes into it.
@@ -53,7 +58,8 @@ export function startCamera(video, onCode, onProblem, onOpen = () => {}, device 
 
   async function picture() {
     const { facingMode, ...size } = WANTED;
-    const ask = (wanted) => navigator.mediaDevices.getUserMedia({ video: { ...size, ...wanted }, audio: false });
+    const ask = (wanted) =>
+      navigator.mediaDevices.getUserMedia({ video: { ...size, ...wanted }, audio: false });
     if (!device) return ask({ facingMode });
     try {
       return await ask({ deviceId: { exact: device } });
@@ -107,7 +113,10 @@ export function startCamera(video, onCode, onProblem, onOpen = () => {}, device 
 
   // Phones end the camera while another app is in front.
   function resume() {
-    if (document.hidden || stopped || !stream || stream.getTracks().every((track) => track.readyState === "live")) return;
+    if (
+      document.hidden || stopped || !stream ||
+      stream.getTracks().every((track) => track.readyState === "live")
+    ) return;
     release();
     run();
   }

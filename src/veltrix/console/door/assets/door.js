@@ -47,9 +47,21 @@ let asking = 0;
 const PRACTICE = `door-practice-${door.event}`;
 const copied = () => new TicketList(structuredClone(stock.stored()));
 const practising = () => list !== stock;
-const amount = (minor, currency) => money(minor, currency, door.decimals?.[currency] ?? 2, door.locale ?? door.language);
-const clock = (time) =>
-  time ? new Intl.DateTimeFormat(door.locale ?? door.language, { timeStyle: "short", timeZone: door.time_zone }).format(new Date(time)) : "";
+const amount = (minor, currency) =>
+  money(minor, currency, door.decimals?.[currency] ?? 2, door.locale ?? door.language);
+const written = (time, style) =>
+  new Intl.DateTimeFormat(door.locale ?? door.language, { ...style, timeZone: door.time_zone }).format(
+    new Date(time),
+  );
+const clock = (time) => (time ? written(time, { timeStyle: "short" }) : "");
+
+// When somebody came in; with the day, unless that is today.
+function cameIn(time, by = "") {
+  const isToday = !time || written(time, {}) === written(Date.now(), {});
+  const day = isToday ? "" : written(time, { weekday: "long", day: "numeric", month: "long" });
+  const when = fill(isToday ? texts.used_at : texts.used_on, { day, time: clock(time) });
+  return by ? fill(texts.used_by, { when, by }) : when;
+}
 
 // In the order in which they are made: what waits for the network is sent in that order.
 let made = 0;
@@ -106,7 +118,9 @@ function show(kind, title, lines, undo = null, owing = null, more = []) {
   part("practising").hidden = !practising();
   result.className = `result ${kind}`;
   part("title").textContent = title;
-  part("lines").replaceChildren(...lines.filter(Boolean).map((line, index) => element("p", line, index ? "" : "guest")));
+  part("lines").replaceChildren(
+    ...lines.filter(Boolean).map((line, index) => element("p", line, index ? "" : "guest")),
+  );
   part("undo").hidden = !undo;
   part("next").textContent = texts.next;
   result.hidden = false;
@@ -133,7 +147,9 @@ function next() {
 function draw() {
   const { inside, expected } = list.counts(chosen);
   part("count").textContent = list.complete ? fill(texts.count, { inside, expected }) : texts.loading;
-  const state = online ? (waiting ? fill(texts.sending, { waiting }) : texts.online) : fill(texts.offline, { waiting });
+  const state = online
+    ? (waiting ? fill(texts.sending, { waiting }) : texts.online)
+    : fill(texts.offline, { waiting });
   part("state").textContent = state;
   part("state").classList.toggle("away", !online);
 }
@@ -159,10 +175,11 @@ function welcome(tickets, undo = () => decideAll(tickets, true), payment = "") {
 function refuse(reason, ticket, more = {}) {
   const text = texts.refused[reason] ?? texts.refused.unknown;
   const entry = ticket ? list.entries(ticket, chosen) : {};
-  const time = clock(more.time || entry.time);
-  const used = reason === "used" && (more.by ? fill(texts.used_by, { time, by: more.by }) : fill(texts.used_at, { time }));
+  const used = reason === "used" && cameIn(more.time || entry.time, more.by);
   // A code with a wrong letter is nobody's, and the ticket of another event has a number of its own.
-  const named = ticket?.name && !["unreadable", "other_event"].includes(reason) ? [ticket.name, described(ticket)] : [];
+  const named = ticket?.name && !["unreadable", "other_event"].includes(reason)
+    ? [ticket.name, described(ticket)]
+    : [];
   const owing = reason === "unpaid" && ticket?.due_minor ? ticket : null;
   const due = owing && owed(ticket);
   show("no", text.title, [...named, used || fill(text.text, more), due], null, owing);
@@ -186,7 +203,12 @@ async function tell(scans) {
 
 // Check one ticket in: the server decides, or this device if there is no answer.
 async function decide(what, ticket) {
-  const scan = { scan_id: newId(), list: chosen?.key ?? null, scanned_at: new Date().toISOString(), undo: false };
+  const scan = {
+    scan_id: newId(),
+    list: chosen?.key ?? null,
+    scanned_at: new Date().toISOString(),
+    undo: false,
+  };
   const code = what.foreign ?? what.ticket;
   const sent = code ? { ...scan, ticket: code } : { ...scan, seat: ticket.seat, holder: ticket.holder };
   try {
@@ -277,7 +299,11 @@ function waysToPay(owing) {
   const all = ticket.dates_due_minor ?? 0;
   const whole = ticket.whole && all > ticket.due_minor; // a course is paid as a whole, as it was sold
   const look = whole ? "button plain" : "button";
-  if (door.cash) ways.push(button(fill(texts.cash, { amount: due }), () => takeCash(ticket, ticket.due_minor, false), look));
+  if (door.cash) {
+    ways.push(
+      button(fill(texts.cash, { amount: due }), () => takeCash(ticket, ticket.due_minor, false), look),
+    );
+  }
   if (door.cash && all > ticket.due_minor) {
     const text = fill(texts.cash_dates, { amount: amount(all, ticket.currency) });
     const pay = button(text, () => takeCash(ticket, all, false, true), whole ? "button" : "button plain");
@@ -335,7 +361,7 @@ function askBack(ticket, minor, dates) {
 // Whether somebody is in already, in words.
 function presence(ticket) {
   const { times, time } = list.entries(ticket, chosen);
-  return times > 0 ? fill(texts.used_at, { time: clock(time) }) : texts.not_in;
+  return times > 0 ? cameIn(time) : texts.not_in;
 }
 
 // The guest scans a code with their phone. `follow` hears when it is paid.
@@ -369,9 +395,13 @@ function search() {
   gone = {};
   let found = text.length < 2 || readScan(text) ? [] : list.search(text);
   // Who bought a ticket here without a name is a guest in the event's language.
-  if (!found.length && text.length > 2 && folded(texts.nameless).startsWith(folded(text))) found = list.search(door.nameless);
+  if (!found.length && text.length > 2 && folded(texts.nameless).startsWith(folded(text))) {
+    found = list.search(door.nameless);
+  }
   clearTimeout(asking);
-  if (!found.length && text.length > 2 && !readScan(text)) asking = setTimeout(() => findAddress(text), ASK_AFTER_MS);
+  if (!found.length && text.length > 2 && !readScan(text)) {
+    asking = setTimeout(() => findAddress(text), ASK_AFTER_MS);
+  }
   drawFound(text, found);
 }
 
@@ -403,7 +433,11 @@ async function tellApart(text, found) {
   const unknown = found.filter(([{ registration, seat }]) => same.has(registration) && !(seat in hints));
   if (!unknown.length) return;
   try {
-    const { seats } = await ask("namesakes", { registrations: unknown.map(([each]) => each.registration) }, LIST_MS);
+    const { seats } = await ask(
+      "namesakes",
+      { registrations: unknown.map(([each]) => each.registration) },
+      LIST_MS,
+    );
     hints = { ...hints, ...seats };
     if (seats && input.value.trim() === text) drawFound(text, found);
   } catch {
@@ -414,7 +448,9 @@ async function tellApart(text, found) {
 function drawFound(text, found) {
   // Drawn again only after a change: else a tap could miss its button.
   const now = new Date();
-  const states = found.map((tickets) => tickets.map((ticket) => [ticket.seat, list.refusal(ticket, chosen, now)]));
+  const states = found.map((tickets) =>
+    tickets.map((ticket) => [ticket.seat, list.refusal(ticket, chosen, now)])
+  );
   const more = found.flat().map((ticket) => [hints[ticket.seat], ticket.due_minor, ticket.cash_minor]);
   const drawn = JSON.stringify([chosen?.key, states, more]);
   if (drawn !== part("found").dataset.drawn) {
@@ -422,20 +458,21 @@ function drawFound(text, found) {
     tellApart(text, found);
   }
   part("found").dataset.drawn = drawn;
-  part("nobody").hidden = text.length < 2 || found.length > 0 || Boolean(readScan(text)) || /^(https?:|t1)/i.test(text);
+  part("nobody").hidden = text.length < 2 || found.length > 0 || Boolean(readScan(text)) ||
+    /^(https?:|t1)/i.test(text);
 }
 
 function row(tickets) {
   const made = document.createElement("li");
   const open = tickets.filter((ticket) => !list.refusal(ticket, chosen, new Date()));
   for (const ticket of tickets) {
-    const line = element("div", "", "ticket");
+    const line = element("div", "", "admission");
     const about = element("div", "");
     about.append(element("strong", ticket.name || texts.erased), element("span", described(ticket)));
     if (hints[ticket.seat]) about.append(element("span", hints[ticket.seat]));
     const refusal = list.refusal(ticket, chosen, new Date());
     if (refusal === "used") {
-      about.append(element("span", fill(texts.used_at, { time: clock(list.entries(ticket, chosen).time) })));
+      about.append(element("span", cameIn(list.entries(ticket, chosen).time)));
       line.append(about, button(texts.undo, () => decideAll([ticket], true), "button plain"));
     } else if (refusal) {
       about.append(element("span", texts.refused[refusal].title));
@@ -445,11 +482,15 @@ function row(tickets) {
     }
     made.append(line);
   }
-  if (open.length > 1) made.append(button(fill(texts.all, { count: open.length }), () => decideAll(open, false)));
+  if (open.length > 1) {
+    made.append(button(fill(texts.all, { count: open.length }), () => decideAll(open, false)));
+  }
   const owing = tickets.find((ticket) => ticket.due_minor && ["valid", "unpaid"].includes(ticket.status));
   if (owing && (door.cash || door.online)) {
     const due = owed(owing);
-    made.append(button(due, () => show("look", due, [owing.name, described(owing)], null, owing), "button plain"));
+    made.append(
+      button(due, () => show("look", due, [owing.name, described(owing)], null, owing), "button plain"),
+    );
   }
   const cash = tickets.find((ticket) => ticket.cash_minor);
   if (cash) {
@@ -471,7 +512,11 @@ async function save() {
 }
 
 async function follow() {
-  const page = await ask(`tickets?${new URLSearchParams(stock.cursor ? { cursor: stock.cursor } : {})}`, null, LIST_MS);
+  const page = await ask(
+    `tickets?${new URLSearchParams(stock.cursor ? { cursor: stock.cursor } : {})}`,
+    null,
+    LIST_MS,
+  );
   if (!page.tickets) {
     stock.cursor = ""; // it is from another time of the server: read the list again
     return true;
@@ -556,7 +601,9 @@ function chooseList() {
   const select = part("list");
   const key = select.value || localStorage.getItem(`door-list-${door.event}`) || "";
   select.replaceChildren(...door.lists.map((each) => new Option(each.title, each.key)));
-  choose(key);
+  // Yesterday's list admits nobody.
+  const current = door.lists.filter(({ closes_at }) => !closes_at || new Date(closes_at) > new Date());
+  choose((current.find((each) => each.key === key) ?? current[0])?.key ?? key);
   select.value = chosen?.key ?? "";
   part("lists").hidden = !door.lists.length;
 }
@@ -633,7 +680,8 @@ async function start() {
   });
   // Scanners type into whatever has the focus.
   document.addEventListener("keydown", (event) => {
-    const letter = event.key.length === 1 && event.key !== " " && !event.ctrlKey && !event.metaKey && !event.altKey;
+    const letter = event.key.length === 1 && event.key !== " " && !event.ctrlKey && !event.metaKey &&
+      !event.altKey;
     if (letter && !event.target.closest("input, select, dialog")) input.focus();
   });
   const ticket = decodeURIComponent(location.hash.slice(1));

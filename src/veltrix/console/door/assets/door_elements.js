@@ -9,7 +9,8 @@ function pluralForm(text, values) {
   return pluralForm(text[count] ?? text[category] ?? text.other, values);
 }
 
-export const fill = (text, values) => pluralForm(text, values).replace(/\{(\w+)\}/g, (_, name) => values[name] ?? "");
+export const fill = (text, values) =>
+  pluralForm(text, values).replace(/\{(\w+)\}/g, (_, name) => values[name] ?? "");
 
 export function element(tag, text, classes = "") {
   const made = document.createElement(tag);

@@ -13,14 +13,18 @@ const HASH_CHARS = 24;
 const FOUND_MAX = 30;
 
 // The text in capitals, without invisible, full-width and typographic characters.
-const plain = (text) => text.normalize("NFKC").replace(/\p{Default_Ignorable_Code_Point}/gu, "")
-  .replace(/[\p{Dash}\u2043]/gu, "-").replace(/\s+/g, " ").toUpperCase();
+const plain = (text) =>
+  text.normalize("NFKC").replace(/\p{Default_Ignorable_Code_Point}/gu, "")
+    .replace(/[\p{Dash}\u2043]/gu, "-").replace(/\s+/g, " ").toUpperCase();
 
 // The ticket code in a scanned or typed text, and its event if the code is a link; null for other texts.
 export function readScan(text) {
   const link = LINK.exec(plain(text));
   if (link) return { ticket: link[2].toUpperCase(), event: link[1].toUpperCase() };
-  const letters = CODE.exec(plain(text))?.[1].replace(/[ ._-]/g, "").replace(/[018]/g, (digit) => LOOKALIKES[digit]);
+  const letters = CODE.exec(plain(text))?.[1].replace(/[ ._-]/g, "").replace(
+    /[018]/g,
+    (digit) => LOOKALIKES[digit],
+  );
   return letters ? { ticket: `T1${letters}`, event: "" } : null;
 }
 
@@ -36,7 +40,6 @@ export function seatOf(ticket) {
   for (const letter of ticket.slice(2, 2 + SEAT_LETTERS)) number = number * 32 + LETTERS.indexOf(letter);
   return Math.floor(number / 8);
 }
-
 
 export class TicketList {
   constructor(stored = {}) {

@@ -3,5 +3,7 @@
 
 export function money(minor, currency, digits, language) {
   const fraction = { minimumFractionDigits: digits, maximumFractionDigits: digits };
-  return new Intl.NumberFormat(language, { style: "currency", currency, ...fraction }).format(minor / 10 ** digits);
+  return new Intl.NumberFormat(language, { style: "currency", currency, ...fraction }).format(
+    minor / 10 ** digits,
+  );
 }

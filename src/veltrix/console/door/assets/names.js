@@ -1,7 +1,19 @@
 // Compares names as people write them. `veltrix/formatting/name_matching.py` does the same, and says why.
 "use strict";
 
-const LETTERS = { ß: "ss", ł: "l", ø: "o", đ: "d", ð: "d", þ: "th", ı: "i", æ: "ae", œ: "oe", ħ: "h", ς: "σ" };
+const LETTERS = {
+  ß: "ss",
+  ł: "l",
+  ø: "o",
+  đ: "d",
+  ð: "d",
+  þ: "th",
+  ı: "i",
+  æ: "ae",
+  œ: "oe",
+  ħ: "h",
+  ς: "σ",
+};
 const REMOVED =
   /['"`\u00b4\u00a8\u2018-\u201f\u2032-\u2036\u02b9-\u02bf\u00ab\u00bb\u2039\u203a\uff07\uff02\u00ad\u200b-\u200f\u2060\ufeff]/g;
 const MARKS =
@@ -19,8 +31,12 @@ const SOUNDS = [
 ];
 
 export function folded(text) {
-  const letters = text.replace(REMOVED, "").toLowerCase().replace(/[^\x00-\x7f]/g, (letter) => LETTERS[letter] ?? letter);
-  return letters.normalize("NFKD").replace(MARKS, "").replace(REMOVED, "").toLowerCase().replace(GAPS, " ").trim();
+  const letters = text.replace(REMOVED, "").toLowerCase().replace(
+    /[\x80-\uffff]/g,
+    (letter) => LETTERS[letter] ?? letter,
+  );
+  return letters.normalize("NFKD").replace(MARKS, "").replace(REMOVED, "").toLowerCase().replace(GAPS, " ")
+    .trim();
 }
 
 export function sounding(text) {

@@ -35,7 +35,7 @@ const LEVELS = [
 ].map((rows) => rows.map((row) => row.split(" ").map(Number)));
 const MASKS = [
   (x, y) => (x + y) % 2,
-  (x, y) => y % 2,
+  (_, y) => y % 2,
   (x) => x % 3,
   (x, y) => (x + y) % 3,
   (x, y) => (Math.floor(x / 3) + Math.floor(y / 2)) % 2,
@@ -46,11 +46,34 @@ const MASKS = [
 const LETTERS = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ $%*+-./:";
 // The character sets of ECI numbers, as the Encoding Standard names them.
 const CHARSETS = {
-  1: "iso-8859-1", 3: "iso-8859-1", 4: "iso-8859-2", 5: "iso-8859-3", 6: "iso-8859-4", 7: "iso-8859-5",
-  8: "iso-8859-6", 9: "iso-8859-7", 10: "iso-8859-8", 11: "iso-8859-9", 12: "iso-8859-10", 13: "windows-874",
-  15: "iso-8859-13", 16: "iso-8859-14", 17: "iso-8859-15", 18: "iso-8859-16", 20: "shift_jis",
-  21: "windows-1250", 22: "windows-1251", 23: "windows-1252", 24: "windows-1256", 25: "utf-16be", 26: "utf-8",
-  27: "iso-8859-1", 28: "big5", 29: "gb18030", 30: "euc-kr", 32: "gb18030",
+  1: "iso-8859-1",
+  3: "iso-8859-1",
+  4: "iso-8859-2",
+  5: "iso-8859-3",
+  6: "iso-8859-4",
+  7: "iso-8859-5",
+  8: "iso-8859-6",
+  9: "iso-8859-7",
+  10: "iso-8859-8",
+  11: "iso-8859-9",
+  12: "iso-8859-10",
+  13: "windows-874",
+  15: "iso-8859-13",
+  16: "iso-8859-14",
+  17: "iso-8859-15",
+  18: "iso-8859-16",
+  20: "shift_jis",
+  21: "windows-1250",
+  22: "windows-1251",
+  23: "windows-1252",
+  24: "windows-1256",
+  25: "utf-16be",
+  26: "utf-8",
+  27: "iso-8859-1",
+  28: "big5",
+  29: "gb18030",
+  30: "euc-kr",
+  32: "gb18030",
 }; // prettier-ignore
 
 /** The text of a QR code in a picture (`ImageData`), or null if none can be read. */
@@ -254,7 +277,9 @@ function cornersOf(finders) {
         const [a, b] = [Math.hypot(ax, ay), Math.hypot(bx, by)];
         const module = Math.cbrt(top.module * right.module * left.module);
         const size = Math.sqrt(cross / module) + 7;
-        const uneven = Math.max(...[top, right, left].map((each) => Math.abs(Math.log(each.module / module))));
+        const uneven = Math.max(
+          ...[top, right, left].map((each) => Math.abs(Math.log(each.module / module))),
+        );
         const odd = Math.abs(Math.log(a / b)) + Math.abs(ax * bx + ay * by) / (a * b) + uneven;
         if (size > 17 && size < 200 && odd < 2) found.push({ top, right, left, size, odd });
       }
@@ -269,21 +294,30 @@ function fit(picture, { top, right, left, size }) {
   // Modules are smaller where the code is farther away, which tells how it is tilted.
   const [p, q, r] = [top, right, left].map((each) => 1 / Math.cbrt(each.module));
   const far = Math.max(q + r - p, p / 4);
-  const last = { x: (q * right.x + r * left.x - p * top.x) / far, y: (q * right.y + r * left.y - p * top.y) / far };
+  const last = {
+    x: (q * right.x + r * left.x - p * top.x) / far,
+    y: (q * right.y + r * left.y - p * top.y) / far,
+  };
   const corners = [top.x, top.y, right.x, right.y, last.x, last.y, left.x, left.y];
   const levels = [top, right, left].map((each) => Math.abs(darkness(picture, each.x, each.y)));
   const seen = { picture, sign: top.dark ? 1 : -1, clear: Math.max(2, 0.6 * Math.min(...levels)) };
   const near = (size - 17) / 4;
   const spread = 1 + size / 80;
   let best = null;
-  for (let version = Math.max(1, Math.ceil(near - spread)); version <= Math.min(40, near + spread); version++) {
+  for (
+    let version = Math.max(1, Math.ceil(near - spread));
+    version <= Math.min(40, near + spread);
+    version++
+  ) {
     const grid = placed(seen, corners, 17 + 4 * version);
     if (!best || grid.score > best.score) best = grid;
   }
   if (!best || best.score < 0.2) return null;
   best = adjusted(seen, best);
   const version = best.size < 45 ? null : versionOf(sample(picture, best), best.size);
-  if (version && 17 + 4 * version !== best.size) best = adjusted(seen, placed(seen, corners, 17 + 4 * version));
+  if (version && 17 + 4 * version !== best.size) {
+    best = adjusted(seen, placed(seen, corners, 17 + 4 * version));
+  }
   return best.score > 0.4 ? best : null;
 }
 
@@ -291,7 +325,10 @@ function fit(picture, { top, right, left, size }) {
 function placed(seen, start, size) {
   const { few, last } = patterns(size);
   const corners = [...start];
-  const module = Math.sqrt(Math.hypot(start[2] - start[0], start[3] - start[1]) * Math.hypot(start[6] - start[0], start[7] - start[1])) / (size - 7);
+  const module = Math.sqrt(
+    Math.hypot(start[2] - start[0], start[3] - start[1]) *
+      Math.hypot(start[6] - start[0], start[7] - start[1]),
+  ) / (size - 7);
   const reach = Math.ceil(size / 12);
   let best = { score: -Infinity };
   for (let dy = -reach; dy <= reach; dy++) {
@@ -334,7 +371,16 @@ function project([x0, y0, x1, y1, x2, y2, x3, y3], size) {
   const side = size - 7;
   const g = (sx * by - bx * sy) / whole / side;
   const h = (ax * sy - sx * ay) / whole / side;
-  return [(x1 - x0) / side + g * x1, (x3 - x0) / side + h * x3, x0, (y1 - y0) / side + g * y1, (y3 - y0) / side + h * y3, y0, g, h];
+  return [
+    (x1 - x0) / side + g * x1,
+    (x3 - x0) / side + h * x3,
+    x0,
+    (y1 - y0) / side + g * y1,
+    (y3 - y0) / side + h * y3,
+    y0,
+    g,
+    h,
+  ];
 }
 
 // How dark the picture is at a point between pixels.
@@ -379,7 +425,9 @@ function patterns(size) {
   for (let at = 8; at < size - 8; at++) few.push(at, 6, at % 2 ? -1 : 1, 6, at, at % 2 ? -1 : 1);
   for (const [x, y] of alignments(size)) {
     for (let dy = -2; dy <= 2; dy++) {
-      for (let dx = -2; dx <= 2; dx++) few.push(x + dx, y + dy, Math.max(Math.abs(dx), Math.abs(dy)) === 1 ? -1 : 1);
+      for (let dx = -2; dx <= 2; dx++) {
+        few.push(x + dx, y + dy, Math.max(Math.abs(dx), Math.abs(dy)) === 1 ? -1 : 1);
+      }
     }
   }
   for (const [x, y] of [[3, 3], [size - 4, 3], [3, size - 4]]) {
@@ -396,7 +444,9 @@ function patterns(size) {
   }
   for (let at = 8; at < size; at += sparse) more.push(size, at, -1, at, size, -1); // the white border
   // Points beside the centres show a shift that the centres alone would not.
-  const all = [...few, ...more].map((value, at) => value + [AWAY, AWAY, 0, -AWAY, AWAY, 0, -AWAY, -AWAY, 0, AWAY, -AWAY, 0][at % 12]);
+  const all = [...few, ...more].map((value, at) =>
+    value + [AWAY, AWAY, 0, -AWAY, AWAY, 0, -AWAY, -AWAY, 0, AWAY, -AWAY, 0][at % 12]
+  );
   const found = { few, all, last: size === 21 ? all : few.slice(-75) };
   for (const name in found) found[name] = Float32Array.from(found[name]);
   PATTERNS.set(size, found);
@@ -456,7 +506,9 @@ function nearest(read, values, bits, polynomial, mask) {
   let [best, least] = [null, 4];
   for (const value of values) {
     let rest = value << bits;
-    for (let at = 31 - Math.clz32(rest); at >= bits; at = 31 - Math.clz32(rest)) rest ^= polynomial << (at - bits);
+    for (let at = 31 - Math.clz32(rest); at >= bits; at = 31 - Math.clz32(rest)) {
+      rest ^= polynomial << (at - bits);
+    }
     for (const one of read) {
       let wrong = 0;
       for (let left = one ^ ((value << bits) | rest) ^ mask; left; left &= left - 1) wrong++;
@@ -556,12 +608,16 @@ const valueAt = (polynomial, x) => polynomial.reduceRight((sum, factor) => times
 // Correct a Reed-Solomon block in place; false if it has too many errors.
 function repair(block, check) {
   const syndromes = [];
-  for (let at = 0; at < check; at++) syndromes.push(block.reduce((sum, byte) => times(sum, POWER[at]) ^ byte, 0));
+  for (let at = 0; at < check; at++) {
+    syndromes.push(block.reduce((sum, byte) => times(sum, POWER[at]) ^ byte, 0));
+  }
   if (syndromes.every((each) => each === 0)) return true;
   const locator = errorLocator(syndromes);
   const errors = locator.length - 1;
   if (errors > check / 2) return false;
-  const evaluator = syndromes.map((_, at) => locator.reduce((sum, each, back) => (back > at ? sum : sum ^ times(each, syndromes[at - back])), 0));
+  const evaluator = syndromes.map((_, at) =>
+    locator.reduce((sum, each, back) => (back > at ? sum : sum ^ times(each, syndromes[at - back])), 0)
+  );
   const slope = locator.slice(1).map((each, at) => (at % 2 ? 0 : each)); // the derivative
   let found = 0;
   for (let at = 0; at < block.length; at++) {
@@ -589,7 +645,10 @@ function errorLocator(syndromes) {
     }
     const old = locator;
     const factor = over(wrong, last);
-    locator = Array.from({ length: Math.max(old.length, before.length + since) }, (_, power) => (old[power] ?? 0) ^ times(factor, before[power - since] ?? 0));
+    locator = Array.from(
+      { length: Math.max(old.length, before.length + since) },
+      (_, power) => (old[power] ?? 0) ^ times(factor, before[power - since] ?? 0),
+    );
     if (2 * errors <= at) {
       [errors, before, last, since] = [at + 1 - errors, old, wrong, 1];
     } else since++;
@@ -615,7 +674,9 @@ function written(bytes, version) {
     if (mode === 0) break;
     if (mode === 7) {
       const first = take(8);
-      charset = CHARSETS[first < 128 ? first : first < 192 ? ((first & 63) << 8) | take(8) : ((first & 31) << 16) | take(16)] ?? "";
+      charset = CHARSETS[
+        first < 128 ? first : first < 192 ? ((first & 63) << 8) | take(8) : ((first & 31) << 16) | take(16)
+      ] ?? "";
       continue;
     }
     if (mode === 3) take(16); // one of several codes that belong together

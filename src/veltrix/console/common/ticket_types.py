@@ -1,0 +1,152 @@
+"""The tickets and extras of an event as organizers see them.
+
+The API has a category for each price, and the next one comes `after` it. Organizers see one ticket whose
+price changes.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+from datetime import datetime
+from operator import attrgetter
+from typing import Final, NamedTuple
+
+from veltrix.schemas.access_codes import AccessCodeOut, CodeBatchOut
+from veltrix.schemas.events import CategoryOut, EventOut
+
+_shared_by_steps: Final = attrgetter(
+    "hidden", "needs_code", "tax_percent", "summary", "opens_at", "price.currency"
+)
+Code = AccessCodeOut | CodeBatchOut
+
+
+class TicketType(NamedTuple):
+    """A ticket or an extra. `steps` are the categories with its first prices, `last` is the one with the last
+    price, and `pool` limits only this ticket; empty without a limit."""
+
+    steps: tuple[CategoryOut, ...]
+    last: CategoryOut
+    pool: str
+
+    @property
+    def key(self) -> str:
+        return self.last.key
+
+    @property
+    def categories(self) -> tuple[CategoryOut, ...]:
+        """In the order in which they are sold."""
+        return (*self.steps, self.last)
+
+    @property
+    def keys(self) -> list[str]:
+        return [category.key for category in self.categories]
+
+    @property
+    def is_extra(self) -> bool:
+        return self.last.addon_to is not None
+
+    @property
+    def may_cost(self) -> bool:
+        return any(step.price.amount_minor or step.minimum_minor is not None for step in self.categories)
+
+
+def ticket_types(event: EventOut) -> list[TicketType]:
+    """The tickets of an event, then its extras."""
+    return [*_types(event, extras=False), *_types(event, extras=True)]
+
+
+def _types(event: EventOut, *, extras: bool) -> list[TicketType]:
+    by_key = {
+        category.key: category for category in event.categories if (category.addon_to is not None) == extras
+    }
+    followers = Counter(category.after for category in by_key.values())
+    uses = Counter(pool for category in event.categories for pool in category.pools)
+    previous = {
+        key: step
+        for key, category in by_key.items()
+        if followers[category.after] == 1
+        and (step := by_key.get(category.after or ""))
+        and _is_step_of(step, category, uses)
+    }
+    step_keys, house, types = {step.key for step in previous.values()}, house_pool(event), []
+    for key, last in by_key.items():
+        if key not in step_keys:
+            steps = _steps(last, previous)
+            own = (pool for pool in last.pools if uses[pool] == len(steps) + 1 and pool != house)
+            types.append(TicketType(steps, last, next(own, "")))
+    return types
+
+
+def vat_rate(event: EventOut) -> float:
+    """The event's rate in percent: the most common one of its paid tickets, or else of its extras."""
+    types = ticket_types(event)
+    paid = [ticket for ticket in types if ticket.may_cost]
+    deciding = [ticket for ticket in paid if not ticket.is_extra] or paid or types
+    counts = Counter(ticket.last.tax_percent for ticket in deciding)
+    return max(counts, key=lambda rate: (counts[rate], rate))
+
+
+def with_own_vat(event: EventOut) -> list[TicketType]:
+    """The paid tickets and extras whose rate is not the event's."""
+    rate = vat_rate(event)
+    return [ticket for ticket in ticket_types(event) if ticket.may_cost and ticket.last.tax_percent != rate]
+
+
+def currency_of(event: EventOut) -> str:
+    prices = [category.price for category in event.categories]
+    return next((price for price in prices if price.amount_minor), prices[0]).currency
+
+
+def house_pool(event: EventOut) -> str:
+    """The pool that all tickets share, such as the hall; empty if there is none."""
+    tickets = [category for category in event.categories if category.addon_to is None]
+    return next((pool.key for pool in event.pools if all(pool.key in ticket.pools for ticket in tickets)), "")
+
+
+def step_pool(step: CategoryOut, last: CategoryOut) -> str:
+    """The pool that says how many are sold at an earlier price; empty if only a date does."""
+    return next((pool for pool in step.pools if pool not in last.pools), "")
+
+
+def codes_of(event: EventOut) -> dict[str, list[Code]]:
+    """The single codes and the batches, by the letter of their rows in the form."""
+    return {"c": [*(event.access_codes or ())], "b": [*(event.code_batches or ())]}
+
+
+def key_of(code: Code) -> str:
+    return code.id if isinstance(code, AccessCodeOut) else code.key
+
+
+def closed_to_public(event: EventOut) -> set[str]:
+    """The categories that people get only with a code."""
+    if event.needs_access_code:
+        return {category.key for category in event.categories}
+    locks = (code for codes in codes_of(event).values() for code in codes if code.locks)
+    locked = {key for code in locks for key in code.categories}
+    return locked | {category.key for category in event.categories if category.needs_code}
+
+
+def is_over(closes_at: object, now_ms: int) -> bool:
+    """Whether a sale has ended. A time that cannot be read is the API's to refuse."""
+    try:
+        return isinstance(closes_at, str) and datetime.fromisoformat(closes_at).timestamp() * 1000 <= now_ms
+    except ValueError:
+        return False
+
+
+def _steps(last: CategoryOut, previous: Mapping[str, CategoryOut]) -> tuple[CategoryOut, ...]:
+    steps: list[CategoryOut] = []
+    key = last.key
+    while key in previous and len(steps) < len(previous):
+        steps.insert(0, previous[key])
+        key = previous[key].key
+    return tuple(steps)
+
+
+def _is_step_of(step: CategoryOut, last: CategoryOut, uses: Counter[str]) -> bool:
+    """Whether a category is only an earlier price of another one, and not a ticket of its own."""
+    if step.minimum_minor is not None or _shared_by_steps(step) != _shared_by_steps(last):
+        return False
+    own = [pool for pool in step.pools if pool not in last.pools]
+    return set(last.pools) <= set(step.pools) and len(own) <= 1 and all(uses[pool] == 1 for pool in own)

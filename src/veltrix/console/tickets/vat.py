@@ -1,0 +1,100 @@
+"""The dialog that asks once for the VAT of all tickets."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+import msgspec
+
+from veltrix.console.common.events import read_event, text_of
+from veltrix.console.common.forms import new_key
+from veltrix.console.common.invoice_details import invoice_details, receipts_hint
+from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
+from veltrix.console.common.ticket_types import vat_rate, with_own_vat
+from veltrix.console.tickets.form_values import Row, percent_text
+from veltrix.formatting.number_parsing import ParseFailure
+from veltrix.ports.access import Scope
+from veltrix.schemas.events import EventOut
+from veltrix.web.problems import Problem, invalid_body
+from veltrix.web.requests import HttpResponse
+from veltrix.web.url_repair import lenient_query
+
+_NONE, _INCLUDED = "none", "included"
+_TABS: Final = ("tickets", "settings")
+
+
+class VatPages:
+    def __init__(self, console: ConsolePages) -> None:
+        self.console = console
+
+    @console_page("GET", "/events/{event}/vat", "vat", Scope.WRITE)
+    @signed_in
+    async def page(self, visitor: Visitor) -> HttpResponse:
+        """`from` names the tab to return to; the default is the overview."""
+        event = await read_event(visitor)
+        rate = vat_rate(event)
+        fields = {"tax": _INCLUDED if rate else _NONE, "percent": percent_text(rate, visitor.language)}
+        return await _page(visitor, event, fields)
+
+    @console_page("POST", "/events/{event}/vat", "saveVat", Scope.WRITE)
+    @signed_in
+    async def save(self, visitor: Visitor) -> HttpResponse:
+        fields, event = await visitor.form(), await read_event(visitor)
+        is_taxed, details = fields.get("tax") != _NONE, await invoice_details(visitor)
+        needed = "percent" if is_taxed else "exempt" if _lacks_reason(visitor, details) else ""
+        if needed and not fields.get(needed, "").strip():
+            faults = {needed: visitor.text["faulty"]["needed"]}
+            return await _page(visitor, event, fields, invalid_body(), faults)
+        categories = categories_with_vat(event, Row(fields, {}).percent("percent") if is_taxed else 0)
+        try:
+            if needed == "exempt":
+                await visitor.api.ask("PUT", "/v1/invoice-details", details | {"exempt": fields["exempt"]})
+            path, key = f"/v1/events/{event.id}", fields.get("key", "")
+            await visitor.api.patch(path, {"categories": categories}, key=key, version=event.version)
+        except Problem as problem:
+            faults = {needed: next(iter(visitor.faults(problem).values()), "")}
+            return await _page(visitor, event, fields, problem, faults)
+        return visitor.go(_back(visitor, event), "saved")
+
+
+def categories_with_vat(event: EventOut, rate: float | ParseFailure) -> list[dict[str, Any]]:
+    """The categories of a request. Tickets with a rate of their own keep it, unless no VAT is due at all."""
+    kept = {key for ticket in with_own_vat(event) for key in ticket.keys} if rate else set()
+    categories: list[dict[str, Any]] = msgspec.to_builtins(event.categories)
+    for category in categories:
+        if category["key"] not in kept:
+            category["tax_percent"] = rate
+        if not rate:
+            category["tax_parts"] = [part | {"tax_percent": 0} for part in category["tax_parts"]]
+    return categories
+
+
+def _lacks_reason(visitor: Visitor, details: dict[str, Any]) -> bool:
+    """Whether invoices do not say why tickets have no VAT, and the member may change that."""
+    return bool(details) and not (details["exempt"] or details["receipts"]) and visitor.api.may(Scope.ADMIN)
+
+
+def _back(visitor: Visitor, event: EventOut) -> str:
+    tab = lenient_query(visitor.call.scope).get("from")
+    return f"/console/events/{event.id}" + (f"/{tab}" if tab in _TABS else "")
+
+
+async def _page(
+    visitor: Visitor,
+    event: EventOut,
+    fields: Fields,
+    problem: Problem | None = None,
+    faults: dict[str, str] | None = None,
+) -> HttpResponse:
+    return visitor.page(
+        "vat.html",
+        problem,
+        event=event,
+        back=_back(visitor, event),
+        fields=fields,
+        faults=faults or {},
+        key=new_key(visitor),
+        own_rates=[text_of(ticket.last.title, visitor) for ticket in with_own_vat(event)],
+        asks_reason=_lacks_reason(visitor, await invoice_details(visitor)),
+        tax_hint=await receipts_hint(visitor),
+    )
