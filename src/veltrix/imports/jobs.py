@@ -327,9 +327,7 @@ class ImportJobs:
             row.sheet_row or row.row: row.person for row in rows if row.person is not UNSET
         }
         if people and await self._uploads.get(context.organizer, context.params.upload) is not None:
-            people_file = await self._reports.store_people(context, people)
-            for result in results:
-                result.people_file = people_file
+            await self._reports.store_people(context, people)
         await self._reports.add(context, results)
 
     async def _read_rows(self, context: _Context) -> ImportList:

@@ -42,7 +42,7 @@ def _encode(source: BinaryIO, output: BinaryIO, max_size: tuple[int, int], encod
     try:
         scaled = decode_image(upload, max_size)
     except TooManyPixels as error:
-        output.write(b"large_image %d\n" % (error.max_pixels // 1_000_000))
+        output.write(b"%b %d\n" % (b"large_image", error.max_pixels // 1_000_000))
     except MemoryError:
         raise
     except Exception:  # damaged files make the decoders raise errors of every kind

@@ -55,13 +55,13 @@ class StandingReader:
         standing, status = Standing(), self.meaning(cells.get("status", ""))
         ended = self._ended_by(cells, status)
         if ended and not self._options.again:
-            standing.left_out = _fault(cells, ended, "not_attending")
+            standing.left_out = _fault(ended, "not_attending", cells)
         elif status is Meaning.UNDECIDED:
-            standing.left_out = _fault(cells, "status", "not_confirmed")
+            standing.left_out = _fault("status", "not_confirmed", cells)
         elif status is Meaning.BLANK and self._is_ticked:
             standing.left_out = ReaderFault("/status", "not_ticked")
         elif status is None:
-            standing.warnings.append(_fault(cells, "status", "unknown_status"))
+            standing.warnings.append(_fault("status", "unknown_status", cells))
         self._count_tickets(cells, standing)
         payment = Meaning.UNPAID if ended else self._payment(cells, status, standing)
         chosen = self._options.arrangement
@@ -96,7 +96,7 @@ class StandingReader:
                     params = {"given": text[:SHOWN_CHARS], "most": limits.SEATS_PER_REGISTRATION_MAX}
                     standing.faults.append(ReaderFault(f"/{name}", "no_quantity", params))
         if not counts["quantity"]:
-            standing.left_out = standing.left_out or _fault(cells, "quantity", "not_confirmed")
+            standing.left_out = standing.left_out or _fault("quantity", "not_confirmed", cells)
         standing.tickets = max(1, sum(counts.values()))
 
     def _payment(
@@ -105,7 +105,7 @@ class StandingReader:
         """Paid, free or unpaid; None if the list does not say."""
         price = _amount(cells.get("price", ""))
         if status is Meaning.UNPAID:
-            standing.warnings.append(_fault(cells, "status", "not_paid"))
+            standing.warnings.append(_fault("status", "not_paid", cells))
             return Meaning.UNPAID
         if text := cells.get("paid", ""):
             meaning, paid = self.meaning(text), _amount(text)
@@ -114,7 +114,7 @@ class StandingReader:
             if meaning in self._paid or _DATE.fullmatch(text) or (paid and paid >= (price or 0)):
                 return Meaning.PAID
             is_known = meaning in _UNPAID or paid is not None
-            standing.warnings.append(_fault(cells, "paid", "not_paid" if is_known else "unknown_payment"))
+            standing.warnings.append(_fault("paid", "not_paid" if is_known else "unknown_payment", cells))
             return Meaning.UNPAID
         if status is Meaning.FREE:
             return Meaning.FREE
@@ -129,5 +129,5 @@ def _amount(text: str) -> Decimal | None:
     return None if number is None else max(number.readings.values(), key=abs)
 
 
-def _fault(cells: Mapping[str, str], name: str, code: str) -> ReaderFault:
+def _fault(name: str, code: str, cells: Mapping[str, str]) -> ReaderFault:
     return ReaderFault(f"/{name}", code, {"given": cells[name][:SHOWN_CHARS]})

@@ -294,6 +294,8 @@ CORRECTED = [
         before=lambda item: item is not None and item["name"] == "Iris Iban",
         today=None,
     ),
+    Corrected("the door offered a price step that was sold out", r"/door/\w+/settings", r"sale\[\].*"),
+    Corrected("imports know more columns", r"/v1/events/\w+/uploads/\w+", r"fields\[\]", before=None),
     Corrected("mails are in more languages", path="/v1/templates", field=r"variables\[\]\.meaning"),
     Corrected("there are more kinds of mails, which know more", path="/v1/templates", before=None),
 ]

@@ -36,13 +36,12 @@ EXPLAINED: Final = "explained"
 
 class ItemResult(msgspec.Struct, array_like=True):
     """The result for a registration or an imported row. It stores no names, so that erasure does not have to
-    change it. Those of a preview are in the file with the index `people_file`, which erasure deletes."""
+    change it."""
 
     result: str
     registration: str = ""
     row: int = 0
     explanation: str = ""
-    people_file: int | None = None
 
 
 class ListedTicket(msgspec.Struct, omit_defaults=True):
@@ -64,6 +63,14 @@ class ListedPerson(msgspec.Struct, omit_defaults=True):
     amount: str = ""
 
 
+class PeopleFile(msgspec.Struct):
+    """The people of a range of rows in a preview. They are in a file so that erasure can delete them."""
+
+    first_row: int
+    last_row: int
+    file: StoredFile
+
+
 class ReportProgress(msgspec.Struct, omit_defaults=True):
     """The progress of a job with a report: its last rows, and the number and name of the parts that have the
     earlier rows."""
@@ -71,7 +78,7 @@ class ReportProgress(msgspec.Struct, omit_defaults=True):
     report_rows: list[ItemResult] | UnsetType = msgspec.field(default=UNSET, name="report")
     report_parts: int | UnsetType = UNSET
     report_name: str = ""
-    people_files: list[StoredFile] = []
+    people_files: list[PeopleFile] = []
 
 
 class ReportRow(msgspec.Struct):
@@ -138,15 +145,14 @@ class JobReports:
 
     async def store_people(
         self, context: JobContext[object, ReportProgress], people: Mapping[int, ListedPerson]
-    ) -> int:
-        """Store the people of a preview by their rows, and return the `people_file` for their results."""
+    ) -> None:
+        """Store the people of a preview by their rows."""
 
         async def content() -> AsyncIterator[bytes]:
             yield msgspec.json.encode(people)
 
         file = await self._files.write(context.organizer, context.event, "", "application/json", content())
-        context.progress.people_files.append(file)
-        return len(context.progress.people_files) - 1
+        context.progress.people_files.append(PeopleFile(min(people), max(people), file))
 
     @staticmethod
     def reset(context: JobContext[object, ReportProgress]) -> None:
@@ -267,11 +273,13 @@ class JobReports:
     async def _listed_people(self, record: Record[Job], page: list[ItemResult]) -> dict[int, ListedPerson]:
         """The people of a preview by their rows, without those whose file is deleted."""
         people: dict[int, ListedPerson] = {}
-        indexes = {result.people_file for result in page if result.people_file is not None}
-        files = msgspec.convert(record.value.state, ReportProgress).people_files if indexes else []
-        for file in (file for index, file in enumerate(files) if index in indexes):
+        for stored in msgspec.convert(record.value.state, ReportProgress).people_files:
+            if not any(stored.first_row <= result.row <= stored.last_row for result in page):
+                continue
             with suppress(Problem):
-                raw = b"".join([part async for part in self._files.read(record.document.organizer, file)])
+                raw = b"".join(
+                    [part async for part in self._files.read(record.document.organizer, stored.file)]
+                )
                 people |= msgspec.json.decode(raw, type=dict[int, ListedPerson])
         return people
 

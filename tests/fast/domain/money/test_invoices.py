@@ -186,7 +186,7 @@ def test_an_amount_is_called_kept_once_somebody_has_decided_that(partition, even
         invoiced(partition, found)
     lines = present_invoice(partition.registration(found.id)).lines
     assert [line.undecided for line in lines] == [undecided, UNSET]
-    assert title_of(lines[0], "en").endswith("amount kept)" if decides else "not refunded so far)")
+    assert title_of(lines[0], None, "en").endswith("amount kept)" if decides else "not refunded so far)")
 
 
 @pytest.mark.parametrize(
