@@ -41,7 +41,7 @@ async def test_an_event_from_the_first_draft_to_a_cancelled_ticket(
 ):
     """Everything is found by its label, and no page has a mistake: not the empty ones, and not those with
     names that do not wrap."""
-    t = texts(language, "console")
+    t = {**texts(language, "console"), "kit": texts(language, "kit")}
     tabs = {each["path"]: each["name"] for each in t["tabs"]}
     ticket = t["event_tickets"]["reduced"]
     async with a_site() as (_, _url, link):
@@ -108,7 +108,7 @@ async def test_a_new_event_ends_when_somebody_said(tab):
             events = (
                 'for (const of of ["input", "change"]) field.dispatchEvent(new Event(of, { bubbles: true }))'
             )
-            return await tab.run(f"{{ const field = {field}; {how}; {events}; form.elements.ends.value; }}")
+            return await tab.run(f"{{ const field = {field}; {how}; {events}; ends.value; }}")
 
         assert await chosen("begins", "2027-02-11T09:00") == "2027-02-11T12:00"
         assert await chosen("kind", "conference") == "2027-02-11T18:00"
@@ -167,39 +167,47 @@ async def invite_and_make_key(tab, t, name):
 
 
 async def open_event(tab, t, title):
-    """Plan a talk, and answer what buyers must know before registration opens."""
-    new, seller = t["new_event"], t["branding"]
-    await tab.fill({new["title"]: title, new["begins"]: "2031-06-10T09:00", new["venue"]: title})
+    """Plan a conference, and work through its checklist."""
+    new, seller, save = t["new_event"], t["branding"], t["kit"]["save"]
+    await tab.fill(
+        {new["title"]: title, new["begins"]: "2031-06-10T09:00", t["settings"]["parts"]["venue"]: title}
+    )
+    await tab.run("document.querySelector('[name=kind][value=conference]').click()")
     await tab.fill({new["ticket_price"]: "49,50"})
-    await tab.run("document.querySelector('[name=kind][value=talk]').click()")
     await tab.run("document.querySelector('[name=time_zone]').value = 'Europe/Berlin'")
     await tab.click(new["at_door"])
+    await tab.until("/49.50/.test(document.querySelector('#event-card').textContent)")
     await look(tab)
     await tab.follow(new["create"])
     await look(tab)
-    await tab.follow(t["event"]["open"])
+    await tab.open_dialog(f"{t['checklist']['actions']['add']}: {t['checklist']['steps']['seller']}")
     await tab.fill({seller["name"]: "Acme", seller["address"]: title})
-    pages = ("imprint", "privacy", "terms")
-    await tab.fill({seller[each]: f"https://www.example.org/{each}" for each in pages})
-    await tab.run("document.querySelector('[name=tax][value=none]').click()")
-    await tab.run("document.querySelector('[name=returning][value=yes]').click()")
+    for _ in ("imprint", "privacy", "terms"):
+        await tab.open_dialog(save)
+        await tab.fill({t["seller"]["text"]: title})
+    await tab.open_dialog(save)
+    await tab.follow(t["organization"]["done"])
     await look(tab)
     await tab.follow(t["event"]["open"])
 
 
 async def change_settings(tab, t, title):
-    """Ask a question, which appears without a reload, and save everything with one button."""
-    wanted = t["settings"]
-    zone = await tab.run("document.querySelector('[name=time_zone]').value")
-    assert zone == "Europe/Berlin", "the event's, wherever the browser is"
-    await tab.fill({t["new_event"]["venue"]: title})
-    await tab.click(wanted["add_question"])
-    await tab.run(WAIT.replace("DONE", "document.querySelector('.question')"))
-    await tab.fill({wanted["question"]: title}, wanted["new_question"])
-    assert await tab.run("document.querySelector('[name=venue]').value") == title
+    """Look at the dialogs with the most fields, and add a question."""
+    words, kit = t["settings"], t["kit"]
     await look(tab)
-    await tab.follow(wanted["save"])
+    for part in ("methods", "refunds", "picture", "time"):
+        await tab.open_dialog(f"{kit['change']}: {words['parts'][part]}")
+        await look(tab)
+        zone = await tab.run("document.querySelector('[name=time_zone]')?.value ?? ''")
+        await tab.click(kit["close"])
+    assert zone == "Europe/Berlin", "the event's, wherever the browser is"
+    await tab.follow(f"{kit['change']}: {words['parts']['questions']}")
+    await tab.open_dialog(words["add_question"])
+    await tab.fill({words["parts"]["question"]: title})
+    await look(tab)
+    await tab.follow(kit["save"])
     assert t["done"]["saved"] in await tab.run("document.body.textContent")
+    await look(tab)
 
 
 async def import_list(tab, t, content):

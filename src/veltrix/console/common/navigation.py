@@ -33,13 +33,15 @@ _TAB_OF_PAGE: Final = {
     "jobs": "people",
     "lists": "people",
     "print": "people",
-    "privacy": "people",
+    "privacy": "settings",
     "live": "",
     "vat": "tickets",
     "doors": "door",
     "reports": "",
     "invoice-numbers": "payments",
     "branding": "settings",
+    "picture": "settings",
+    "opening": "",
     "programme": "settings",
 }
 """The tab of an event's pages whose path does not begin with that of a tab."""
@@ -220,12 +222,14 @@ class Navigation:
         if event["status"] != "draft":
             yield Link(self._text["nav"]["view_page"], event["url"], "external")
         elif is_staff:
-            yield Link(self._text["new_event"]["preview"], f"{base}/opening", "external")
+            yield Link(self._text["new_event"]["preview"], f"{base}/preview", "external")
 
     def _main_action(self, event: Event, base: str) -> Link | None:
         label = {"draft": "open", "closed": "reopen"}.get(event["status"])
         if label is None or not self._may_write:
             return None
+        if event["status"] == "draft":
+            return Link(self._text["event"][label], f"{base}/opening", "check", dialog=True)
         return Link(self._text["event"][label], base, "check", dialog=True, action="open")
 
     def _event_menu(self, event: Event, base: str) -> Iterator[Link]:

@@ -17,6 +17,7 @@ from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.common.sale_status import Event, Room, room_of
 from veltrix.console.common.ticket_types import is_over
+from veltrix.console.event.checklist import checklist_of
 from veltrix.console.event.event_list import all_events, earlier_dates
 from veltrix.console.event.reports import short_answers
 from veltrix.console.event.sales_chart import HOUR_MS, Chart, Curve, chart_of, choices_for, curve_of
@@ -117,6 +118,10 @@ class OverviewPages:
 
     async def _overview(self, visitor: Visitor, problem: Problem | None = None) -> HttpResponse:
         event = await read_event(visitor)
+        if event.status == "draft":
+            return visitor.page(
+                "draft.html", problem, event=event, checklist=await checklist_of(visitor, event)
+            )
         (seats, room), totals = await _seats(visitor, event), await self._totals(visitor, event)
         stored = (await self._event_cache.latest(event.id)).event
         ours = curve_of(event, totals.hours if totals else [])

@@ -133,7 +133,7 @@ async def settings_of(visitor: Visitor, whole: WholeSeries, sale: CardSaleOut) -
     hours = fmt.hours(whole.model.starts_at, whole.model.ends_at, series.time_zone)
     warn = series.warn
     settings += [
-        Setting(words["time"], hours, f"{shared}/settings", dialog=False),
+        Setting(words["time"], hours, f"{shared}/settings/time"),
         Setting(words["price"], await _prices(visitor, whole), f"{shared}/tickets", dialog=False),
         Setting(words["booking"], _booking(visitor, series), f"{options}/booking"),
         Setting(

@@ -209,7 +209,7 @@ def _menu(visitor: Visitor, whole: WholeSeries, occurrence: SeriesDateOut, href:
     if not visitor.api.may(Scope.WRITE) or occurrence.status in ("cancelled", "ended"):
         return
     yield Link(words["message"], f"{href}/messages/new", "mail")
-    yield Link(words["move"], f"{href}/settings", "calendar")
+    yield Link(words["move"], f"{href}/settings/time", "calendar", dialog=True)
     if occurrence.by_hand:
         yield Link(visitor.text["later"]["change"], later, "copy", dialog=True)
     if occurrence.status != "draft":

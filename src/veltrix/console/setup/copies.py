@@ -38,7 +38,7 @@ class CopyPages:
     @console_page("POST", "/events/{event}/copy", "copyEvent", Scope.WRITE)
     @signed_in
     async def copy(self, visitor: Visitor) -> HttpResponse:
-        """Create a draft like this event, and show its settings."""
+        """Create a draft like this event, and show its checklist."""
         fields, event = await visitor.form(), await event_of(visitor)
         if faults := missing(fields, visitor.text["new_event"]):
             return await self._page(visitor, event, fields, invalid_body(), faults)
@@ -57,7 +57,7 @@ class CopyPages:
             move = _mover(event, fields)
             for number, message in enumerate(copy_scheduled_messages(await _messages(visitor, event), move)):
                 await visitor.api.post(f"/v1/events/{made}/messages", message, key=f"{key}/message/{number}")
-        return visitor.go(f"/console/events/{made}/settings", "copied")
+        return visitor.go(f"/console/events/{made}", "copied")
 
     @staticmethod
     async def _page(
@@ -71,6 +71,7 @@ class CopyPages:
         return visitor.page(
             "copy.html", problem, event=event, fields=fields, faults=faults or {}, key=new_key(visitor),
             planned=len(planned),
+            unreadable_codes=[code for code in event["access_codes"] if not code.get("code")],
         )  # fmt: skip
 
 
@@ -83,7 +84,7 @@ def next_times(event: dict[str, Any], now_ms: int) -> tuple[datetime, datetime]:
 
 
 def copy_of(event: dict[str, Any], fields: Fields) -> dict[str, Any]:
-    """The request body for the copy. Codes have the texts that were typed; those without one are left out."""
+    """The request body for the copy. Old codes that cannot be read are left out unless they were typed."""
     codes = {each["id"]: fields.get(f"code.{each['id']}", "") for each in event["access_codes"]}
     body: dict[str, Any] = shift_instants(copy_request_body(event, codes), _mover(event, fields))
     title = worded(event["title"], fields["title"], event)

@@ -13,7 +13,7 @@ from zoneinfo import ZoneInfo
 
 from veltrix.console.common.forms import hours_of, refund_steps, returning_until, steps_of
 from veltrix.console.common.pages import Fields
-from veltrix.console.setup import question_rows
+from veltrix.console.setup import programme_rows, question_rows
 from veltrix.console.setup.new_event import WAYS_TO_PAY, times_of
 from veltrix.console.setup.question_rows import plain, worded
 from veltrix.domain import limits
@@ -28,6 +28,8 @@ _HOLDS: Final = {
 """How long tickets are usually held for online payment."""
 _DAYS: Final = {"days": 14, "ends_days": 0}
 """How long they are usually held for a transfer, and how long before the event transfers end."""
+REMINDER: Final = "reminder."
+_KEPT_DAYS: Final = 30
 
 
 class Patch(NamedTuple):
@@ -43,6 +45,7 @@ def fields_of(event: _EVENT) -> Fields:
     window = event["windows"][0] if event["windows"] else {"opens_at": None, "closes_at": None}
     payment = event["payment"] or {"at_door": False, "transfer": None, "online": None}
     transfer = payment["transfer"] or {}
+    reminders = limits.REMINDERS_DEFAULT_H if event["reminders"] is None else event["reminders"]
     return {
         "title": plain(event["title"]),
         "description": plain(event["description"]),
@@ -65,17 +68,30 @@ def fields_of(event: _EVENT) -> Fields:
         **{name: str((payment["online"] or _HOLDS)[name]) for name in _HOLDS},
         "transfer": _check(bool(transfer)),
         "ends_days": str(transfer.get("ends_days") or ""),
-        **{name: str(transfer.get(name, "")) for name in ("account_holder", "iban", "bic", "days")},
+        **{name: str(transfer.get(name, "")) for name in ("account_holder", "iban", "bic")},
+        "days": str((transfer or _DAYS)["days"]),
+        **{f"{REMINDER}{hours}": "1" for hours in reminders},
+        "delete": _check(event["answers_kept_days"] is not None),
+        "kept_days": str(event["answers_kept_days"] or _KEPT_DAYS),
+        **programme_rows.fields_of(event["programme"]),
         **question_rows.fields_of(event["form"]["questions"]),
     }
 
 
 def patch_of(fields: Fields, event: _EVENT) -> Patch:
-    """Everything on the page: texts and times, questions, registration and payment."""
-    body, places = question_rows.questions(fields, event)
-    for part in (_about(fields, event), _rules(fields, event), _payment(fields, event)):
-        body |= part.body
-        places |= part.places
+    """What the fields change. Everything else is left out, so that it stays exactly as it is."""
+    wanted, unchanged = _everything(fields, event), _everything(fields_of(event), event).body
+    changes = {name: value for name, value in wanted.body.items() if unchanged.get(name, ...) != value}
+    return Patch(changes, wanted.places)
+
+
+def _everything(fields: Fields, event: _EVENT) -> Patch:
+    body: dict[str, Any] = {}
+    places: dict[str, str] = {}
+    for part in (question_rows.questions, programme_rows.items, _about, _rules, _payment):
+        part_body, part_places = part(fields, event)
+        body |= part_body
+        places |= part_places
     return Patch(body, places)
 
 
@@ -103,11 +119,18 @@ def _rules(fields: Fields, event: _EVENT) -> Patch:
         "waitlist": waitlist,
         "returning_until": returning_until(fields),
         "refund_steps": refund_steps(fields),
+        "reminders": [
+            parse_count(name.removeprefix(REMINDER))
+            for name, is_on in fields.items()
+            if name.startswith(REMINDER) and is_on
+        ],
+        "answers_kept_days": parse_count(fields.get("kept_days", "")) if fields.get("delete") else None,
     }
     for name in ("attendee_names", "passing_on", "returning"):
         if bool(fields.get(name)) != event[name]:
             body[name] = not event[name]
-    return Patch(body, {"/windows/0/opens_at": "opens", "/windows/0": "closes"})
+    places = {"/windows/0/opens_at": "opens", "/windows/0": "closes", "/answers_kept_days": "kept_days"}
+    return Patch(body, places)
 
 
 def _payment(fields: Fields, event: _EVENT) -> Patch:

@@ -1,4 +1,4 @@
-"""What new events of common kinds begin with: tickets, questions and texts, in the event's languages."""
+"""What new events of common kinds begin with: tickets and questions, in the event's languages."""
 
 from __future__ import annotations
 
@@ -13,8 +13,6 @@ from veltrix.texts import texts
 _EARLY: Final = timedelta(days=60)
 """The early price ends so long before the event, if that leaves people enough time."""
 _EARLY_LEAST: Final = timedelta(days=14)
-_WORKSHOPS: Final = ("workshop_1", "workshop_2")
-_WORKSHOP_SEATS: Final = 20
 _WHOLE: Final = 100
 
 
@@ -42,7 +40,6 @@ class Kind(NamedTuple):
     seats: int
     tickets: tuple[Ticket, ...] = (Ticket("ticket"),)
     questions: tuple[Question, ...] = ()
-    workshops: bool = False
     rules: Mapping[str, Any] = {}
 
 
@@ -52,6 +49,8 @@ _EXPERIENCE: Final = Question("experience", "choice", ("nothing", "little", "muc
 _TWO_PRICES: Final = (Ticket("regular"), Ticket("reduced", 50))
 
 KINDS: Final[Mapping[str, Kind]] = {
+    "free": Kind(3, 50, rules=_WAITLIST),
+    "other": Kind(3, 100, rules=_WAITLIST),
     "meetup": Kind(3, 50, rules=_WAITLIST),
     "talk": Kind(2, 100, _TWO_PRICES, rules=_WAITLIST),
     "conference": Kind(
@@ -59,13 +58,14 @@ KINDS: Final[Mapping[str, Kind]] = {
         200,
         (Ticket("early", 80), Ticket("regular"), Ticket("reduced", 50)),
         (Question("company"), _DIET),
-        workshops=True,
         rules=_WAITLIST,
     ),
     "concert": Kind(3, 200, _TWO_PRICES, rules={"returning": False}),
     "course": Kind(2, 12, questions=(Question("phone", "phone"), _EXPERIENCE), rules=_WAITLIST),
 }
-"""The kinds in the order in which they are offered."""
+OFFERED: Final = ("free", "conference", "course", "other")
+"""Only forms of earlier releases send the other kinds."""
+FREE: Final = "free"
 USUAL: Final = "meetup"
 
 
@@ -75,15 +75,10 @@ def beginning(
     """The fields of an event of this kind. `price` is that of a regular ticket. The first language is the
     main one. `early_until`: when the early price ends, if there is one."""
     kind = KINDS[name]
-    pools: list[dict[str, Any]] = [{"key": "all", "capacity": seats}]
-    categories = _tickets(kind, languages, price, early_until)
-    if kind.workshops:
-        pools += [{"key": key, "capacity": _WORKSHOP_SEATS} for key in _WORKSHOPS]
-        categories += [_workshop(key, languages, price["currency"]) for key in _WORKSHOPS]
     return {
-        "pools": pools,
-        "categories": categories,
-        "form": {"questions": [_question(each, languages) for each in kind.questions]},
+        "pools": [{"key": "all", "capacity": seats}],
+        "categories": _tickets(kind, languages, price, early_until),
+        "form": {"questions": [_question(question, languages) for question in kind.questions]},
         **kind.rules,
     }
 
@@ -123,8 +118,6 @@ def _tickets(
         ticket: dict[str, Any] = {"key": each.key, "pools": ["all"]}
         ticket |= {"title": _text(languages, "event_tickets", each.key)}
         ticket |= {"price": {"amount_minor": part, "currency": currency}}
-        if each.key == "reduced":
-            ticket["summary"] = _text(languages, "event_tickets", "reduced_about")
         if each.key == "early":
             if early_until is None:
                 continue
@@ -139,12 +132,6 @@ def _part(minor: int, share: int, currency: str) -> int:
     """A part of a price, without cents if possible."""
     part, unit = minor * share // 100, 10 ** MINOR_DIGITS.get(currency, 2)
     return minor if share == _WHOLE else part // unit * unit or part
-
-
-def _workshop(key: str, languages: Sequence[str], currency: str) -> dict[str, Any]:
-    """A workshop that people choose together with their ticket."""
-    title, price = _text(languages, "event_tickets", key), {"amount_minor": 0, "currency": currency}
-    return {"key": key, "title": title, "pools": [key], "price": price, "addon_to": [], "group": "workshops"}
 
 
 def _question(question: Question, languages: Sequence[str]) -> dict[str, Any]:

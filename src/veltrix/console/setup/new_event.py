@@ -1,4 +1,4 @@
-"""The page for a new event: a few fields, and the event's page beside them."""
+"""The page for a new event: a few fields, and a preview beside them."""
 
 from __future__ import annotations
 
@@ -6,20 +6,23 @@ import re
 from collections.abc import Mapping
 from contextlib import suppress
 from datetime import datetime, timedelta
-from typing import Any, Final
-from zoneinfo import ZoneInfo
+from typing import Any, Final, NamedTuple
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 import msgspec
+from markupsafe import Markup
 
+from veltrix.console.common.events import best
 from veltrix.console.common.forms import CURRENCIES, new_key, price_of, short_name
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.console.setup.event_presets import KINDS, USUAL, beginning, early_end
+from veltrix.console.setup.event_presets import FREE, KINDS, OFFERED, USUAL, beginning, early_end
 from veltrix.domain import limits
 from veltrix.formatting.number_parsing import parse_count
 from veltrix.ports.access import Scope
+from veltrix.schemas.events import EventPage
+from veltrix.site.common.cover_images import cover_svg
 from veltrix.texts import LANGUAGES
 from veltrix.web.problems import Problem, invalid_body
-from veltrix.web.public_path import PublicPath
 from veltrix.web.requests import HttpResponse
 from veltrix.web.url_repair import lenient_query
 
@@ -59,8 +62,8 @@ class NewEventPages:
         draft = lenient_query(visitor.call.scope).get("draft", "")
         if re.fullmatch(_DRAFT, draft):
             kept = (await visitor.api.get(f"/v1/drafts/{draft}"))["fields"]
-            return await self._form(visitor, kept | {"draft": draft})
-        return await self._form(visitor, await _usual(visitor))
+            return self._form(visitor, kept | {"draft": draft})
+        return self._form(visitor, await _usual(visitor))
 
     @console_page("POST", "/drafts", "saveDraft", Scope.WRITE)
     @signed_in
@@ -88,15 +91,17 @@ class NewEventPages:
         """Create a draft, and show it."""
         fields = from_earlier_form(await visitor.form())
         if "look" in fields:
-            return await self._form(visitor, fields)
+            return self._form(visitor, fields)
         if faults := missing(fields, visitor.text["new_event"]):
-            return await self._form(visitor, fields, invalid_body(), faults)
+            return self._form(visitor, fields, invalid_body(), faults)
         try:
             made = await create(visitor, event_of(fields, self._now()), fields.get("key", ""))
         except Problem as problem:
-            return await self._form(visitor, fields, problem, by_field(visitor.faults(problem)))
+            return self._form(visitor, fields, problem, by_field(visitor.faults(problem)))
         if re.fullmatch(_DRAFT, fields.get("draft", "")) and not visitor.member.events:
             await visitor.api.ask("DELETE", f"/v1/drafts/{fields['draft']}")
+        if fields.get("kind") == "course" and not visitor.member.events:
+            return visitor.go(f"/console/events/{made}/repeat")
         return visitor.go(f"/console/events/{made}", "created")
 
     def _now(self) -> datetime:
@@ -105,7 +110,7 @@ class NewEventPages:
     async def _drawn(self, visitor: Visitor, fields: Fields) -> HttpResponse | None:
         """The event's page. What is not typed yet has an example."""
         now = self._now()
-        examples = {"title": visitor.text["new_event"]["unnamed"], "at_door": "1", "time_zone": "UTC"}
+        examples = {"title": visitor.text["new_event"]["title"], "at_door": "1", "time_zone": "UTC"}
         examples["begins"] = f"{now + _SOON:%Y-%m-%dT19:00}"
         given = {name: text for name, text in fields.items() if text.strip()} | {"transfer": ""}
         try:
@@ -116,13 +121,7 @@ class NewEventPages:
         assert isinstance(answer, HttpResponse), "a page does not stream"
         return answer
 
-    async def _inside(self, visitor: Visitor, fields: Fields) -> str:
-        """The HTML of the event's page, to be shown inside another one."""
-        answer = await self._drawn(visitor, fields | {"lang": visitor.language})
-        public = PublicPath(self.console.settings.current.base_url)
-        return "" if answer is None else public.add_prefix(answer).body.decode()
-
-    async def _form(
+    def _form(
         self,
         visitor: Visitor,
         fields: Fields,
@@ -131,16 +130,50 @@ class NewEventPages:
     ) -> HttpResponse:
         fields = from_earlier_form(fields)
         fields.setdefault("draft", new_key(visitor))
+        if fields.get("kind") not in OFFERED:
+            fields["kind"] = "other" if fields.get("price") else FREE
         return visitor.page(
             "new_event.html",
             problem,
             fields=fields,
-            kinds=KINDS,
-            currencies=CURRENCIES,
+            kinds={name: KINDS[name] for name in OFFERED},
+            currencies=[(code, code) for code in CURRENCIES],
             faults=faults or {},
             key=new_key(visitor),
-            shown=await self._inside(visitor, fields),
+            card=_card(visitor, fields, self._now()),
         )
+
+
+class Card(NamedTuple):
+    """The preview beside the form. What cannot be read yet is left out."""
+
+    cover: Markup
+    title: str
+    details: list[str]
+    prices: list[tuple[str, str]]
+
+
+def _card(visitor: Visitor, fields: Fields, now: datetime) -> Card:
+    fmt, words = visitor.fmt, visitor.text["new_event"]
+    event, when = event_of(fields | {"lang": visitor.language}, now), ""
+    with suppress(ValueError, OverflowError):
+        when = fmt.when(event["starts_at"], "UTC", event["ends_at"], short=True)
+    seats = event["pools"][0]["capacity"]
+    details = [
+        when,
+        fields.get("venue", ""),
+        words["seat_count"].format(count=seats) if isinstance(seats, int) else "",
+    ]
+    prices = [
+        (
+            best(ticket["title"], visitor),
+            fmt.price(ticket["price"]["amount_minor"], ticket["price"]["currency"]),
+        )
+        for ticket in event["categories"]
+        if isinstance(ticket["price"]["amount_minor"], int) and ticket["price"]["currency"] in CURRENCIES
+    ]
+    cover = Markup(cover_svg(fields["kind"], visitor.call.branding.colour))  # noqa: S704 - it has no input
+    return Card(cover, fields.get("title", "").strip() or words["title"], list(filter(None, details)), prices)
 
 
 async def create(visitor: Visitor, body: dict[str, Any], key: str) -> str:
@@ -166,7 +199,7 @@ def missing(fields: Fields, words: Mapping[str, Any]) -> dict[str, str]:
         found["begins"] = words["needs_begin"]
     elif times["ends_at"] <= times["starts_at"]:
         found["ends"] = words["ends_before"]
-    if fields.get("price", "").strip(" 0") and not any(map(fields.get, WAYS_TO_PAY)):
+    if _price(fields)["amount_minor"] and not any(map(fields.get, WAYS_TO_PAY)):
         found["pay"] = words["needs_pay"]
     return found
 
@@ -174,7 +207,7 @@ def missing(fields: Fields, words: Mapping[str, Any]) -> dict[str, str]:
 def event_of(fields: Fields, now: datetime) -> dict[str, Any]:
     """The request body for the form. The first language of its texts is that of the page, unless the event
     has others."""
-    title, price = fields.get("title", ""), price_of(fields, "price")
+    title, price = fields.get("title", ""), _price(fields)
     languages = languages_of(fields)
     kind = fields["kind"] if fields.get("kind") in KINDS else USUAL
     times, zone = times_of(fields), fields.get("time_zone", "")
@@ -191,7 +224,15 @@ def event_of(fields: Fields, now: datetime) -> dict[str, Any]:
         body["venue"] = {"default": languages[0], "values": {languages[0]: fields["venue"].strip()}}
     if price["amount_minor"]:
         body["payment"] = payment_of(fields)
+        if re.fullmatch(r"\d{1,4}", fields.get("tax_bp", ""), re.ASCII):
+            for ticket in body["categories"]:
+                ticket["tax_percent"] = int(fields["tax_bp"]) / 100
     return body
+
+
+def _price(fields: Fields) -> dict[str, Any]:
+    """The form hides the price of a free event, but still sends it."""
+    return price_of(fields | {"price": ""} if fields.get("kind") == FREE else fields, "price")
 
 
 def payment_of(fields: Fields) -> dict[str, Any]:
@@ -214,7 +255,7 @@ def times_of(fields: Fields) -> dict[str, str]:
     """Start and end. An end that is left out is as usual for this kind of event, and one that seems to be
     before the start is on the next day."""
     begins, ends = fields.get("begins", ""), fields.get("ends", "")
-    with suppress(ValueError):
+    with suppress(ValueError, OverflowError, TypeError):
         start = datetime.fromisoformat(begins)
         kind = KINDS.get(fields.get("kind", ""), KINDS[USUAL])
         end = datetime.fromisoformat(ends) if ends else start + timedelta(hours=kind.hours)
@@ -252,21 +293,25 @@ def _early_until(starts_at: str, zone: str, now: datetime) -> str | None:
     """When the early price of an event ends."""
     try:
         end = early_end(datetime.fromisoformat(starts_at).replace(tzinfo=ZoneInfo(zone)), now)
-    except (ValueError, OSError):
+    except (ValueError, OSError, OverflowError, ZoneInfoNotFoundError):
         return None  # the API says what is wrong
     return None if end is None else end.isoformat()
 
 
 async def _usual(visitor: Visitor) -> Fields:
-    """The fields of an empty form: currency and account are those of the newest event that has some."""
-    events = (await visitor.api.get("/v1/events", limit=200))["items"]
-    prices = [ticket["price"] for event in reversed(events) for ticket in event["categories"]]
-    currency = next((price["currency"] for price in prices if price["amount_minor"]), "EUR")
-    payments = [event["payment"] for event in reversed(events) if event["payment"]]
-    account: dict[str, Any] = next((each["transfer"] for each in payments if each["transfer"]), {})
-    fields = {name: str(account.get(name, "")) for name in _ACCOUNT}
-    usual = {"kind": USUAL, "time_zone": "Europe/Berlin", "currency": currency}
-    return fields | usual | {f"language.{visitor.language}": "1", "transfer": "1" if account else ""}
+    """The fields of an empty form. Currency, VAT and payment are those of the newest event that has some."""
+    events = (await visitor.api.read(EventPage, "/v1/events", limit=200)).items[::-1]
+    fields = {"kind": FREE, "time_zone": "Europe/Berlin", "currency": "EUR"}
+    fields["account_holder"] = visitor.call.branding.name
+    for event in events:
+        if tickets := [ticket for ticket in event.categories if ticket.price.amount_minor]:
+            rate_bp = round(max(ticket.tax_percent for ticket in tickets) * 100)
+            fields |= {"currency": tickets[0].price.currency, "tax_bp": str(rate_bp)}
+            break
+    payments = [event.payment for event in events if event.payment]
+    if account := next((payment.transfer for payment in payments if payment.transfer), None):
+        fields |= {name: getattr(account, name) for name in _ACCOUNT}
+    return fields | {way: "1" for way in WAYS_TO_PAY if payments and getattr(payments[0], way)}
 
 
 async def _save_draft(visitor: Visitor, draft: str, fields: Fields) -> None:

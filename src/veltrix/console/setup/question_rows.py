@@ -1,7 +1,6 @@
 """The questions in the settings of an event: a row of fields for each, such as `q2.label`.
 
-Rows are added, moved and removed by buttons of the form. The server draws it again with everything that was
-typed, and nothing is saved until the form is. Known questions are found by `q2.key`.
+Known questions are identified by `q2.key`.
 """
 
 from __future__ import annotations
@@ -13,11 +12,10 @@ from typing import Any, Final
 from veltrix.console.common.forms import short_name, unique
 from veltrix.console.common.pages import Fields
 from veltrix.console.setup.event_presets import kept_translations
-from veltrix.domain import limits
+from veltrix.domain.event import QuestionKind
 
 _ROW: Final = re.compile(r"q(\d{1,3})\.label", re.ASCII)
-_ACTION: Final = re.compile(r"q(\d{1,3})\.(up|down|remove|keep)", re.ASCII)
-ADD: Final = "add"
+_WITH_CHOICES: Final = (QuestionKind.CHOICE.value, QuestionKind.MULTIPLE.value)
 
 
 def fields_of(questions: list[dict[str, Any]]) -> Fields:
@@ -38,7 +36,7 @@ def fields_of(questions: list[dict[str, Any]]) -> Fields:
 
 def rows_of(fields: Fields) -> list[int]:
     """The rows in their order."""
-    rows = [int(found[1]) for found in map(_ROW.fullmatch, fields) if found]
+    rows = [int(match[1]) for match in map(_ROW.fullmatch, fields) if match]
     return sorted(rows, key=lambda row: (_place(fields, row), row))
 
 
@@ -48,28 +46,13 @@ def choices_of(fields: Fields, row: int) -> list[str]:
     return [name.removeprefix(start) for name in fields if name.startswith(start)]
 
 
-def edited(fields: Fields, action: str) -> Fields:
-    """The fields after one of the buttons: `add`, or such as `q2.up`."""
-    rows, made = rows_of(fields), dict(fields)
-    found = _ACTION.fullmatch(action)
-    if action == ADD and len(rows) < limits.QUESTIONS_MAX:
-        new = max(rows, default=-1) + 1
-        made |= {f"q{new}.label": "", f"q{new}.kind": "text"}
-        rows.append(new)
-    elif found and int(found[1]) in rows:
-        row, wish = int(found[1]), found[2]
-        if wish in ("up", "down"):
-            shown = [each for each in rows if not fields.get(f"q{each}.gone")]
-            other = shown.index(row) + (1 if wish == "down" else -1) if row in shown else -1
-            if 0 <= other < len(shown):
-                one, two = rows.index(row), rows.index(shown[other])
-                rows[one], rows[two] = rows[two], rows[one]
-        elif f"q{row}.key" in fields:
-            made[f"q{row}.gone"] = "1" if wish == "remove" else ""
-        else:
-            made = {name: text for name, text in made.items() if not name.startswith(f"q{row}.")}
-            rows.remove(row)
-    return made | {f"q{row}.place": str(place) for place, row in enumerate(rows)}
+def moved(fields: Fields, row: int, step: int) -> Fields:
+    """The fields with a question one place further down (1) or up (-1)."""
+    rows = rows_of(fields)
+    if row in rows:
+        place = rows.index(row)
+        rows.insert(max(0, place + step), rows.pop(place))
+    return fields | {f"q{row}.place": str(place) for place, row in enumerate(rows)}
 
 
 def questions(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, str]]:
@@ -85,14 +68,15 @@ def questions(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str, Any],
         places |= {pointer: f"q{row}.label", f"{pointer}/choices": f"q{row}.choices"}
         places |= {f"{pointer}/choices/{key}": f"q{row}.choice.{key}" for key in choices_of(fields, row)}
         taken = {*asked, *(each["key"] for each in made)}
+        kind = fields.get(f"q{row}.kind", "text")
         made.append(
             (known or {"key": unique(short_name(label) or "question", taken)})
             | {
                 "label": worded(known and known["label"], label, event),
-                "kind": fields.get(f"q{row}.kind", "text"),
+                "kind": kind,
                 "required": bool(fields.get(f"q{row}.required")),
                 "scope": "seat" if fields.get(f"q{row}.each") else "registration",
-                "choices": _choices(fields, f"q{row}.choice", known, event),
+                "choices": _choices(fields, f"q{row}.choice", known, event) if kind in _WITH_CHOICES else {},
             }
         )
     if made == event["form"]["questions"] and [*asked] == [each["key"] for each in made]:

@@ -1,136 +1,277 @@
-"""The page that changes an event, but for its tickets: one form with one button."""
+"""An event's settings: sentences, each with a dialog that changes it.
+
+A dialog sends only its own fields. They are merged into the event's present ones, so that what others changed
+meanwhile stays, or is shown where both changed the same field.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any, Final
 
-from veltrix.console.common.confirmation import ask, settings_question
+import msgspec
+
+from veltrix.console.common.confirmation import ask, confirmed, settings_question
 from veltrix.console.common.edit_conflicts import CHANGED, OUTDATED, faults_of
-from veltrix.console.common.events import event_of, is_paid
+from veltrix.console.common.events import event_of, is_paid, read_event
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.setup import question_rows
 from veltrix.console.setup.event_patches import Patch, fields_of, patch_of
 from veltrix.console.setup.occurrence_diff import changes_in
-from veltrix.domain.event import QuestionKind
+from veltrix.console.setup.settings_dialogs import PARTS, DialogView, programme_days, row_number
+from veltrix.console.setup.settings_summary import SettingsSummary
 from veltrix.ports.access import Scope
+from veltrix.schemas.events import EventOut
 from veltrix.web.form_merging import SEEN, VERSION, MergeResult, field_hashes, merge_form
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
+from veltrix.web.url_repair import lenient_query
 
-_ROUNDS: Final = 5
-_EDIT: Final = "edit"
-"""The name of the buttons that add, move and remove questions."""
+_ATTEMPTS: Final = 5
+_MOVES: Final = {"up": -1, "down": 1}
+_REDRAWS: Final = ("more", "preview")
+"""The buttons that only render a dialog again."""
+_Json = dict[str, Any]
 
 
 class SettingsPages:
-    """Handlers of the settings of an event."""
-
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
 
     @console_page("GET", "/events/{event}/settings", "settings", Scope.READ)
     @signed_in
     async def page(self, visitor: Visitor) -> HttpResponse:
-        """The settings as they are."""
-        event = await event_of(visitor)
-        return self._page(visitor, event, fields_of(event))
+        event = await read_event(visitor)
+        return visitor.page(
+            "settings.html", event=event, sections=await SettingsSummary(visitor, event).sections()
+        )
+
+    @console_page("GET", "/events/{event}/settings/advanced", "advancedSettings", Scope.READ)
+    @signed_in
+    async def advanced(self, visitor: Visitor) -> HttpResponse:
+        event = await read_event(visitor)
+        summary = SettingsSummary(visitor, event)
+        return visitor.page(
+            "advanced_settings.html", event=event, settings=summary.advanced(), endings=summary.endings()
+        )
+
+    @console_page("GET", "/events/{event}/settings/questions", "questions", Scope.READ)
+    @signed_in
+    async def questions(self, visitor: Visitor) -> HttpResponse:
+        event = await read_event(visitor)
+        return visitor.page("questions.html", event=event, key=new_key(visitor))
+
+    @console_page("GET", "/events/{event}/programme", "programme", Scope.READ)
+    @signed_in
+    async def programme(self, visitor: Visitor) -> HttpResponse:
+        plain = await event_of(visitor)
+        event = msgspec.convert(plain, EventOut)
+        days = dict(programme_days(visitor, event))
+        return visitor.page("programme.html", event=event, days=days, fields=fields_of(plain))
+
+    @console_page("GET", "/events/{event}/settings/{part}", "setting", Scope.READ)
+    @signed_in
+    async def dialog(self, visitor: Visitor) -> HttpResponse:
+        query = lenient_query(visitor.call.scope)
+        context: Fields = {name: query[name] for name in ("row", "from") if name in query}
+        return _dialog(visitor, await event_of(visitor), _part_of(visitor), context)
+
+    @console_page("GET", "/events/{event}/privacy", "privacy", Scope.READ)
+    @signed_in
+    async def retention(self, visitor: Visitor) -> HttpResponse:
+        return _dialog(visitor, await event_of(visitor), "retention", {})
+
+    @console_page("POST", "/events/{event}/settings/{part}", "saveSetting", Scope.WRITE)
+    @signed_in
+    async def save_part(self, visitor: Visitor) -> HttpResponse:
+        fields, part = await visitor.form(), _part_of(visitor)
+        if any(name in fields for name in _REDRAWS):
+            return _dialog(visitor, await event_of(visitor), part, fields)
+        return await _save(visitor, fields, part)
+
+    @console_page("POST", "/events/{event}/settings/questions", "arrangeQuestions", Scope.WRITE)
+    @signed_in
+    async def arrange_questions(self, visitor: Visitor) -> HttpResponse:
+        """Move or remove a question."""
+        fields, event = await visitor.form(), await event_of(visitor)
+        if fields.get("action") == "remove" and event["status"] != "draft" and not confirmed(fields):
+            return ask(visitor, event, fields, "remove_question", 0)
+        return await _save(visitor, fields, "question")
 
     @console_page("POST", "/events/{event}/settings", "saveSettings", Scope.WRITE)
     @signed_in
-    async def save(self, visitor: Visitor) -> HttpResponse:
-        """Save the form. What others changed since the page was opened stays, or is shown."""
+    async def save_all(self, visitor: Visitor) -> HttpResponse:
+        """Save any fields, as the single form of release 0.7 sends them."""
+        return await _save(visitor, await visitor.form(), "")
+
+    @console_page("POST", "/events/{event}/programme", "saveProgramme", Scope.WRITE)
+    @signed_in
+    async def save_programme(self, visitor: Visitor) -> HttpResponse:
+        """Save the table of release 0.7. Its rows have no keys, so it cannot be merged."""
+        fields, event = await visitor.form(), await event_of(visitor)
+        if fields.get(VERSION, str(event["version"])) != str(event["version"]):
+            raise Problem("precondition_failed")
+        present = fields_of(event)
+        keys = {
+            name: text for name, text in present.items() if PARTS["item"].has(name) and name.endswith(".key")
+        }
+        return await _save(visitor, fields | keys, "item")
+
+    @console_page("POST", "/events/{event}/privacy", "savePrivacy", Scope.WRITE)
+    @signed_in
+    async def save_retention(self, visitor: Visitor) -> HttpResponse:
+        """Save the form of release 0.7."""
         fields = await visitor.form()
-        if not fields.get(VERSION, "").isdecimal():
-            raise Problem("not_found")
-        if _EDIT in fields:
-            return self._edited(visitor, await event_of(visitor), fields)
-        for attempt in range(_ROUNDS):
-            event = await event_of(visitor)
-            both = _together(fields, event)
-            if not both.is_conflict_free:
-                return self._page(visitor, event, both.fields, CHANGED, faults_of(visitor, both))
-            patch = patch_of(both.fields, event)
-            if question := await settings_question(visitor, event, patch.body, fields.get("sure", "")):
-                choice = "full_refund" if question[0] == "move_event" and is_paid(event) else ""
-                later = question[0] == "move_event" and bool(event["series"])
-                return ask(visitor, event, fields, *question, choice=choice, later=later)
-            if fields.get("later_dates") and event["series"] and "later_dates" not in fields.get("sure", ""):
-                return await _ask_later(visitor, event, fields, patch)
-            if "move_event" in fields.get("sure", "") and "full_refund" not in fields:
-                patch.body["full_refund_until"] = event["full_refund_until"]  # else the API offers it
-            key = f"{fields.get('key', '')}{'+' * attempt}"
-            try:
-                if fields.get("later_dates") and event["series"]:
-                    with_later = {"event": event["id"], "patch": patch.body}
-                    await visitor.api.post(f"/v1/series/{event['series']}/changes", with_later, key=key)
-                    return visitor.go(f"/console/series/{event['series']}", "later_change")
+        return await _save(visitor, {"delete": "", "kept_days": fields.pop("days", "")} | fields, "retention")
+
+
+def _part_of(visitor: Visitor) -> str:
+    part = visitor.call.params["part"]
+    if part not in PARTS:
+        raise Problem("not_found")
+    return part
+
+
+async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
+    """Without `part`, a mistake is shown in the dialog that has its field."""
+    for attempt in range(_ATTEMPTS):
+        event = await event_of(visitor)
+        merged = _merge(fields, event)
+        if not merged.is_conflict_free:
+            return _refuse(visitor, event, part, merged, CHANGED, faults_of(visitor, merged))
+        patch = patch_of(_with_row_action(merged.fields, part), event)
+        if question := await _question(visitor, event, fields, patch):
+            return question
+        if "move_event" in fields.get("sure", "") and "full_refund" not in fields:
+            patch.body["full_refund_until"] = event["full_refund_until"]  # else the API offers it
+        key = f"{fields.get('key', '')}{'+' * attempt}"
+        try:
+            if fields.get("later_dates") and event["series"]:
+                with_later = {"event": event["id"], "patch": patch.body}
+                await visitor.api.post(f"/v1/series/{event['series']}/changes", with_later, key=key)
+                return visitor.go(f"/console/series/{event['series']}", "later_change")
+            if patch.body:
                 path = f"/v1/events/{event['id']}"
                 await visitor.api.patch(path, patch.body, key=key, version=event["version"])
-            except Problem as problem:
-                if problem.code in OUTDATED:
-                    continue  # somebody was faster
-                return self._page(
-                    visitor, event, both.fields, problem, _placed(visitor.faults(problem), patch)
-                )
-            done = "saved" if fields[VERSION] == str(event["version"]) else "merged"
-            return visitor.go(f"/console/events/{event['id']}/settings", done)
-        raise Problem("event_busy")
-
-    def _edited(self, visitor: Visitor, event: dict[str, Any], fields: Fields) -> HttpResponse:
-        """The form with everything that was typed, after a question was added, moved or removed."""
-        seen = {SEEN: fields.get(SEEN, ""), VERSION: fields[VERSION]}
-        return self._page(visitor, event, question_rows.edited(fields, fields[_EDIT]), seen=seen)
-
-    @staticmethod
-    def _page(
-        visitor: Visitor,
-        event: dict[str, Any],
-        fields: Fields,
-        problem: Problem | None = None,
-        faults: dict[str, str] | None = None,
-        seen: Fields | None = None,
-    ) -> HttpResponse:
-        marks = field_hashes(fields_of(event), event["version"])
-        return visitor.page(
-            "settings.html", problem, event=event, fields=fields, faults=faults or {}, key=new_key(visitor),
-            seen=seen or {SEEN: marks, VERSION: str(event["version"])},
-            rows=question_rows.rows_of(fields), choices_of=question_rows.choices_of,
-            kinds=[kind.value for kind in QuestionKind],
-        )  # fmt: skip
+        except Problem as problem:
+            if problem.code in OUTDATED:
+                continue  # somebody was faster
+            faults = {_input_of(pointer, patch): text for pointer, text in visitor.faults(problem).items()}
+            return _refuse(visitor, event, part, merged, problem, faults)
+        if part and "again" in fields:
+            return _dialog(visitor, await event_of(visitor), part, {"added": "1"})
+        is_current = fields.get(VERSION) in (None, str(event["version"]))
+        return visitor.go(_back(event, part, fields), "saved" if is_current else "merged")
+    raise Problem("event_busy")
 
 
-async def _ask_later(visitor: Visitor, event: dict[str, Any], fields: Fields, patch: Patch) -> HttpResponse:
-    """Show what changes about a date and all later ones, and how many have booked them."""
+def _merge(fields: Fields, event: _Json) -> MergeResult:
+    """The form with what others changed meanwhile. The order of questions is nothing to ask about."""
+    present = fields_of(event)
+    if fields.get(VERSION) == str(event["version"]):
+        return MergeResult(
+            present | {name: text for name, text in fields.items() if name not in (SEEN, VERSION)}
+        )
+    merged = merge_form(fields, present)
+    merged.theirs = {name: text for name, text in merged.theirs.items() if not name.endswith(".place")}
+    return merged
+
+
+def _with_row_action(fields: Fields, part: str) -> Fields:
+    """The fields after the row with the key `row` was moved or removed."""
+    action, letter = fields.get("action", ""), PARTS[part].rows if part else ""
+    if not (action and letter):
+        return fields
+    row = row_number(fields, letter, fields.get("row", ""))
+    if action == "remove":
+        return {name: text for name, text in fields.items() if not name.startswith(f"{letter}{row}.")}
+    return question_rows.moved(fields, row, _MOVES.get(action, 0))
+
+
+async def _question(visitor: Visitor, event: _Json, fields: Fields, patch: Patch) -> HttpResponse | None:
+    """The next question before a change that reaches people."""
+    answered = fields.get("sure", "")
+    if question := await settings_question(visitor, event, patch.body, answered):
+        moves = question[0] == "move_event"
+        choice = "full_refund" if moves and is_paid(event) else ""
+        return ask(visitor, event, fields, *question, choice=choice, later=moves and bool(event["series"]))
+    if not (fields.get("later_dates") and event["series"]) or "later_dates" in answered:
+        return None
     path = f"/v1/series/{event['series']}/changes"
-    found = await visitor.api.get(path, event=event["id"], what="cancel")  # this date, and all later ones
-    dates = [each for each in found["dates"] if each["event"] == event["id"] or not each["by_hand"]]
+    later = (await visitor.api.get(path, event=event["id"], what="cancel"))["dates"]  # with this one
+    dates = [date for date in later if date["event"] == event["id"] or not date["by_hand"]]
     preview = {
         "new": changes_in(visitor, event, patch.body),
         "dates": dates,
-        "by_hand": [each for each in found["dates"] if each not in dates],
+        "by_hand": [date for date in later if date not in dates],
     }
-    booked = sum(each["taken"] + each["waiting"] for each in dates)
+    booked = sum(date["taken"] + date["waiting"] for date in dates)
     return ask(visitor, event, fields, "later_dates", 0, who=str(booked), preview=preview)
 
 
-def _together(fields: Fields, event: dict[str, Any]) -> MergeResult:
-    """The form with what others changed meanwhile. Where a question stands is nothing to ask about."""
-    present = fields_of(event)
-    if fields[VERSION] == str(event["version"]):
-        return MergeResult(present | fields)
-    both = merge_form(fields, present)
-    both.theirs = {name: text for name, text in both.theirs.items() if not name.endswith(".place")}
-    return both
+def _refuse(
+    visitor: Visitor,
+    event: _Json,
+    part: str,
+    merged: MergeResult,
+    problem: Problem,
+    faults: Mapping[str, str],
+) -> HttpResponse:
+    if not part:
+        faulty = (name for name, dialog in PARTS.items() if not dialog.rows and any(map(dialog.has, faults)))
+        part = next(faulty, "details")
+    return _dialog(visitor, event, part, merged.fields, problem, faults)
 
 
-def _placed(faults: dict[str, str], patch: Patch) -> dict[str, str]:
-    """Faults by the inputs where they are shown: that of the longest pointer that matches, or of the same
-    name."""
-    return {_place(pointer, patch): text for pointer, text in faults.items()}
+def _dialog(
+    visitor: Visitor,
+    event: _Json,
+    name: str,
+    typed: Fields,
+    problem: Problem | None = None,
+    faults: Mapping[str, str] | None = None,
+) -> HttpResponse:
+    """Changes that were typed for other dialogs are carried along, and their mistakes are listed."""
+    part, present, faults = PARTS[name], fields_of(event), faults or {}
+    fields, typed_event = present | typed, msgspec.convert(event, EventOut)
+    carried = [
+        (field, text)
+        for field, text in typed.items()
+        if text != present.get(field, "")
+        and not part.has(field)
+        and any(other.has(field) for other in PARTS.values())
+    ]
+    sent = {field: text for field, text in present.items() if part.has(field) or field in dict(carried)}
+    state = {SEEN: field_hashes(sent, event["version"]), VERSION: event["version"], "key": new_key(visitor)}
+    state |= {field: typed[field] for field in (SEEN, VERSION, "row", "from", "added") if field in typed}
+    row = row_number(fields, part.rows, typed.get("row", "")) if part.rows else 0
+    if (row_key := f"{part.rows}{row}.key") in fields:
+        state[row_key] = fields[row_key]
+    return visitor.page(
+        "setting.html",
+        problem,
+        event=typed_event,
+        part=name,
+        back=_back(event, name, typed),
+        changed="added" in typed,
+        state=state,
+        carried=carried,
+        fields=fields,
+        faults=faults,
+        other_faults=[text for field, text in faults.items() if not part.has(field) and field != "removed"],
+        row=row,
+        view=DialogView(visitor, typed_event, fields),
+    )
 
 
-def _place(pointer: str, patch: Patch) -> str:
+def _back(event: _Json, part: str, fields: Fields) -> str:
+    page = "" if fields.get("from") == "overview" else PARTS[part or "details"].page
+    return f"/console/events/{event['id']}{page}"
+
+
+def _input_of(pointer: str, patch: Patch) -> str:
+    """The input where a fault is shown: that of the longest pointer that matches, or of the same name."""
     at = pointer
     while at:
         if at in patch.places:

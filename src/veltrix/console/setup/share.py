@@ -1,15 +1,19 @@
-"""What organizers show of an event elsewhere: its picture, its address, and codes that lead to it."""
+"""What organizers show of an event elsewhere: its picture, its link, and its QR code."""
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Final
 
-from veltrix.console.common.events import event_of
+from veltrix.console.common.events import event_of, read_event
 from veltrix.console.common.pages import ANY_ROLE, ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.console.common.uploads import about_field, read_upload, upload_image
+from veltrix.console.common.uploads import read_upload, upload_image
+from veltrix.console.organization.seller import save_branding
 from veltrix.domain import limits
+from veltrix.organizers.branding import BrandingOut
+from veltrix.organizers.short_links import ShortAddressOut
 from veltrix.ports.access import Scope
 from veltrix.site.common.cover_images import cover_svg
+from veltrix.site.event.event_previews import PreviewOut
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
 from veltrix.web.url_repair import lenient_query
@@ -18,8 +22,6 @@ _SVG: Final = b"image/svg+xml"
 
 
 class SharePages:
-    """Handlers of the page, and of the pictures on it."""
-
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
 
@@ -45,64 +47,82 @@ class SharePages:
     @console_page("GET", "/events/{event}/share", "share", Scope.READ)
     @signed_in
     async def page(self, visitor: Visitor) -> HttpResponse:
-        """The address, the QR code and the poster."""
-        return await self._page(visitor, await event_of(visitor))
+        """The link and the QR code. With `?short=1`, the form for a short link."""
+        return await _share(visitor, {} if "short" in lenient_query(visitor.call.scope) else None)
 
     @console_page("POST", "/events/{event}/share", "saveShare", Scope.WRITE)
     @signed_in
     async def save(self, visitor: Visitor) -> HttpResponse:
-        """Choose the short address."""
-        fields, event = await visitor.form(), await event_of(visitor)
-        word = fields.get("word", "").strip()
+        """Choose the short link, or create or revoke the link to a draft."""
+        fields = await visitor.form()
+        if fields.get("link"):
+            return await change_preview_link(visitor, fields["link"])
+        path = f"/v1/events/{visitor.call.params['event']}/short-address"
         try:
-            await visitor.api.ask("PUT", f"/v1/events/{event['id']}/short-address", {"word": word})
+            await visitor.api.ask("PUT", path, {"word": fields.get("word", "").strip()})
         except Problem as problem:
-            return await self._page(visitor, event, fields, problem)
-        return visitor.go(f"/console/events/{event['id']}/share", "saved")
+            return await _share(visitor, fields, problem)
+        return await _share(visitor)
+
+    @console_page("GET", "/events/{event}/picture", "picture", Scope.WRITE)
+    @signed_in
+    async def picture(self, visitor: Visitor) -> HttpResponse:
+        return await _picture(visitor)
 
     @console_page("POST", "/events/{event}/picture", "savePicture", Scope.WRITE)
     @signed_in
     async def change_picture(self, visitor: Visitor) -> HttpResponse:
-        """Upload a picture, or go back to the one that is drawn."""
+        """Upload a picture, or remove it."""
         event = await event_of(visitor)
+        path = f"/v1/events/{event['id']}/branding"
         try:
             sent = await read_upload(visitor, limits.IMAGE_MAX_BYTES)
+            changes = {"picture": ""} if "remove" in sent.fields else {}
+            if sent.content and not changes:
+                changes["picture"] = await upload_image(visitor, sent.content, "picture")
+            await save_branding(visitor, await visitor.api.read(BrandingOut, path), changes, path)
         except Problem as problem:
             if not problem.errors:
                 raise
-            return await self._page(visitor, event, problem=about_field(problem, "picture"))
-        path = f"/v1/events/{event['id']}/branding"
-        before = await visitor.api.get(path)
-        look = {name: text for name, text in before.items() if not name.endswith("_url")}
-        try:
-            if "remove" in sent.fields:
-                look["picture"] = ""
-            elif sent.content:
-                look["picture"] = await upload_image(visitor, sent.content, "picture")
-            await visitor.api.ask("PUT", path, look)
-        except Problem as problem:
-            return await self._page(visitor, event, problem=problem)
-        return visitor.go(f"/console/events/{event['id']}/share", "saved")
+            return await _picture(visitor, problem)
+        return visitor.go(f"/console/events/{event['id']}/settings", "saved")
 
-    async def _page(
-        self,
-        visitor: Visitor,
-        event: dict[str, Any],
-        fields: Fields | None = None,
-        problem: Problem | None = None,
-    ) -> HttpResponse:
-        short = await visitor.api.get(f"/v1/events/{event['id']}/short-address")
-        base_url = self.console.settings.current.base_url
-        return visitor.page(
-            "share.html",
-            problem,
-            event=event,
-            short=short,
-            long=f"{base_url}/e/{event['organizer']}/{event['slug']}",
-            begin=f"{base_url.partition('://')[2]}/s/",
-            fields=fields or {"word": short["word"] or event["slug"]},
-            picture=(await visitor.api.get(f"/v1/events/{event['id']}/branding"))["picture"],
-            faults={}
-            if problem is None
-            else {pointer.strip("/"): text for pointer, text in visitor.faults(problem).items()},
-        )
+
+async def change_preview_link(visitor: Visitor, action: str) -> HttpResponse:
+    path = f"/v1/events/{visitor.call.params['event']}/preview"
+    await visitor.api.ask("DELETE" if action == "end" else "POST", path)
+    return await _share(visitor)
+
+
+async def _share(
+    visitor: Visitor, typed: Fields | None = None, problem: Problem | None = None
+) -> HttpResponse:
+    """With `typed`, the form for the short link."""
+    event = await read_event(visitor)
+    short = await visitor.api.read(ShortAddressOut, f"/v1/events/{event.id}/short-address")
+    base_url = visitor.console.settings.current.base_url
+    preview = await visitor.api.read(PreviewOut, f"/v1/events/{event.id}/preview")
+    return visitor.page(
+        "share.html" if typed is None else "short_link.html",
+        problem,
+        event=event,
+        url=short.url or f"{base_url}/e/{event.organizer}/{event.slug}",
+        preview_url=preview.url,
+        short_prefix=f"{base_url.partition('://')[2]}/s/",
+        fields=typed or {"word": short.word or event.slug},
+        faults=_faults(visitor, problem, "word"),
+    )
+
+
+async def _picture(visitor: Visitor, problem: Problem | None = None) -> HttpResponse:
+    event = await read_event(visitor)
+    branding = await visitor.api.read(BrandingOut, f"/v1/events/{event.id}/branding")
+    faults = _faults(visitor, problem, "file")
+    return visitor.page(
+        "picture.html", problem, event=event, has_picture=bool(branding.picture), faults=faults
+    )
+
+
+def _faults(visitor: Visitor, problem: Problem | None, field: str) -> dict[str, str]:
+    """The fault of a form with one field."""
+    return {} if problem is None else {field: " ".join(visitor.faults(problem).values())}

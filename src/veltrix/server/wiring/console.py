@@ -55,11 +55,9 @@ from veltrix.console.people.ticket_discontinuation import TicketEndingPages
 from veltrix.console.series.options import SeriesOptionPages
 from veltrix.console.series.recurrence_pages import RecurrencePages
 from veltrix.console.series.tabs import SeriesTabs
-from veltrix.console.setup.answer_retention import PrivacyPages
 from veltrix.console.setup.copies import CopyPages
 from veltrix.console.setup.new_event import NewEventPages
 from veltrix.console.setup.opening import OpeningPages
-from veltrix.console.setup.programme import ProgrammePages
 from veltrix.console.setup.series_updates import LaterDatePages
 from veltrix.console.setup.settings import SettingsPages
 from veltrix.console.setup.share import SharePages
@@ -76,7 +74,7 @@ _PAGES: Final = (
     # setting events up
     RecurrencePages, SeriesTabs, SeriesOptionPages,
     NewEventPages, CopyPages, LaterDatePages, OpeningPages, SettingsPages, TicketPages,
-    PrivacyPages, SharePages, ProgrammePages,
+    SharePages,
     # running events
     VatPages, EventListPages, PrintPages, ReportPages, FilePages, ImportPages, NewsPages, MessagePages,
     JobPages,

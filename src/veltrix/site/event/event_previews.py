@@ -18,7 +18,7 @@ from veltrix.commands.submitter import RandomBytes
 from veltrix.domain import limits
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.event_validation import check_spec
-from veltrix.domain.identifiers import EVENT
+from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.encoding.encryption import KeyedHashes
 from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
@@ -31,7 +31,7 @@ from veltrix.site.common.pages import Pages
 from veltrix.site.event.event_page import EventPages
 from veltrix.web.authorization import Audience
 from veltrix.web.links import Links
-from veltrix.web.operations import EVENTS, BodySchema, Idempotency, Operation, html_page
+from veltrix.web.operations import EVENTS, BodySchema, Idempotency, Operation, QueryParam, html_page
 from veltrix.web.problems import Problem, invalid_body
 from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
@@ -46,6 +46,7 @@ _EXAMPLE: Final = {
     "pools": [{"key": "room", "capacity": 100}],
     "categories": [{"key": "regular", "pools": ["room"]}],
 }
+_LOOK_OF: Final = QueryParam("event", "An event whose picture and branding the page has.", {"type": "string"})
 _decoder = msgspec.json.Decoder(EventIn)
 
 
@@ -87,19 +88,25 @@ class EventPreviewOperations:
         scope=Scope.READ,
         idempotency=Idempotency.READ_ONLY,
         by_event=True,
+        query=(_LOOK_OF,),
+        problems=("unknown_event",),
         body=(BodySchema(EventIn, example=_EXAMPLE),),
         answers={200: BodySchema(None, "text/html", "The page as it will be when registration is open")},
     )
     async def unsaved(self, request: HttpRequest) -> HttpResponse:
         """Render the page of the event in the request body, without storing it."""
-        request.query()
+        event_id, key = request.query("event").get("event", ""), request.organizer_key
+        if event_id:
+            is_visible = is_id(EVENT, event_id) and key.sees(event_id)
+            if not is_visible or (await self._event_cache.latest(event_id)).event.organizer != key.organizer:
+                raise Problem("unknown_event")
         body = await request.json(_decoder, self._settings.current.body_max_bytes)
         spec, faults = parse_event_spec(body, KeyedHashes(b""))
         faults += faults_in_body(check_spec(spec), body)
         if faults:
             raise invalid_body(*faults)
         now_ms = self._ports.clock.now_ms()
-        event = Event(_UNSAVED_EVENT_ID, request.organizer_key.organizer, spec, "", now_ms, now_ms)
+        event = Event(event_id or _UNSAVED_EVENT_ID, key.organizer, spec, "", now_ms, now_ms)
         pools = tuple(PoolView(pool.key, pool.capacity, 0, pool.capacity) for pool in spec.pools)
         return await self._render(request, EventView(event, pools, 0, 0, 0))
 

@@ -86,11 +86,9 @@ async def test_an_organizer_can_switch_cash_off():
         event = await house.open_event(payment={"at_door": True}, **MANY)
         made = (await house.register(event)).json()["registration"]
         owner = await browser_()
-        await owner.open(f"/console/events/{event}/settings")
+        await owner.open(f"/console/events/{event}/settings/cash")
         assert re.search(r'name="cash_at_door"[^>]*checked', owner.page.text)
-        fields = dict(re.findall(r'<input id="[^"]+" name="([^"]+)"[^>]*value="([^"]*)"', owner.page.text))
-        text = await owner.send(fields | {"at_door": "1"})
-        assert not re.search(r'name="cash_at_door"[^>]*checked', text), text
+        assert "No cash at the door" in await owner.send({})
         phone, _ = await a_phone(house, browser_, event)
         assert (await phone.get(f"/door/{event}/settings")).json()["cash"] is False
         cash = {"scan_id": "1", "scanned_at": NOW, "registration": made["id"], "cash_minor": 2500}

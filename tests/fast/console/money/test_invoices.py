@@ -134,9 +134,7 @@ async def test_who_charges_no_vat_is_asked_why():
         await owner.open(path)
         answers = {"tax": "none", "returning": "no", "address": "Quay Street 1", "name": "Harbour"}
         answers |= dict.fromkeys(("imprint", "privacy", "terms"), "https://www.example.org/")
-        assert re.findall(r'id="(\w+)"[^>]*aria-invalid="true"', await owner.send(answers, path)) == [
-            "exempt"
-        ]
+        assert "a reason why none is due" in await owner.send(answers, path)
         await owner.send(answers | {"exempt": reason}, path)
         assert owner.page.url.query == b"done=event_open", owner.page.text
         details = (await house.organizer.get("/v1/invoice-details")).json()

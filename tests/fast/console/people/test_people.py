@@ -686,13 +686,15 @@ async def test_an_organizer_says_how_long_answers_are_kept():
     async with a_console() as (house, _, browser):
         event = await house.open_event()
         ada, path = await browser(), f"/console/events/{event}/privacy"
-        assert "until you delete them" in await ada.open(path)
+        assert "until you delete them" in await ada.open(f"/console/events/{event}/settings/advanced")
+        await ada.open(path)
         text = await ada.send({"delete": "1", "days": "soon"})
-        assert 'value="soon" aria-invalid="true"' in text
+        assert re.search(r'aria-invalid="true"[^>]*value="soon"', text)
         text = await ada.send({"delete": "1", "days": "30"}, path)
         assert "31\N{NO-BREAK SPACE}May 2031" in text
         assert (await house.organizer.get(f"/v1/events/{event}")).json()["answers_kept_days"] == 30
-        assert "until you delete them" in await ada.send({"days": "30"}, path)
+        await ada.open(path)
+        assert "until you delete them" in await ada.send({"days": "30"})
 
 
 async def test_extras_stand_below_their_ticket():

@@ -592,10 +592,10 @@ async def test_a_date_and_the_later_ones_change_at_once():
         series = (await house.organizer.post("/v1/series", json=body)).json()["id"]
         await settled(house, series)
         assert (await house.register(event, person("Bo"))).status_code == 201
-        await ada.open(f"/console/events/{event}/settings")
+        await ada.open(f"/console/events/{event}/settings/venue")
         fields = {"venue": "Quay 12", "later_dates": "1"}
         form = chosen(ada) | fields | {"sure": "move_event"}
-        shown = await ada.client.post(f"/console/events/{event}/settings", data=form)
+        shown = await ada.client.post(f"/console/events/{event}/settings/venue", data=form)
         assert new_in(shown.text) == {"Place": ("–", "Quay 12")}
         assert ("3 dates change" in shown.text, "1 of 3" in shown.text) == (True, True)
         page = await ada.send(fields)

@@ -43,7 +43,7 @@ async def test_what_is_saved_on_the_tabs_of_a_series_holds_for_all_its_dates():
         ada, (series, events) = await browser(), await pottery(house, payment={"at_door": True})
         await house.organizer.patch(f"/v1/events/{events[1]}", json={"venue": "The old mill"})
         await house.organizer.patch(f"/v1/events/{events[2]}", json={"description": "Glazing"})
-        await ada.open(f"/console/events/{series}/settings")
+        await ada.open(f"/console/events/{series}/settings/venue")
         assert "Saved." in await ada.send({"venue": "Quay 12"})
         await settled(house, series)
         await ada.open(f"/console/series/{series}/new-date")
@@ -61,7 +61,7 @@ async def test_other_pages_of_events_do_not_act_on_a_series():
     """They lead to it. Members without it, and those who only read, change nothing."""
     async with a_console() as (house, _, browser):
         ada, (series, events) = await browser(), await pottery(house)
-        await ada.open(f"/console/events/{series}/settings")
+        await ada.open(f"/console/events/{series}/settings/venue")
         await ada.send({"action": "cancel", "sure": "cancel_event"}, f"/console/events/{series}")
         assert ada.page.url.path == f"/console/series/{series}"
         assert [date["status"] for date in await dates(house, series)] == ["open"] * 4

@@ -27,7 +27,7 @@ async def test_a_copy_asks_for_what_must_change():
         look = {"name": "Sea Club", "colour": "#0a7d5a"}
         assert (await house.organizer.put(f"/v1/events/{event}/branding", json=look)).status_code == 200
         path = f"/console/events/{event}/copy"
-        assert "Take over 2 planned messages" in await ada.open(path)
+        assert "Copy 2 scheduled messages" in await ada.open(path)
         old = (await house.organizer.get(f"/v1/events/{event}")).json()
         code = f"code.{old['access_codes'][0]['id']}"
         times = {"begins": "2031-04-10T20:00", "ends": "2031-04-11T01:00"}

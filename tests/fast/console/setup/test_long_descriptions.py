@@ -8,7 +8,7 @@ async def test_a_form_may_be_larger_than_its_texts():
     """Browsers send three bytes for each byte of a letter that is not ASCII."""
     async with a_console() as (house, _, browser):
         member, event = await browser(), await house.open_event()
-        await member.open(f"/console/events/{event}/settings")
+        await member.open(f"/console/events/{event}/settings/details")
         await member.send({"description": "語" * limits.DESCRIPTION_MAX_CHARS})
         assert (await house.organizer.get(f"/v1/events/{event}")).text.count(
             "語"

@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 import pytest
 
 from tests.support.console.browsing import a_console
+from tests.support.console.forms import form_of
 from tests.support.console.opening import SELLER
 from veltrix.console.common.forms import short_name
 from veltrix.console.setup.event_presets import KINDS, kept_translations
@@ -51,17 +52,19 @@ async def test_every_kind_of_event_can_be_opened(kind, language):
         for price in ("", "120"):
             await ada.open(page)
             await ada.send(FIELDS | {"kind": kind, "seats": "", "price": price}, page)
-            event = ada.page.url.path.rpartition("/")[2]
+            event = ada.page.url.path.split("/")[3]
+            assert ada.page.url.path.endswith("/repeat") == (kind == "course")
             opened = await house.organizer.post(f"/v1/events/{event}/open")
             assert opened.status_code == 200, opened.text
             made = opened.json()
             named = [made["title"], *(each["title"] for each in made["categories"])]
             assert made["description"] is None, "nothing is published that the organizer did not write"
+            assert not made["programme"] and not any(ticket["summary"] for ticket in made["categories"])
             asked = [each["label"] for each in made["form"]["questions"]]
             assert {each["default"] for each in (*named, *asked)} == {language}
             assert made["pools"][0]["capacity"] == KINDS[kind].seats
             dearest = max(each["price"]["amount_minor"] for each in made["categories"])
-            assert dearest == (12000 if price else 0)
+            assert dearest == (12000 if price and kind != "free" else 0)
 
 
 def test_the_early_price_ends_two_months_before():
@@ -136,7 +139,7 @@ async def test_prices_are_read_in_the_language_of_the_page():
         ada = await browser()
         await ada.open("/console/events/new")
         text = await ada.send(FIELDS | {"currency": "GBP", "price": "1.250", "seats": "1.5"})
-        faults = dict(re.findall(r'<p class="fault" id="([\w.]+)-hint">([^<]+)', text))
+        faults = dict(re.findall(r'<p class="error" id="([\w.]+)-error">\s*([^<]+?)\s*<', text))
         assert faults == {
             "price": "can mean two amounts: write 1250 for £1,250.00, or 1.25 for £1.25",
             "seats": "is not a whole number: write it like 25",
@@ -158,15 +161,19 @@ async def test_the_page_of_the_event_appears_beside_the_form():
     """From the first look on, with what was typed so far. What cannot be read changes nothing."""
     async with a_console() as (house, _, browser):
         ada = await browser()
-        assert "Name of the event" in re.search(r'srcdoc="([^"]+)"', await ada.open("/console/events/new"))[1]
+        page = await ada.open("/console/events/new")
+        assert re.findall(r'name="kind" value="(\w+)"', page) == ["free", "conference", "course", "other"]
+        assert "50 seats" in page
         typed = {"title": "Soirée <b>", "begins": "", "price": "12"}
         shown = await ada.send(typed, "/console/events/new/preview")
-        assert "Soirée &lt;b&gt;" in shown and "€12.00" in shown
+        assert "Soirée &lt;b&gt;" in shown and "€12" in shown
         await ada.open("/console/events/new")
         await ada.send(typed | {"price": "much"}, "/console/events/new/preview")
         assert ada.page.status_code == 204
         await ada.open("/console/events/new")
-        assert "Soirée" in await ada.send(typed | {"look": "1"})
+        for changes, priced in (({}, True), ({"price": "much", "begins": "soon", "seats": "x"}, False)):
+            card = (await ada.send(typed | changes | {"look": "1"})).partition("data-previewed")[2]
+            assert ("Soirée &lt;b&gt;" in card, "€12" in card) == (True, priced)
         assert (await house.organizer.get("/v1/events")).json()["items"] == []
 
 
@@ -184,12 +191,12 @@ async def test_a_new_name_replaces_the_one_that_an_event_began_with_in_all_langu
         languages = {"language.en": "1", "language.de": "1"}
         await ada.send(FIELDS | languages | {"kind": "conference", "price": "199", "at_door": "1"})
         path = ada.page.url.path
-        await ada.open(f"{path}/settings")
+        await ada.open(f"{path}/settings/details")
         await ada.send({"description": "Bring a laptop.", "q1.label": "T-shirt"})
-        await ada.open(f"{path}/tickets")
-        await ada.send({"x0.title": "Maps"})
+        editor = form_of(await ada.open(f"{path}/tickets?edit=t-reduced"))
+        await ada.send({name: "Maps" if text == "Reduced" else text for name, text in editor.items()})
         made = (await house.organizer.get(f"/v1/events/{path.split('/')[3]}")).json()
-        maps = next(each for each in made["categories"] if each["key"] == "workshop_1")
+        maps = next(each for each in made["categories"] if each["key"] == "reduced")
         changed = made["description"], made["form"]["questions"][1]["label"], maps["title"]
         assert [each["values"] for each in changed] == [
             {"en": "Bring a laptop."},
@@ -199,3 +206,15 @@ async def test_a_new_name_replaces_the_one_that_an_event_began_with_in_all_langu
         assert made["form"]["questions"][0]["label"]["values"].keys() == {"en", "de"}
     own = {"default": "en", "values": {"en": "Maps", "de": "Karten"}}
     assert kept_translations(own, "Maps!") == {"de": "Karten"}
+
+
+async def test_the_next_event_has_the_vat_and_payment_of_the_last():
+    """So they are asked once."""
+    async with a_console() as (house, _, browser):
+        ticket = {"key": "std", "price": {"amount_minor": 500}, "tax_percent": 5.5}
+        await house.open_event(categories=[ticket], payment={"at_door": True})
+        ada = await browser()
+        usual = form_of(await ada.open("/console/events/new"))
+        await ada.send(usual | {"kind": "other", "title": "Next", "begins": FIELDS["begins"], "price": "9"})
+        made = (await house.organizer.get(f"/v1/events/{ada.page.url.path.split('/')[3]}")).json()
+        assert (made["categories"][0]["tax_percent"], made["payment"]["at_door"]) == (5.5, True)

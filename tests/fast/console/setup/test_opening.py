@@ -2,6 +2,7 @@
 
 import re
 from dataclasses import replace
+from unittest.mock import AsyncMock, patch
 
 import pytest
 
@@ -9,6 +10,8 @@ from tests.support.console.browsing import a_console
 from tests.support.console.opening import PAID, SELLER
 from tests.support.house import EVENT
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
+from veltrix.messaging.mail_state import MailStates
+from veltrix.ports.notification.accounts import MailState
 
 
 async def test_a_paid_event_asks_what_buyers_must_know_before_it_opens():
@@ -16,36 +19,57 @@ async def test_a_paid_event_asks_what_buyers_must_know_before_it_opens():
     async with a_console() as (house, _, browser):
         ada = await browser()
         event = (await house.organizer.post("/v1/events", json=PAID)).json()["id"]
-        await ada.open(f"/console/events/{event}")
-        text = await ada.send({"action": "open"})
+        text = await ada.open(f"/console/events/{event}")
+        assert "1 step until you can sell" in text and "At the door" in text
+        await ada.send({"action": "open"})
         path = f"/console/events/{event}/opening"
         assert ada.page.url.path == path
-        assert "People pay at the door" in text
-        text = await ada.send(SELLER | {"terms": "", "tax": "included"}, path)
+        assert "Missing: name, address, imprint, privacy policy, terms" in await ada.send({})
         assert ada.page.status_code == 422
-        assert re.findall(r'<input id="(\w+)"[^>]*aria-invalid="true"', text) == ["terms", "percent"]
-        assert text.count("Please choose an answer.") == 1
-        assert 'value="Acme e.V."' in text
+        await house.organizer.put("/v1/branding", json=SELLER | {"terms": ""})
+        assert "Missing: terms" in await ada.send({})
+        await house.organizer.patch("/v1/legal-texts", json={"terms": {"text": "Be kind."}})
+        assert "Ready to open" in await ada.open(f"/console/events/{event}")
+        assert "On sale" in await ada.send({}, path)
+        other = (await house.organizer.post("/v1/events", json=PAID | {"slug": "next"})).json()["id"]
+        assert "Who sells" not in await ada.open(f"/console/events/{other}/opening")
+
+
+async def test_the_form_of_the_last_release_still_opens_an_event():
+    """It sends the seller, the VAT and the refunds at once."""
+    async with a_console() as (house, _, browser):
+        ada = await browser()
+        event = (await house.organizer.post("/v1/events", json=PAID)).json()["id"]
+        await ada.open(f"/console/events/{event}/opening")
+        await ada.send(SELLER | {"tax": "included"})
+        assert ada.page.status_code == 422
         await ada.send(
-            SELLER | {"tax": "included", "percent": "7.5", "returning": "no", "returning_until": "24"}, path
+            SELLER | {"tax": "included", "percent": "7.5", "returning": "no", "returning_until": "24"}
         )
         assert ada.page.url.query == b"done=event_open", ada.page.text
         made = (await house.organizer.get(f"/v1/events/{event}")).json()
         assert (made["status"], made["returning"], made["returning_until"]) == ("open", False, None)
         assert [each["tax_percent"] for each in made["categories"]] == [7.5, 0]
-        branding = (await house.organizer.get("/v1/branding")).json()
-        assert SELLER.items() <= branding.items()
-        other = (await house.organizer.post("/v1/events", json=PAID | {"slug": "next"})).json()["id"]
-        assert "Who sells" not in await ada.open(f"/console/events/{other}/opening")
-        assert 'value="yes" checked' not in ada.page.text
-        await house.organizer.patch(f"/v1/events/{other}", json={"returning_until": 24})
-        assert 'value="yes" checked' in await ada.open(f"/console/events/{other}/opening")
-        assert (await house.organizer.post(f"/v1/events/{other}/open")).status_code == 200
+        assert SELLER.items() <= (await house.organizer.get("/v1/branding")).json().items()
+
+
+async def test_a_preview_is_the_real_page():
+    """With the event's own branding, which nobody else can borrow."""
+    async with a_console() as (house, _, browser):
+        ada = await browser()
+        event = (await house.organizer.post("/v1/events", json=PAID)).json()["id"]
+        await house.organizer.put(f"/v1/events/{event}/branding", json={"name": "Sea Club"})
+        page = await ada.open(f"/console/events/{event}/preview")
+        assert "Sea Club" in page and "/console/" not in page
+        stranger = await browser(organizer="beta")
+        assert (await stranger.client.get(f"/console/events/{event}/preview")).status_code == 404
+        for other in ("nothing", "evt_" + "0" * 32):
+            assert (await house.organizer.post(f"/v1/preview?event={other}", json=PAID)).status_code == 404
 
 
 async def test_opening_keeps_the_tax_of_each_ticket():
-    """The rate that is asked for is the highest. Tickets with another one or without keep that, and the page
-    names them. Who writes the invoices is not asked again."""
+    """The rate that is asked for is the highest. Tickets with another one or without keep that.
+    Who writes the invoices is not asked again."""
     async with a_console() as (house, _, browser):
         ada = await browser()
         await house.adopted()
@@ -61,9 +85,7 @@ async def test_opening_keeps_the_tax_of_each_ticket():
         event = (await house.organizer.post("/v1/events", json=PAID | {"categories": tickets})).json()["id"]
         path = f"/console/events/{event}/opening"
         text = await ada.open(path)
-        assert 'value="Acme e.V."' in text
-        assert 'name="address"' not in text, "the invoices have it"
-        assert "keep their own rate: Dinner (7%), Course (0%)." in text
+        assert "Missing: " in text and "address" not in text.partition("Missing: ")[2].partition("<")[0]
         await ada.send(SELLER | {"tax": "included", "percent": "20", "returning": "no"}, path)
         made = (await house.organizer.get(f"/v1/events/{event}")).json()
         assert [each["tax_percent"] for each in made["categories"]] == [20, 7, 0, 0]
@@ -93,7 +115,7 @@ async def test_what_is_missing_to_be_paid_online_is_said_before_anything_is_type
             "id"
         ]
         path = f"/console/events/{event}/opening"
-        assert "your account at a payment provider is missing" in await ada.open(path)
+        assert "account at a payment provider is missing" in await ada.open(path)
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
         text = await ada.open(path)
         assert "account at a payment provider is missing" not in text
@@ -137,7 +159,7 @@ async def test_a_price_that_the_provider_refuses_is_known_before_somebody_pays()
 
 
 async def test_web_addresses_may_lack_their_scheme():
-    """People type www.example.org, on both pages that ask for the links. The browser lets them."""
+    """People type www.example.org, and the browser lets them."""
     async with a_console() as (house, _, browser):
         ada = await browser()
         event = (await house.organizer.post("/v1/events", json=PAID)).json()["id"]
@@ -160,23 +182,22 @@ async def test_a_planned_sale_is_not_called_open():
         event = (await house.organizer.post("/v1/events", json=planned)).json()["id"]
         path = f"/console/events/{event}/opening"
         text = await ada.open(path)
-        assert "Registration opens 1" in text
-        assert "at once" not in text
-        assert "Registration is open." not in await ada.send({}, path)
+        assert "The sale starts on Tuesday 1" in text
+        assert "right away" not in text
+        assert "The sale is open." not in await ada.send({}, path)
         assert ada.page.url.query == b"done=event_planned", ada.page.text
 
 
 async def test_a_draft_is_shown_to_others_by_a_link():
-    """It needs no account, and can be ended. What was typed into the page stays."""
+    """It needs no account, and can be ended."""
     async with a_console() as (house, _, browser):
         ada = await browser()
         event = (await house.organizer.post("/v1/events", json=EVENT)).json()["id"]
-        await ada.open(f"/console/events/{event}/opening")
-        page = await ada.send({"link": "make", "address": "Sea Road 1"})
+        await ada.open(f"/console/events/{event}/share")
+        page = await ada.send({"link": "make"})
         url = re.search(r'value="(http://\S+/preview/p1\w+)"', page)[1]
-        assert 'value="Sea Road 1"' in page
         assert (await house.public.get(url)).status_code == 200
-        assert url not in await ada.send({"link": "end"})
+        assert url not in await ada.send({"link": "end"}, f"/console/events/{event}/opening")
         assert (await house.public.get(url)).status_code == 404
 
 
@@ -186,7 +207,7 @@ async def test_a_draft_with_many_codes_can_be_looked_at_and_copied():
         ada = await browser()
         codes = [{"key": "press", "count": 3, "discount": {"percent": 20}}]
         event = (await house.organizer.post("/v1/events", json=EVENT | {"code_batches": codes})).json()["id"]
-        await ada.open(f"/console/events/{event}/opening")
+        await ada.open(f"/console/events/{event}/preview")
         assert ada.page.status_code == 200
         path = f"/console/events/{event}/copy"
         await ada.open(path)
@@ -195,3 +216,17 @@ async def test_a_draft_with_many_codes_can_be_looked_at_and_copied():
         assert ada.page.url.query == b"done=copied", ada.page.text
         made = (await house.organizer.get(f"/v1/events/{ada.page.url.path.split('/')[3]}")).json()
         assert [(each["key"], each["count"]) for each in made["code_batches"]] == [("press", 3)]
+
+
+async def test_mail_that_does_not_work_is_a_warning():
+    """A free event can open all the same, and needs no seller."""
+    async with a_console() as (house, _, browser):
+        ada = await browser()
+        event = (
+            await house.organizer.post("/v1/events", json=EVENT | {"categories": [{"key": "std"}]})
+        ).json()["id"]
+        with patch.object(MailStates, "of", AsyncMock(return_value=MailState.NOT_SET_UP)):
+            page = await ada.open(f"/console/events/{event}")
+            assert (page.count("Nobody gets tickets"), "Ready to open" in page) == (1, True)
+            await ada.send({}, f"/console/events/{event}/opening")
+        assert ada.page.url.query == b"done=event_open"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 
 from tests.support.console.browsing import a_console
+from tests.support.console.forms import form_of
 from tests.support.house import a_house
 
 TALK = {
@@ -15,17 +16,20 @@ TALK = {
 
 
 async def test_organizers_type_the_programme():
-    """It is sorted by time, a night ends after midnight, translations stay, and empty lines go."""
+    """It is sorted by time, a night ends after midnight, translations stay, and empty lines go.
+
+    This is the table of release 0.7.
+    """
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(programme=[TALK]), await browser()
-        await member.open(f"/console/events/{event}/programme")
+        await member.open(f"/console/events/{event}/settings/item")
         typed = {
-            "r0.title": "Welcome", "r0.time": "09:30", "r0.details": "",
+            "r0.was": "0", "r0.title": "Welcome", "r0.time": "09:30", "r0.details": "",
             "r1.title": "Dance", "r1.time": "00:30", "r1.details": "",
             "r2.title": "Dinner", "r2.time": "19:00", "r2.details": "Ship",
             "r3.title": "", "r3.time": "", "r3.details": "",
         }  # fmt: skip
-        assert "Saved." in await member.send(typed)
+        assert "Saved." in await member.send(typed, f"/console/events/{event}/programme")
         shown = (await house.public.get(f"/v1/events/{event}")).json()["programme"]
         assert [each["title"]["values"][each["title"]["default"]] for each in shown] == [
             "Welcome",
@@ -37,19 +41,32 @@ async def test_organizers_type_the_programme():
 
 
 async def test_nothing_typed_is_lost():
-    """Neither with more lines nor with a mistake, which is shown at its field."""
+    """A mistake is shown at its field, and the next item can follow at once."""
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(), await browser()
-        await member.open(f"/console/events/{event}/programme")
-        typed = {f"r{row}.title": f"Talk {row}" for row in range(6)}
-        typed |= {f"r{row}.time": f"1{row}:00" for row in range(6)}
-        text = await member.send(typed | {"more": "1"})
-        assert 'name="r11.title"' in text
-        assert 'value="Talk 5"' in text
-        text = await member.send(typed | {"r2.time": "noon"})
-        assert re.findall(r'name="([^"]+)"[^>]+aria-invalid="true"', text) == ["r2.time"]
+        await member.open(f"/console/events/{event}/settings/item")
+        text = await member.send({"r0.title": "Talk 1", "r0.time": "noon"})
+        assert re.findall(r'name="([^"]+)"[^>]+aria-invalid="true"', text) == ["r0.time"]
         assert "write hours and minutes" in text
-        assert 'value="Talk 5"' in text
+        text = await member.send(form_of(text) | {"r0.time": "12:00", "again": "1"})
+        text = await member.send(form_of(text) | {"r1.title": "Talk 2", "r1.time": "09:00"})
+        assert re.findall(r"Talk \d", text) == ["Talk 2", "Talk 1"]
+
+
+async def test_two_people_edit_the_programme():
+    """Items may move meanwhile. One that the other has just changed is not overwritten."""
+    async with a_console() as (house, _, browser):
+        event = await house.open_event(programme=[TALK, {"time": "12:00", "title": "Lunch"}])
+        ada, bo, cy = await browser(), await browser(), await browser()
+        page = await ada.open(f"/console/events/{event}/programme")
+        talk, lunch = re.findall(r'href="([^"]+row=[^"]+)"', page)
+        first, second = form_of(await bo.open(lunch)), form_of(await cy.open(lunch))
+        await ada.send(form_of(await ada.open(talk)) | {"action": "remove"})
+        await bo.send(first | {"r1.title": "Soup"})
+        await cy.send(second | {"r1.title": "Salad"})
+        assert cy.page.status_code == 412
+        (item,) = (await house.public.get(f"/v1/events/{event}")).json()["programme"]
+        assert item["title"]["values"] == {"en": "Soup"}
 
 
 async def test_visitors_read_the_programme():

@@ -1,11 +1,15 @@
-"""Changing everything about an event on its settings page."""
+"""Changing everything about an event in the dialogs of its settings."""
 
 import re
 from datetime import UTC, datetime, timedelta
 
 from tests.support.console.browsing import a_console
+from tests.support.console.forms import form_of
 from tests.support.house import person
 from veltrix.console.setup.event_patches import fields_of
+from veltrix.console.setup.settings_dialogs import PARTS
+from veltrix.ports.members import Role
+from veltrix.web.form_merging import field_hashes
 
 FULL = {
     "title": {"default": "de", "values": {"de": "Fest", "en": "Party"}},
@@ -43,7 +47,6 @@ FULL = {
         "transfer": {"account_holder": "Club", "iban": "DE89370400440532013000", "instructions": "Thanks"}
     },
 }
-RAISED = {"version", "changed_at"}
 
 
 async def read(house, event):
@@ -52,8 +55,21 @@ async def read(house, event):
 
 
 async def opened_form(house, event):
-    """The fields of the page as they are when it is opened."""
-    return fields_of(await read(house, event))
+    """The single form of release 0.7, as it is when its page is opened."""
+    present = await read(house, event)
+    fields, version = fields_of(present), str(present["version"])
+    return fields | {"version": version, "seen": field_hashes(fields, version)}
+
+
+async def change(member, event, part, typed):
+    """Open a dialog, type into it and save."""
+    page = await member.open(f"/console/events/{event}/settings/{part}")
+    return await member.send(form_of(page) | typed)
+
+
+def marked(page):
+    """The names of the fields with a mistake."""
+    return re.findall(r'name="([\w.]+)"[^>]*aria-invalid="true"', page)
 
 
 async def test_saving_the_unchanged_page_changes_nothing():
@@ -63,18 +79,20 @@ async def test_saving_the_unchanged_page_changes_nothing():
         before = await read(house, event)
         ada = await browser()
         path = f"/console/events/{event}/settings"
-        await ada.open(path)
+        await ada.open(f"{path}/details")
         fields = fields_of(before) | {"version": str(before["version"])}
         await ada.send(fields, path)
         assert ada.page.url.query == b"done=saved"
         after = await read(house, event)
-        assert {name: each for name, each in after.items() if name not in RAISED} == {
-            name: each for name, each in before.items() if name not in RAISED
-        }
+        assert after == before
+        for part in PARTS:
+            row = "?row=size" if part == "question" else ""
+            assert "Saved." in await change(ada, event, part + row, {}), part
+            assert await read(house, event) == before, part
 
 
 async def test_one_button_saves_everything_on_the_page():
-    """Texts, questions, rules and payment together. Tickets and codes stay as they are."""
+    """The form of release 0.7 has texts, questions, rules and payment. Tickets and codes stay as they are."""
     async with a_console() as (house, _, browser):
         event = await house.open_event(**FULL)
         ada = await browser()
@@ -93,7 +111,7 @@ async def test_one_button_saves_everything_on_the_page():
             "days": "5",
         }
         now = await read(house, event)
-        await ada.open(path)
+        await ada.open(f"{path}/details")
         await ada.send(fields_of(now) | changed | {"version": str(now["version"])}, path)
         assert ada.page.url.query == b"done=saved"
         made = await read(house, event)
@@ -117,25 +135,26 @@ async def test_the_times_to_pay_are_set_on_the_page():
     """When transfers end, and how long tickets are held for online payment. Empty inputs mean the usual."""
     async with a_console() as (house, _, browser):
         event = await house.open_event(**FULL)
-        ada, path = await browser(), f"/console/events/{event}/settings"
-        assert "Enter your account" not in await ada.open(path)
-
-        async def saved(**typed):
-            await ada.open(path)
-            return await ada.send(ada.hidden() | await opened_form(house, event) | typed, path)
+        ada = await browser()
 
         async def times():
             payment = (await read(house, event))["payment"]
             return payment["transfer"]["ends_days"], *payment["online"].values()
 
-        text = await saved(online="1", ends_days="5", minutes="15", waitlist_minutes="120")
-        assert await times() == (5, 15, 120)
-        for name, value in (("ends_days", "5"), ("minutes", "15"), ("waitlist_minutes", "120")):
-            assert f'name="{name}" type="text" value="{value}"' in text
-        for name, value in (("ends_days", "91"), ("minutes", "2"), ("waitlist_minutes", "a day")):
-            text = await saved(**{name: value})
-            assert re.findall(r'<input id="([\w.]+)"[^>]*aria-invalid="true"', text) == [name]
-        await saved(ends_days="", minutes="", waitlist_minutes=" ")
+        await change(ada, event, "methods", {"online": "1"})
+        await change(ada, event, "transfer", {"ends_days": "5"})
+        text = await change(ada, event, "holds", {"minutes": "17", "waitlist_minutes": "120"})
+        assert await times() == (5, 17, 120)
+        assert "17 minutes for online payments" in text and "Offered until 5 days before" in text
+        assert form_of(await ada.open(f"/console/events/{event}/settings/holds"))["minutes"] == "17"
+        for part, name, value in (
+            ("transfer", "ends_days", "91"),
+            ("holds", "minutes", "2"),
+            ("holds", "waitlist_minutes", "a day"),
+        ):
+            assert marked(await change(ada, event, part, {name: value})) == [name]
+        await change(ada, event, "transfer", {"ends_days": ""})
+        await change(ada, event, "holds", {"minutes": "", "waitlist_minutes": " "})
         assert await times() == (0, 30, 1440)
 
 
@@ -152,28 +171,61 @@ async def test_everybody_reads_that_the_only_way_to_pay_has_ended():
             assert ("transfers have ended" in await ada.open(f"/console/events/{event}")) == ended
 
 
-async def test_questions_are_added_moved_and_removed_before_anything_is_saved():
-    """The page shows them at once, with everything that was typed; a removed one can be kept after all."""
+async def test_questions_are_added_moved_and_removed():
+    """Each is one line. Removing one asks first, because people may have answered it."""
     questions = [{"key": key, "label": key.title()} for key in ("one", "two", "three")]
     async with a_console() as (house, _, browser):
-        event = await house.open_event(form={"questions": questions})
-        ada, path = await browser(), f"/console/events/{event}/settings"
-        await ada.open(path)
-        typed = await opened_form(house, event) | {"venue": "Town hall"}
-        for edit in ("q2.up", "q2.up", "q0.remove", "q1.remove", "q1.keep", "add", "add"):
-            text = await ada.send(typed | {"edit": edit}, path)
-            assert ada.page.status_code == 200
-            assert 'value="Town hall"' in text
-            typed = {name: each for name, each in typed.items() if not name.endswith(".gone")}
-            typed = dict.fromkeys(re.findall(r'name="(q\d\.label)"', text), "") | typed | ada.hidden()
-        assert re.findall(r'name="(q\d)\.label"', text) == ["q2", "q0", "q1", "q3", "q4"]
-        assert "Keep it after all: One" in text
-        assert len((await read(house, event))["form"]["questions"]) == 3
-        await ada.send(typed | {"q3.label": "Four"}, path)
-        assert ada.page.url.query == b"done=saved"
-        now = await read(house, event)
-        assert [each["key"] for each in now["form"]["questions"]] == ["three", "two", "four"]
-        assert now["venue"]["values"]["en"] == "Town hall"
+        event, ada = await house.open_event(form={"questions": questions}), await browser()
+        await ada.open(f"/console/events/{event}/settings/questions")
+        for row, action in (
+            ("three", "up"),
+            ("three", "up"),
+            ("three", "up"),
+            ("one", "down"),
+            ("one", "remove"),
+        ):
+            await ada.send({"row": row, "action": action})
+        assert ada.asked.startswith("Remove this question?")
+        typed = {"q2.label": "Four", "q2.kind": "choice"}
+        assert marked(await change(ada, event, "question", typed)) == ["q2.choices"]
+        page = await ada.send(form_of(ada.page.text) | {"q2.choices": "A\nB"})
+        assert re.findall(r'<b dir="auto">(\w+)</b>', page) == ["Three", "Two", "Four"]
+        await change(ada, event, "question?row=four", {"q2.kind": "text"})
+        assert (await read(house, event))["form"]["questions"][2]["choices"] == {}
+
+
+async def test_settings_are_sentences_without_fields():
+    """Payment appears only where something costs money. Viewers are offered no changes."""
+    async with a_console() as (house, _, browser):
+        paid, ada, viewer = await house.open_event(**FULL), await browser(), await browser(Role.VIEWER)
+        page = await ada.open(f"/console/events/{paid}/settings")
+        for sentence in ("Up to 7 people can wait", "Bank transfer within 14 days", "Sent 1 day before"):
+            assert sentence in page
+        assert not re.search('<(select|textarea|input (?!type="hidden"))', page)
+        assert "Change:" not in await viewer.open(f"/console/events/{paid}/settings")
+        free = await house.open_event(slug="free", categories=[{"key": "std"}])
+        assert "Change: Methods" not in await ada.open(f"/console/events/{free}/settings")
+        typed = {"reminder.24": "", "reminder.168": "1", "reminder.2": "1"}
+        assert "Sent 7 days before, 2 hours before" in await change(ada, free, "reminders", typed)
+        await change(ada, free, "reminders", dict.fromkeys(typed, ""))
+        assert (await read(house, free))["reminders"] == []
+
+
+async def test_refund_steps_appear_one_by_one():
+    """Asking for another one saves nothing, and shows what buyers will read."""
+    async with a_console() as (house, _, browser):
+        event, ada = await house.open_event(**FULL), await browser()
+        assert "back.1." not in await ada.open(f"/console/events/{event}/settings/refunds")
+        page = await change(
+            ada, event, "refunds", {"back.0.percent": "100", "back.0.hours": "336", "more": "1"}
+        )
+        assert "Buyers will read" in page
+        assert (await read(house, event))["refund_steps"] == []
+        page = await ada.send(form_of(page) | {"back.1.percent": "100"})
+        assert (ada.page.status_code, 'class="error"' in page) == (422, True)
+        page = await ada.send(form_of(page) | {"back.1.percent": "50"})
+        assert "Full refund until 14 days before, 50% refund until the start" in page
+        assert "No cancellations" in await change(ada, event, "refunds", {"returning": ""})
 
 
 async def test_mistakes_are_shown_at_their_inputs_and_nothing_is_lost():
@@ -183,11 +235,11 @@ async def test_mistakes_are_shown_at_their_inputs_and_nothing_is_lost():
         ada = await browser()
         path = f"/console/events/{event}/settings"
         for name, value in (("begins", "99:99"), ("waitlist", "few"), ("iban", "DE00")):
-            await ada.open(path)
+            await ada.open(f"{path}/details")
             now = await read(house, event)
             text = await ada.send(fields_of(now) | {name: value, "version": str(now["version"])}, path)
             assert ada.page.status_code == 422, name
-            assert re.findall(r'<input id="([\w.]+)"[^>]*aria-invalid="true"', text) == [name]
+            assert marked(text) == [name]
             assert f'value="{value}"' in text
 
 
@@ -199,7 +251,7 @@ async def test_a_change_by_somebody_else_is_not_overwritten():
         await house.organizer.patch(f"/v1/events/{event}", json={"venue": "Elsewhere"})
         ada = await browser()
         path = f"/console/events/{event}/settings"
-        await ada.open(path)
+        await ada.open(f"{path}/details")
         fields = fields_of(before) | {"version": str(before["version"])}
         await ada.send(fields, path)
         assert ada.page.status_code == 412
@@ -212,8 +264,8 @@ async def test_two_people_never_undo_each_others_changes():
         event = await house.open_event(**FULL)
         path = f"/console/events/{event}/settings"
         ada, bo = await browser(), await browser()
-        await ada.open(path)
-        await bo.open(path)
+        await ada.open(f"{path}/details")
+        await bo.open(f"{path}/details")
         opened = await opened_form(house, event)
         await ada.send(opened | {"venue": "Town hall", "title": "Fest"}, path)
         await bo.send(opened | {"description": "Come!"}, path)
@@ -222,16 +274,14 @@ async def test_two_people_never_undo_each_others_changes():
         assert [now[name]["values"][now[name]["default"]] for name in ("venue", "title", "description")] == [
             "Town hall", "Fest", "Come!"
         ]  # fmt: skip
-        await ada.open(path)
-        await bo.open(path)
-        opened = await opened_form(house, event)
-        await ada.send(opened | {"venue": "Garden"}, path)
-        shown = await bo.send(opened | {"venue": "Cellar"}, path)
+        await bo.open(f"{path}/venue")
+        await change(ada, event, "venue", {"venue": "Garden"})
+        shown = await bo.send({"venue": "Cellar"})
         assert bo.page.status_code == 412
         assert "Garden" in shown
         assert "Cellar" in shown
         assert (await read(house, event))["venue"]["values"]["de"] == "Garden"
-        await bo.send(await opened_form(house, event) | {"venue": "Cellar"}, path)
+        await bo.send({"venue": "Cellar"})
         assert (await read(house, event))["venue"]["values"]["de"] == "Cellar"
 
 
@@ -242,11 +292,13 @@ async def test_rows_may_move_while_somebody_edits_them():
         event = await house.open_event(form={"questions": questions})
         path = f"/console/events/{event}/settings"
         ada, bo = await browser(), await browser()
-        await ada.open(path)
-        await bo.open(path)
-        opened = await opened_form(house, event)
-        await ada.send(opened | {"q0.label": ""}, path)
-        await bo.send(opened | {"q1.label": "Second", "q3.label": "Fourth"}, path)
+        cy = await browser()
+        editing = form_of(await bo.open(f"{path}/question?row=two"))
+        await cy.open(f"{path}/question")
+        await ada.open(f"{path}/questions")
+        await ada.send({"row": "one", "action": "remove"})
+        await bo.send(editing | {"q1.label": "Second"})
+        await cy.send({"q3.label": "Fourth"})
         asked = (await read(house, event))["form"]["questions"]
         labels = [(each["key"], each["label"]["values"]["en"]) for each in asked]
         assert labels == [("two", "Second"), ("three", "three"), ("fourth", "Fourth")]
@@ -259,16 +311,13 @@ async def test_answers_survive_a_change_of_their_choice():
     async with a_console() as (house, _, browser):
         event = await house.open_event(form=form)
         made = (await house.register(event, person("Ada", answers={"diet": "a"}))).json()
-        ada, path = await browser(), f"/console/events/{event}/settings"
-        change = f"/r/{made['link']}/change"
+        ada, own_page = await browser(), f"/r/{made['link']}/change"
         for text, choices in (("Vegetarian", ["a", "b"]), ("", ["b"])):
-            await ada.open(path)
-            now = await opened_form(house, event)
-            await ada.send(now | {"q0.choice.a": text}, path)
+            await change(ada, event, "question?row=diet", {"q0.choice.a": text})
             assert list((await read(house, event))["form"]["questions"][0]["choices"]) == choices
-            await ada.open(change)
+            await ada.open(own_page)
             assert "Vegetarian" in ada.page.text
-            await ada.send({"name": "Ada King", "q.diet": "a"}, change)
+            await ada.send({"name": "Ada King", "q.diet": "a"}, own_page)
             view = (await house.organizer.get(f"/v1/registrations/{made['registration']['id']}")).json()
             assert (view["contact"]["name"], view["answers"]) == ("Ada King", {"diet": "a"})
         shown = await ada.open(f"/console/events/{event}/people/{made['registration']['id']}")
@@ -294,9 +343,9 @@ async def test_changes_that_reach_people_are_asked_about_first():
             ),
             (about | {"venue": "Town hall", "ends": "2031-06-12T19:00"}, "Tell people"),
             (about | {"venue": "Town hall", "ends": "2031-06-12T19:00", "waitlist": "5"}, ""),
-            (about | {"venue": "Garden", "closes": "2026-01-01T00:00"}, "Close registration for"),
+            (about | {"venue": "Garden", "closes": "2026-01-01T00:00"}, "Close the sale?"),
         ):
-            await ada.open(path)
+            await ada.open(f"{path}/details")
             await ada.send(fields | {"version": str((await read(house, event))["version"])}, path)
             assert ada.page.url.query == b"done=saved", fields
             assert question in ada.asked, fields
@@ -308,8 +357,7 @@ async def test_an_event_has_its_own_languages():
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(), await browser()
         assert 'hreflang="fr"' in (await house.public.get(f"/e/{event}")).text
-        await member.open(f"/console/events/{event}/settings")
-        await member.send(await opened_form(house, event) | {"language.fr": ""})
+        await change(member, event, "languages", {"language.fr": ""})
         assert (await read(house, event))["languages"] == ["en", "de"]
         page = await house.public.get(f"/e/{event}", headers={"accept-language": "fr"})
         assert page.headers["content-language"] == "en"

@@ -85,7 +85,7 @@ async def test_organizers_upload_a_picture():
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(), await browser()
         path = f"/console/events/{event}"
-        await member.open(f"{path}/share")
+        await member.open(f"{path}/picture")
         files = {"file": ("me.png", photo(2400, 1500), "image/png")}
         answer = await member.client.post(
             f"{path}/picture", data={"csrf": member.hidden()["csrf"]}, files=files
@@ -100,11 +100,11 @@ async def test_organizers_upload_a_picture():
         await member.open(f"{path}/cover")
         assert member.page.content == picture.content
         files = {"file": ("me.txt", b"no picture", "text/plain")}
-        await member.open(f"{path}/share")
+        await member.open(f"{path}/picture")
         refused = await member.client.post(
             f"{path}/picture", data={"csrf": member.hidden()["csrf"]}, files=files
         )
-        assert 'class="fault" id="file-hint"' in refused.text
+        assert 'id="file-error"' in refused.text
         assert shown in (await house.public.get(f"/e/{event}")).text
         files = {"file": ("", b"", "application/octet-stream")}
         data = {"csrf": member.hidden()["csrf"], "remove": "1"}

@@ -1,11 +1,9 @@
 // Comfort for the form of a new event, which works without it.
-"use strict";
 
 const form = document.querySelector("#new");
 const zone = form.elements.time_zone;
 const begins = form.elements.begins;
 const ends = form.elements.ends;
-const frame = document.querySelector("iframe[data-page]");
 const saved = form.querySelector("[data-saved]");
 const HOUR_MS = 3600000;
 
@@ -31,27 +29,19 @@ const moveEnd = () => {
   before = begin;
 };
 begins.addEventListener("change", moveEnd);
-for (const kind of form.querySelectorAll("[name=kind]")) kind.addEventListener("change", () => typed() || moveEnd());
+for (const kind of form.querySelectorAll("[name=kind]")) {
+  kind.addEventListener("change", () => typed() || moveEnd());
+}
 
-// The page of the event follows what one types, and the form is saved, to be continued on any device.
-const send = (path) =>
-  fetch(path, { method: "POST", body: new URLSearchParams(new FormData(form)) }).catch(() => null);
-for (const button of document.querySelectorAll("[data-without-script]")) button.hidden = true;
-let drawing = 0;
+// The form is saved while one types, to be continued on any device.
 let saving = 0;
-const changed = () => {
-  clearTimeout(drawing);
+form.addEventListener("input", () => {
   clearTimeout(saving);
-  drawing = setTimeout(async () => {
-    const page = await send(frame.dataset.page);
-    if (page?.status === 200) frame.srcdoc = await page.text();
-  }, 300);
   saving = setTimeout(async () => {
-    const answer = await send(form.dataset.path);
-    const signedOut = answer?.status === 403;
-    saved.textContent = answer?.ok ? saved.dataset.saved : signedOut ? saved.dataset.unsaved : "";
+    const body = new URLSearchParams(new FormData(form));
+    const response = await fetch(form.dataset.path, { method: "POST", body }).catch(() => null);
+    const failure = response?.status === 403 ? saved.dataset.signedOut : "";
+    saved.textContent = response?.ok ? saved.dataset.saved : failure;
   }, 1000);
-};
-form.addEventListener("input", changed);
-form.addEventListener("change", changed);
+});
 form.addEventListener("submit", () => clearTimeout(saving));

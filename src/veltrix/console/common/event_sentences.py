@@ -1,0 +1,138 @@
+"""An event's settings as short sentences, for its Settings tab and its checklist."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from veltrix.console.common.pages import Visitor
+from veltrix.domain import limits
+from veltrix.domain.event import Text
+from veltrix.formatting.formats import format_percents
+from veltrix.schemas.events import EventOut
+from veltrix.schemas.payment_methods import TextOut
+
+_FULL_PERCENT: Final = 100
+_MINUTES_IN: Final = (("days", 24 * 60), ("hours", 60), ("minutes", 1))
+_NAMED_MAX: Final = 3
+
+
+class EventSentences:
+    def __init__(self, visitor: Visitor, event: EventOut) -> None:
+        self._event = event
+        self._fmt = visitor.fmt
+        self._words = visitor.text["sentences"]
+
+    @property
+    def is_paid(self) -> bool:
+        return any(category.price.amount_minor for category in self._event.categories)
+
+    @property
+    def tax_rates_bp(self) -> list[int]:
+        """The rates above zero that prices include."""
+        paid = [category for category in self._event.categories if category.price.amount_minor]
+        rates = [category.tax_percent for category in paid]
+        rates += [part.tax_percent for category in paid for part in category.tax_parts]
+        return sorted({round(rate * 100) for rate in rates} - {0})
+
+    def say(self, name: str, /, **values: object) -> str:
+        return str(self._words[name].format(**values))
+
+    def translated(self, text: TextOut) -> str:
+        return Text(text.default, text.values).best(self._fmt.language)
+
+    def duration(self, minutes: int) -> str:
+        unit, size = next((unit, size) for unit, size in _MINUTES_IN if minutes % size == 0)
+        return self.say(unit, count=minutes // size)
+
+    def before_start(self, hours: int) -> str:
+        """`2 days before`."""
+        unit, count = ("hours", hours) if hours % 24 else ("days", hours // 24)
+        return self.say(f"{unit}_before", count=count)
+
+    def until(self, hours: int | None) -> str:
+        """`until 2 days before`."""
+        return self.say("until", time=self.before_start(hours)) if hours else self.say("until_start")
+
+    def tickets(self) -> str:
+        return self._some(
+            f"{self.translated(category.title)} "
+            f"{self._fmt.money(category.price.amount_minor, category.price.currency)}"
+            if category.price.amount_minor
+            else self.say("free_ticket", title=self.translated(category.title))
+            for category in self._event.categories
+            if category.addon_to is None
+        )
+
+    def sale_period(self) -> str:
+        event, zone = self._event, self._event.time_zone
+        if len(event.windows) > 1:
+            return self.say("periods", count=len(event.windows))
+        opens, closes = next(((window.opens_at, window.closes_at) for window in event.windows), (None, None))
+        return self.say(
+            "sale_from" if opens else "sale",
+            who=self.say("with_code" if event.needs_access_code else "everyone"),
+            opens=opens and self._fmt.when(opens, zone, short=True),
+            until=self._fmt.deadline(closes, zone) if closes else self.say("until_end"),
+        )
+
+    def questions(self) -> str:
+        labels = (self.translated(question.label) for question in self._event.form.questions)
+        return self._some(labels, " · ") or self.say("no_questions")
+
+    def waitlist(self) -> str:
+        waitlist = self._event.waitlist
+        return self.say("waitlist", count=waitlist.size) if waitlist else self.say("no_waitlist")
+
+    def payment_methods(self) -> str:
+        """Empty if there are none."""
+        payment = self._event.payment
+        if payment is None:
+            return ""
+        methods = (
+            self.say("online") if payment.online else "",
+            self.say("transfer", count=payment.transfer.days) if payment.transfer else "",
+            self.say("at_door") if payment.at_door else "",
+        )
+        return _sentence(filter(None, methods))
+
+    def refunds(self) -> str:
+        event = self._event
+        if not event.returning:
+            return self.say("no_cancelling")
+        if not (self.is_paid and event.refund_steps):
+            name = "cancelling_undecided" if self.is_paid else "cancelling"
+            return self.say(name, until=self.until(event.returning_until))
+        last_hours, steps = event.returning_until or 0, []
+        for step in event.refund_steps:
+            name = "full_refund" if step.percent == _FULL_PERCENT else "partial_refund"
+            steps.append(self.say(name, percent=step.percent, until=self.until(max(step.hours, last_hours))))
+            if step.hours <= last_hours:
+                break
+        return _sentence(steps)
+
+    def vat(self) -> str:
+        rates = self.tax_rates_bp
+        return (
+            self.say("vat", rates=format_percents(rates, self._fmt.language)) if rates else self.say("no_vat")
+        )
+
+    def reminders(self) -> str:
+        hours = limits.REMINDERS_DEFAULT_H if self._event.reminders is None else self._event.reminders
+        times = ", ".join(map(self.before_start, sorted(hours, reverse=True)))
+        return self.say("reminders", times=times) if times else self.say("no_reminders")
+
+    def check_in(self) -> str:
+        titles = (self.translated(check_in_list.title) for check_in_list in self._event.check_in_lists)
+        return self._some(titles) or self.say("check_in_once")
+
+    def _some(self, names: Iterable[str], separator: str = ", ") -> str:
+        listed = list(names)
+        text = separator.join(listed[:_NAMED_MAX])
+        rest = len(listed) - _NAMED_MAX
+        return self.say("and_more", names=text, count=rest) if rest > 0 else text
+
+
+def _sentence(parts: Iterable[str]) -> str:
+    text = ", ".join(parts)
+    return text[:1].upper() + text[1:]

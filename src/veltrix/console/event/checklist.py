@@ -1,0 +1,155 @@
+"""What a draft needs before its sale opens: the view model of checklist.html."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+from dataclasses import dataclass
+from typing import Final, Literal
+
+import msgspec
+
+from veltrix.console.common.event_sentences import EventSentences
+from veltrix.console.common.events import payment_account
+from veltrix.console.common.forms import new_key
+from veltrix.console.common.invoice_details import invoice_details
+from veltrix.console.common.pages import Visitor
+from veltrix.console.common.provider_limits import said
+from veltrix.console.common.sale_status import sale_of
+from veltrix.kit.parts import Link
+from veltrix.ports.access import Scope
+from veltrix.ports.notification.accounts import MailState
+from veltrix.schemas.events import EventOut
+
+SELLER: Final = ("name", "address", "imprint", "privacy", "terms")
+"""What buyers must know about the seller, by the names of the branding."""
+_PAYMENT_ACCOUNT: Final = "/console/payment-account"
+
+State = Literal["done", "to_do", "warning", "optional"]
+"""Only `to_do` prevents opening."""
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    title: str
+    detail: str
+    state: State
+    link: Link | None
+
+
+@dataclass(frozen=True, slots=True)
+class Checklist:
+    """`opens` is when the sale starts, if that is later. `is_test`: tickets would be valid but unpaid."""
+
+    event: EventOut
+    steps: Sequence[Step]
+    opens: str
+    is_test: bool
+    key: str
+
+    @property
+    def to_do(self) -> int:
+        return sum(step.state == "to_do" for step in self.steps)
+
+    @property
+    def issues(self) -> list[Step]:
+        return [step for step in self.steps if step.state != "done"]
+
+
+async def checklist_of(visitor: Visitor, event: EventOut) -> Checklist:
+    plain = msgspec.to_builtins(event)
+    steps = _Steps(visitor, event)
+    sale = sale_of(plain | {"status": "open"}, visitor.fmt.now_ms)
+    opens = visitor.fmt.when(sale.opens_ms, event.time_zone) if sale.opens_ms else ""
+    return Checklist(event, [step async for step in steps.all()], opens, steps.is_test, new_key(visitor))
+
+
+async def missing_seller_details(visitor: Visitor, event_id: str) -> list[str]:
+    brandings, organizer = visitor.console.brandings, visitor.member.organizer
+    general, own = await brandings.stored(organizer), await brandings.stored(organizer, event_id)
+    return [name for name in SELLER if not (getattr(own, name) or getattr(general, name))]
+
+
+class _Steps:
+    def __init__(self, visitor: Visitor, event: EventOut) -> None:
+        self._visitor = visitor
+        self._event = event
+        self._says = EventSentences(visitor, event)
+        self._words = visitor.text["checklist"]
+        self._base = f"/console/events/{event.id}"
+        self.is_test = False
+
+    async def all(self) -> AsyncIterator[Step]:
+        says = self._says
+        yield self._step("tickets", says.tickets(), f"{self._base}/tickets", dialog=False)
+        if says.is_paid:
+            methods, href = says.payment_methods(), f"{self._base}/settings/methods?from=overview"
+            if methods:
+                yield self._step("methods", methods, href)
+            else:
+                yield self._step("methods", says.say("not_set"), href, "to_do", "choose")
+            if account := await self._account():
+                yield account
+            yield await self._vat()
+            yield self._step("refunds", says.refunds(), f"{self._base}/settings/refunds?from=overview")
+            yield await self._seller()
+        yield self._mail()
+
+    def _step(
+        self,
+        name: str,
+        detail: str,
+        href: str,
+        state: State = "done",
+        action: str = "change",
+        *,
+        dialog: bool = True,
+    ) -> Step:
+        may_follow = href and self._visitor.api.may(Scope.WRITE)
+        link = Link(self._words["actions"][action], href, dialog=dialog) if may_follow else None
+        return Step(self._words["steps"][name], detail, state, link)
+
+    async def _account(self) -> Step | None:
+        """What is wrong with online payment, if the member may know."""
+        visitor, payment, words = self._visitor, self._event.payment, self._words
+        if visitor.member.events or payment is None or payment.online is None:
+            return None
+        plain = msgspec.to_builtins(self._event)
+        account = await payment_account(visitor, plain)
+        if account is None:
+            return self._step(
+                "account", words["no_account"], _PAYMENT_ACCOUNT, "to_do", "connect", dialog=False
+            )
+        is_practice = account["provider"] == "practice"
+        self.is_test = account["test"] and not is_practice
+        if refused := said(visitor, plain, account["provider"]):
+            return self._step("account", refused, f"{self._base}/tickets", "warning", dialog=False)
+        if not account["test"]:
+            return None
+        detail = words["practice" if is_practice else "test"]
+        return self._step("account", detail, _PAYMENT_ACCOUNT, "warning", "go_live", dialog=False)
+
+    async def _vat(self) -> Step:
+        href, says = f"{self._base}/vat", self._says
+        details = {} if says.tax_rates_bp else await invoice_details(self._visitor)
+        if says.tax_rates_bp or details.get("exempt") or details.get("receipts"):
+            return self._step("vat", says.vat(), href)
+        if details and self._visitor.api.may(Scope.ADMIN):
+            return self._step("vat", self._words["no_reason"], href, "to_do", "add")
+        return self._step("vat", says.vat(), href, "optional")
+
+    async def _seller(self) -> Step:
+        visitor = self._visitor
+        href = f"{self._base}/branding" if visitor.member.events else "/console/legal"
+        if missing := await missing_seller_details(visitor, self._event.id):
+            parts = ", ".join(self._words["seller"][name] for name in missing)
+            return self._step("seller", self._words["missing"].format(parts=parts), href, "to_do", "add")
+        branding = await visitor.console.brandings.find(visitor.member.organizer, self._event.id)
+        return self._step("seller", branding.name, href)
+
+    def _mail(self) -> Step:
+        visitor, state = self._visitor, self._visitor.call.mail_state
+        href = "" if visitor.member.events else "/console/mail-account"
+        if state is MailState.WORKING:
+            return self._step("mail", "", href, action="test", dialog=False)
+        detail = visitor.text["mail"]["consequence"][state.value]
+        return self._step("no_mail", detail, href, "warning", "set_up", dialog=False)

@@ -1,0 +1,51 @@
+"""The programme in the settings of an event: a row of fields for each item, such as `r2.title`."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Any, Final
+
+from veltrix.console.common.pages import Fields
+from veltrix.console.setup.question_rows import plain, worded
+from veltrix.web.form_merging import field_hashes
+
+_ROW: Final = re.compile(r"r(\d{1,4})\.title", re.ASCII)
+_NAMES: Final = ("time", "title", "details")
+_MORNING: Final = "05:00"
+"""What begins earlier belongs to the night of the day before."""
+
+
+def fields_of(programme: list[dict[str, Any]]) -> Fields:
+    """Items have no ids. Their content is their key, so a change to one that was just changed conflicts."""
+    fields: Fields = {}
+    for row, item in enumerate(programme):
+        values = {"day": str(item["day"]), "time": item["time"]}
+        values |= {name: plain(item[name]) for name in ("title", "details")}
+        values["key"] = "".join(pair.partition("=")[2] for pair in field_hashes(values).split())
+        fields |= {f"r{row}.{name}": text for name, text in (values | {"was": str(row)}).items()}
+    return fields
+
+
+def items(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, str]]:
+    """The programme that the fields mean, sorted by time, and the inputs by JSON pointer."""
+    stored = {str(row): item for row, item in enumerate(event["programme"])}
+    rows: dict[int, dict[str, Any]] = {}
+    for row in (int(match[1]) for match in map(_ROW.fullmatch, fields) if match):
+        typed = {name: fields.get(f"r{row}.{name}", "").strip() for name in _NAMES}
+        if not any(typed.values()):
+            continue
+        before, day = stored.get(fields.get(f"r{row}.was", ""), {}), fields.get(f"r{row}.day", "")
+        rows[row] = {
+            "time": typed["time"],
+            "title": worded(before.get("title"), typed["title"], event) or "",
+            "details": worded(before.get("details"), typed["details"], event),
+            "day": int(day) if re.fullmatch(r"\d{1,3}", day, re.ASCII) else 1,
+        }
+    order = sorted(rows, key=lambda row: (rows[row]["day"], rows[row]["time"] < _MORNING, rows[row]["time"]))
+    places = {
+        f"/programme/{index}/{name}": f"r{row}.{name}"
+        for index, row in enumerate(order)
+        for name in (*_NAMES, "day")
+    }
+    return {"programme": [rows[row] for row in order]}, places

@@ -1,0 +1,150 @@
+"""The dialogs of the Settings tab: which fields each has, and what its template needs."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from datetime import date, datetime, timedelta
+from functools import cache
+from typing import Final, NamedTuple
+from zoneinfo import available_timezones
+
+from veltrix.console.common.event_sentences import EventSentences
+from veltrix.console.common.forms import refund_steps, returning_until
+from veltrix.console.common.pages import Fields, Visitor
+from veltrix.console.setup import question_rows
+from veltrix.console.setup.event_patches import REMINDER
+from veltrix.domain import limits
+from veltrix.domain.event import QuestionKind
+from veltrix.domain.money.refunds import promised_until
+from veltrix.domain.registration import PromisedRefund
+from veltrix.formatting.refund_terms import refund_terms
+from veltrix.schemas.events import EventOut
+
+_ADVANCED: Final = "/settings/advanced"
+_QUESTIONS: Final = "/settings/questions"
+_HOUR_MS: Final = 3_600_000
+_DEADLINE_HOURS: Final = (2, 12, 24, 48, 72, 168, 336, 720, 1440, 2160)
+_REMINDER_HOURS: Final = (2, 24, 72, 168)
+_HOLD_MINUTES: Final = (10, 15, 30, 60, 120, 720, 1440, 2880, 4320)
+_NUMBER: Final = re.compile(r"\d{1,6}", re.ASCII)
+
+Options = list[tuple[str, str]]
+
+
+class Part(NamedTuple):
+    """A dialog. `fields` is a pattern of its fields' names, and `page` where it is opened. With `rows`, it
+    changes one of the rows whose fields begin with that letter."""
+
+    fields: str
+    page: str = "/settings"
+    rows: str = ""
+
+    def has(self, name: str) -> bool:
+        return re.fullmatch(self.fields, name) is not None
+
+
+PARTS: Final[Mapping[str, Part]] = {
+    "details": Part("title|description"),
+    "time": Part("begins|ends|time_zone"),
+    "venue": Part("venue"),
+    "period": Part("opens|closes"),
+    "waitlist": Part("waitlist"),
+    "methods": Part("online|transfer|at_door|account_holder|iban|days"),
+    "refunds": Part(r"returning|returning_until|back\..*"),
+    "reminders": Part(r"reminder\..*"),
+    "names": Part("attendee_names", _QUESTIONS),
+    "question": Part(r"q\d+\..*", _QUESTIONS, "q"),
+    "item": Part(r"r\d+\..*", "/programme", "r"),
+    "languages": Part(r"language\..*", _ADVANCED),
+    "passing": Part("passing_on", _ADVANCED),
+    "holds": Part("minutes|waitlist_minutes", _ADVANCED),
+    "transfer": Part("ends_days|bic", _ADVANCED),
+    "cash": Part("cash_at_door", _ADVANCED),
+    "retention": Part("delete|kept_days", _ADVANCED),
+}
+
+
+def row_number(fields: Fields, letter: str, key: str) -> int:
+    """The row with this key; else the one that is being added, or the next."""
+    pattern = re.compile(rf"{letter}(\d{{1,4}})\.", re.ASCII)
+    rows = sorted({int(match[1]) for match in map(pattern.match, fields) if match})
+    keyed = {fields.get(f"{letter}{row}.key", ""): row for row in reversed(rows)}
+    return keyed.get(key, keyed.get("", max(rows, default=-1) + 1))
+
+
+def programme_days(visitor: Visitor, event: EventOut) -> Options:
+    first, last = (date.fromisoformat(time[:10]) for time in (event.starts_at, event.ends_at))
+    count = max([(last - first).days + 1, *(item.day for item in event.programme)])
+    return [
+        (str(day + 1), visitor.fmt.day(first + timedelta(days=day), event.time_zone, weekday=True))
+        for day in range(min(count, limits.PROGRAMME_DAYS_MAX))
+    ]
+
+
+class DialogView:
+    """The choices of a dialog. They include what the API has set beside the usual ones."""
+
+    def __init__(self, visitor: Visitor, event: EventOut, fields: Fields) -> None:
+        self._visitor = visitor
+        self._event = event
+        self._fields = fields
+        self._says = EventSentences(visitor, event)
+        self.is_paid = self._says.is_paid
+
+    def time_zones(self) -> list[str]:
+        return _time_zones()
+
+    def days(self) -> Options:
+        return programme_days(self._visitor, self._event)
+
+    def question_kinds(self) -> Options:
+        return [(kind.value, self._visitor.text["question_kinds"][kind.value]) for kind in QuestionKind]
+
+    def choices(self, row: int) -> list[str]:
+        return question_rows.choices_of(self._fields, row)
+
+    def deadlines(self, name: str, at_start: str) -> Options:
+        """`at_start` is the value that stands for the start of the event."""
+        hours = _with_typed(_DEADLINE_HOURS, [self._fields.get(name, "")])
+        return [(str(hour or at_start), self._says.until(hour)) for hour in (0, *hours)]
+
+    def durations(self, name: str) -> Options:
+        minutes = _with_typed(_HOLD_MINUTES, [self._fields.get(name, "")])
+        return [(str(count), self._says.duration(count)) for count in minutes]
+
+    def reminders(self) -> Options:
+        typed = (name.removeprefix(REMINDER) for name in self._fields if name.startswith(REMINDER))
+        hours = _with_typed(_REMINDER_HOURS, typed)
+        return [(f"{REMINDER}{hour}", self._says.before_start(hour)) for hour in reversed(hours)]
+
+    def refund_rows(self) -> range:
+        """Those that are filled in, at least one, and one more on request."""
+        filled = [row for row in range(limits.REFUND_STEPS_MAX) if self._fields.get(f"back.{row}.percent")]
+        return range(min(max(filled, default=0) + 1 + ("more" in self._fields), limits.REFUND_STEPS_MAX))
+
+    def may_add_refund(self) -> bool:
+        has_first = bool(self._fields.get("back.0.percent"))
+        return has_first and len(self.refund_rows()) < limits.REFUND_STEPS_MAX
+
+    def refund_preview(self) -> str:
+        """What buyers will read; empty if nothing is promised, or a number cannot be read."""
+        if not (self.is_paid and self._fields.get("returning")):
+            return ""
+        starts_ms = round(datetime.fromisoformat(self._event.start_time).timestamp() * 1000)
+        steps, last_hours = refund_steps(self._fields), returning_until(self._fields) or 0
+        numbers = [last_hours, *(value for step in steps for value in step.values())]
+        if not isinstance(last_hours, int) or not all(isinstance(number, int) for number in numbers):
+            return ""
+        promised = [PromisedRefund(starts_ms - step["hours"] * _HOUR_MS, step["percent"]) for step in steps]
+        terms, fmt = promised_until(promised, starts_ms - last_hours * _HOUR_MS), self._visitor.fmt
+        return refund_terms(terms, fmt.now_ms, self._event.time_zone, fmt.language)
+
+
+def _with_typed(usual: Iterable[int], typed: Iterable[str]) -> list[int]:
+    return sorted({*usual, *(int(text) for text in typed if _NUMBER.fullmatch(text))} - {0})
+
+
+@cache
+def _time_zones() -> list[str]:
+    return sorted(zone for zone in available_timezones() if "/" in zone and not zone.startswith("Etc/"))

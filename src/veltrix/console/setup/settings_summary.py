@@ -1,0 +1,120 @@
+"""What the Settings tab and its subpages list: a sentence for each setting, and where it is changed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from veltrix.console.common.event_sentences import EventSentences
+from veltrix.console.common.invoice_details import invoice_details
+from veltrix.console.common.pages import Visitor
+from veltrix.domain.identifiers import SERIES
+from veltrix.kit.parts import Link
+from veltrix.schemas.events import EventOut
+from veltrix.texts import LANGUAGES, language_names
+
+
+@dataclass(frozen=True, slots=True)
+class Setting:
+    """`name` is that of its label in the texts."""
+
+    name: str
+    value: str
+    href: str
+    dialog: bool = True
+
+
+class SettingsSummary:
+    def __init__(self, visitor: Visitor, event: EventOut) -> None:
+        self._visitor = visitor
+        self._event = event
+        self._says = EventSentences(visitor, event)
+        self._base = f"/console/events/{event.id}"
+        self._is_series = event.id.startswith(SERIES)
+
+    async def sections(self) -> dict[str, list[Setting]]:
+        says, member = self._says, self._visitor.member
+        branding = await self._visitor.console.brandings.find(member.organizer, self._event.id)
+        sections = {
+            "event": list(self._about(has_picture=bool(branding.picture))),
+            "sale": [
+                self._part("period", says.sale_period()),
+                Setting("questions", says.questions(), f"{self._base}/settings/questions", dialog=False),
+                self._part("waitlist", says.waitlist()),
+            ],
+        }
+        if says.is_paid or says.payment_methods():
+            sections["payment"] = await self._payment()
+        if not says.is_paid:
+            sections["sale"].append(Setting("cancelling", says.refunds(), f"{self._base}/settings/refunds"))
+        return sections | {"mail": [await self._contact(branding.contact), *self._attendance()]}
+
+    def advanced(self) -> Iterator[Setting]:
+        event, say = self._event, self._says.say
+        names = language_names()
+        yield self._part("languages", ", ".join(names.get(tag, tag) for tag in event.languages or LANGUAGES))
+        yield Setting("look", say("look"), f"{self._base}/branding")
+        yield self._part("passing", say("passing_on" if event.passing_on else "no_passing_on"))
+        if payment := event.payment:
+            if payment.online:
+                yield self._part("holds", say("holds", time=self._says.duration(payment.online.minutes)))
+            if payment.transfer:
+                days = payment.transfer.ends_days
+                until = self._says.until(days * 24) if days else say("until_end")
+                yield self._part("transfer", say("transfers", until=until))
+            yield self._part("cash", say("cash" if payment.cash_at_door else "no_cash"))
+        yield self._part("retention", self._retention())
+
+    def endings(self) -> list[Link]:
+        """The ways to stop the sale or the event, which the header's menu has too."""
+        header = None if self._is_series else self._visitor.navigation.header(self._event)
+        return [link for link in header.menu if link.danger or link.action == "close"] if header else []
+
+    def _part(self, name: str, value: str) -> Setting:
+        return Setting(name, value, f"{self._base}/settings/{name}")
+
+    def _about(self, *, has_picture: bool) -> Iterator[Setting]:
+        event, says, fmt = self._event, self._says, self._visitor.fmt
+        title, times = says.translated(event.title), (event.start_time, event.end_time, event.time_zone)
+        yield self._part("details", title if event.description else says.say("no_description", title=title))
+        hours = fmt.hours(*times)
+        yield self._part("time", hours if self._is_series else f"{fmt.days(*times)}, {hours}")
+        yield self._part("venue", says.translated(event.venue) if event.venue else says.say("not_set"))
+        yield Setting(
+            "picture", says.say("own_picture" if has_picture else "pattern"), f"{self._base}/picture"
+        )
+        items = says.say("programme", count=len(event.programme))
+        yield Setting("programme", items, f"{self._base}/programme", dialog=False)
+
+    async def _payment(self) -> list[Setting]:
+        says = self._says
+        settings = [self._part("methods", says.payment_methods() or says.say("not_set"))]
+        if not says.is_paid:
+            return settings
+        settings.append(self._part("refunds", says.refunds()))
+        settings.append(Setting("vat", says.vat(), f"{self._base}/vat?from=settings"))
+        if not self._visitor.member.events:
+            name = (await invoice_details(self._visitor)).get("name")
+            issuer = says.say("invoices", name=name) if name else says.say("not_set")
+            settings.append(Setting("invoices", issuer, "/console/invoices", dialog=False))
+        return settings
+
+    async def _contact(self, email: str) -> Setting:
+        """It is changed for all events, unless this one has its own."""
+        member, say = self._visitor.member, self._says.say
+        own = await self._visitor.console.brandings.stored(member.organizer, self._event.id)
+        href = f"{self._base}/branding" if own.contact or member.events else "/console/legal/contact?all=1"
+        return Setting("contact", say("contact", email=email) if email else say("not_set"), href)
+
+    def _attendance(self) -> Iterator[Setting]:
+        yield self._part("reminders", self._says.reminders())
+        if not self._is_series:
+            yield Setting("check_in", self._says.check_in(), f"{self._base}/door", dialog=False)
+
+    def _retention(self) -> str:
+        event = self._event
+        if event.answers_kept_days is None:
+            return self._says.say("answers_kept")
+        day = (datetime.fromisoformat(event.end_time) + timedelta(days=event.answers_kept_days)).date()
+        return self._says.say("answers_deleted", day=self._visitor.fmt.day(day, event.time_zone))

@@ -1,0 +1,37 @@
+"""What a browser would send for a page's forms."""
+
+from html.parser import HTMLParser
+
+
+class _Form(HTMLParser):
+    def __init__(self) -> None:
+        super().__init__()
+        self.fields: dict[str, str] = {}
+        self._select = self._textarea = ""
+
+    def handle_starttag(self, tag, attrs):
+        given = dict(attrs)
+        name, value = given.get("name") or "", given.get("value") or ""
+        if tag == "input" and name and (given.get("type") not in ("checkbox", "radio") or "checked" in given):
+            self.fields[name] = value
+        elif tag == "select":
+            self._select = name
+        elif tag == "option" and self._select and ("selected" in given or self._select not in self.fields):
+            self.fields[self._select] = value
+        elif tag == "textarea":
+            self._textarea, self.fields[name] = name, ""
+
+    def handle_data(self, data):
+        if self._textarea:
+            self.fields[self._textarea] = data.removeprefix("\n")
+
+    def handle_endtag(self, tag):
+        if tag in ("select", "textarea"):
+            self._select = self._textarea = ""
+
+
+def form_of(page: str) -> dict[str, str]:
+    """The values of all fields, without buttons."""
+    form = _Form()
+    form.feed(page)
+    return form.fields
