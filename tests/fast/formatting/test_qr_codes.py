@@ -133,7 +133,7 @@ async def test_pages_show_each_ticket_without_the_library(base_url):
         with patch.object(segno, "make_qr", wraps=segno.make_qr) as library:
             for path in (f"/r/{answer['link']}", f"/r/{answer['link']}/tickets"):
                 page = (await house.public.get(path)).text
-                pictures = re.findall(r'role="img" aria-label="[^"]*">(<svg.*?</svg>)', page)
+                pictures = re.findall(r'aria-label="[^"]*QR code[^"]*">\s*(<svg.*?</svg>)', page)
                 assert [scan(render(svg)) for svg in pictures] == links
         assert library.call_count <= 1
 

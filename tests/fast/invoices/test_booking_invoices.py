@@ -78,7 +78,7 @@ async def test_somebody_asks_for_it_after_changing_the_first_date():
         made = (await book(house, booking(dates[:3], payment="at_door"))).json()
         first, second, _ = (each["link"] for each in made["dates"])
         await house.public.post(f"/r/{first}/date", data={"key": strong_key(), "date": dates[3]})
-        assert "Get an invoice" in (await house.public.get(f"/r/{second}")).text
+        assert "Create invoice" in (await house.public.get(f"/r/{second}/invoice")).text
         await house.public.post(f"/r/{second}/invoice", data={"key": strong_key()})
         assert await invoices(house, second) == [(False, 3 * CARD)]
 

@@ -1,6 +1,7 @@
 """Invoices over the API: who gets them, what they say, and how long they are kept."""
 
 import io
+import re
 import zipfile
 from dataclasses import replace
 from datetime import datetime
@@ -27,6 +28,7 @@ from tests.support.invoices.business import (
     words,
 )
 from tests.support.payments.shop import a_shop, begun, eventually
+from tests.support.site.order_page import read
 from veltrix.adapters.system import SystemClock
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, Envelope
@@ -98,7 +100,7 @@ async def test_a_receipt_says_what_is_a_gift():
     async with a_business(details, categories=[ticket | {"worth_minor": 8000}]) as (house, event):
         registration, link = await registered(house, event)
         assert (await invoiced(house, link, {}, 409))["type"].endswith("receipt_unpaid")
-        assert "as soon as everything is paid" in (await house.public.get(f"/r/{link}")).text
+        assert "as soon as everything is paid" in (await house.public.get(f"/r/{link}/invoice")).text
         await paid(house, registration, 25000)
         [receipt] = (await invoiced(house, link, {}))["items"]
         assert (receipt["receipt"], receipt["electronic"]) == (True, False)
@@ -218,11 +220,11 @@ async def test_nobody_is_sent_to_the_door_of_an_event_that_is_over(monkeypatch):
     """An invoice that is written afterwards has the account instead."""
     async with a_business(payment={"at_door": True, "transfer": BANK}) as (house, event):
         made = (await house.register(event, person("Ada") | {"payment": "at_door"})).json()
-        assert "To pay at the door" in (await house.public.get(f"/r/{made['link']}")).text
+        assert "to pay at the door" in (await house.public.get(f"/r/{made['link']}")).text
         entry = await house.service.base.event_cache.latest(event)
         later_ms = entry.event.spec.ends_ms() + 86_400_000
         monkeypatch.setattr(SystemClock, "now_ms", lambda _: later_ms)
-        assert "To pay at the door" not in (await house.public.get(f"/r/{made['link']}")).text
+        assert "to pay at the door" not in (await house.public.get(f"/r/{made['link']}")).text
         await invoiced(house, made["link"])
         found = await house.service.base.ports.queries.registration(made["registration"]["id"])
         ((invoice, said),) = await house.service.features.invoices.read(found)
@@ -237,14 +239,15 @@ async def test_people_get_their_invoice_on_their_page():
         _, link = await registered(house, event)
         assert 'id="invoice"' not in (await house.public.get(f"/r/{link}")).text
         await house.organizer.put("/v1/invoice-details", json=SELLER)
-        assert "Get an invoice" in (await house.public.get(f"/r/{link}")).text
+        assert "Create invoice" in (await house.public.get(f"/r/{link}/invoice")).text
         form = {"key": strong_key(), "name": "Example Engines Ltd", "country": "GB"}
         sent = await house.public.post(f"/r/{link}/invoice", data=form)
         assert sent.status_code == 303
         page = (await house.public.get(sent.headers["location"])).text
         assert "The invoice is ready." in page
+        page = (await house.public.get(f"/r/{link}/invoice")).text
         assert f"/v1/registrations/{link}/invoices/1/pdf" in page
-        assert "Another name or address" in page
+        assert "Change name or address" in page
 
 
 async def test_the_books_have_what_is_left_of_deleted_invoices():
@@ -353,7 +356,7 @@ async def test_a_ticket_is_on_one_invoice():
         shown = (await house.public.get(f"/v1/registrations/{received}/invoices")).json()
         assert (shown["items"], shown["may_ask"]) == ([], False)
         assert (await invoiced(house, received, status=403))["type"].endswith("organizer_must_change")
-        assert "Get an invoice" not in (await house.public.get(f"/r/{received}")).text
+        assert "Create invoice" not in (await house.public.get(f"/r/{received}")).text
         assert len((await house.public.get(f"/v1/registrations/{link}/invoices")).json()["items"]) == 1
 
 
@@ -383,7 +386,7 @@ async def test_the_buyer_has_the_corrections_of_a_ticket_that_was_passed_on_unde
             (await house.public.get(f"{base}/2/pdf")).content
         )
         assert "Paid. Thank you" in words((await house.public.get(f"{base}/5/pdf")).content)
-        assert "cancels lines of PARTY-0001" in (await house.public.get(f"/r/{link}")).text
+        assert "cancels lines of PARTY-0001" in (await house.public.get(f"/r/{link}/invoice")).text
         _, _, sums, still_open = await sheets_of_month(house)
         assert ([row[-1] for row in sums][4:], still_open) == ([0.0] * 4, [])
 
@@ -495,9 +498,9 @@ async def test_the_form_has_the_company_of_the_order():
     async with a_shop() as (house, _, event):
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         link = (await house.register(event, person("Ada") | {"invoice": COMPANY})).json()["link"]
-        page = (await house.public.get(f"/r/{link}")).text
+        page = (await house.public.get(f"/r/{link}/invoice")).text
         assert f'value="{COMPANY["name"]}"' in page
-        assert "comes with the confirmation" in page and "Get it now" in page and "Get an invoice" not in page
+        assert "comes with the confirmation" in page and "Create invoice" in page
 
 
 async def test_practice_makes_no_invoice_and_no_money_for_the_books():
@@ -507,16 +510,14 @@ async def test_practice_makes_no_invoice_and_no_money_for_the_books():
         wished = person("Ada") | {"invoice": COMPANY}
         made = (await house.register(event, wished)).json()
         link = made["link"]
-        assert (
-            "There is no valid invoice for practice tickets." in (await house.public.get(f"/r/{link}")).text
-        )
+        assert 'id="invoice"' not in (await house.public.get(f"/r/{link}")).text
         assert (await invoiced(house, link, status=409))["type"].endswith("practice_invoice")
         path = f"/practice-payments/{(await begun(house, link))['id']}"
         assert (await house.public.post(path, data={"do": "pay"})).status_code == 303
         page = (await house.public.get(f"/r/{link}/paid", follow_redirects=True)).text
-        assert "There is no valid invoice for practice tickets." in page
-        assert "comes with the confirmation" not in page
-        assert "Get an invoice" not in page
+        assert "You’re going" in page
+        dialog = await read(house, f"/r/{link}/invoice")
+        assert ("comes with the confirmation" in dialog, "Create invoice" in dialog) == (False, False)
         assert (await house.public.get(f"/v1/registrations/{link}/invoices")).json()["may_ask"] is False
         assert (await invoiced(house, link, status=409))["type"].endswith("practice_invoice")
         _, money, sums, _ = await sheets_of_month(house)
@@ -543,7 +544,7 @@ async def test_a_practice_invoice_is_a_marked_sample_that_takes_no_number(with_o
         assert (await house.organizer.post(f"{path}/refunds", json=refund)).status_code == 200
         text = words((await house.organizer.get(f"{path}/invoices/{sample['id']}/pdf")).content)
         assert all(part in text for part in ("Only for practice", COMPANY["name"], "€100.00"))
-        assert "PRACTICE-0000 (PDF)" in (await house.public.get(f"/r/{link}")).text
+        assert "PRACTICE-0000 (PDF)" in (await house.public.get(f"/r/{link}/invoice")).text
         assert (await house.organizer.get(f"{path}/history")).status_code == 200
         assert not any((await sheets_of_month(house))[:3])
         real = (await house.register(event, person("Bo") | {"payment": "transfer"})).json()["link"]
@@ -556,11 +557,11 @@ async def test_an_order_with_an_invoice_is_not_paid_in_practice():
     async with a_business(payment={"online": {}, "transfer": BANK}) as (house, event):
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
         made = (await house.register(event, person("Ada") | {"payment": "transfer"})).json()
-        assert "Or pay online instead" in (await house.public.get(f"/r/{made['link']}")).text
+        assert "Pay online" in (await house.public.get(f"/r/{made['link']}")).text
         await invoiced(house, made["link"])
         page = (await house.public.get(f"/r/{made['link']}")).text
         assert "Please transfer" in page
-        assert "Or pay online instead" not in page
+        assert "Pay online" not in page
 
 
 async def test_the_sums_say_what_was_paid_without_an_invoice():
@@ -735,16 +736,16 @@ async def test_people_correct_a_part_of_an_address():
     """The form has what the invoice says, so that nothing is lost."""
     async with a_business() as (house, event):
         _, link = await registered(house, event)
-        assert 'name="city" maxlength="200" value=""' in (await house.public.get(f"/r/{link}")).text
+        assert re.search('name="city"[^>]* value=""', (await house.public.get(f"/r/{link}/invoice")).text)
         await invoiced(house, link)
-        page = (await house.public.get(f"/r/{link}")).text
+        page = (await house.public.get(f"/r/{link}/invoice?edit=1")).text
         for text in ('value="Example Engines Ltd"', 'value="London"', 'value="PO 7781"'):
             assert text in page
         assert '<option value="GB" selected>' in page
-        assert " · cancelled" not in page
+        assert "cancelled" not in await read(house, f"/r/{link}/invoice")
         await invoiced(house, link, COMPANY | {"city": "Leeds"})
-        page = (await house.public.get(f"/r/{link}")).text
-        assert page.count(" · cancelled<") == 1, "people see which invoice holds"
+        page = (await house.public.get(f"/r/{link}/invoice")).text
+        assert page.count(">cancelled<") == 1, "people see which invoice holds"
 
 
 async def test_an_invoice_over_a_large_sum_needs_the_buyers_address():
@@ -798,14 +799,15 @@ async def test_an_invoice_that_grows_asks_for_the_address():
         shown = (await house.public.get(f"/v1/registrations/{link}/invoices")).json()["items"]
         assert [each["lacks_address"] for each in shown] == [False, False, True]
         page = (await house.public.get(f"/r/{link}?lang=en")).text
-        assert f"Invoice PARTY-0003 {wanted}" in page
-        assert "<details open><summary>Another name or address" in page
+        assert f"Your invoice {wanted}" in page
+        assert f"/r/{link}/invoice?lang=en&amp;edit=1" in page
         shown = (await invoiced(house, link, ADDRESS))["items"]
         assert not any(each["lacks_address"] for each in shown)
         await paid(house, registration, 35700)
         page = (await house.public.get(f"/r/{link}?lang=en")).text
         assert wanted not in page
-        assert " · paid<" in page, "although the document still asks for money"
+        page = (await house.public.get(f"/r/{link}/invoice")).text
+        assert ">paid<" in page, "although the document still asks for money"
 
 
 async def test_an_invoice_has_no_tax_on_nothing():
@@ -863,11 +865,11 @@ async def test_a_cancelled_order_gets_no_other_invoice():
     async with a_business() as (house, event):
         registration, link = await registered(house, event)
         await invoiced(house, link)
-        assert "Another name or address" in (await house.public.get(f"/r/{link}?lang=en")).text
+        assert "Change name or address" in (await house.public.get(f"/r/{link}/invoice?lang=en")).text
         await house.organizer.post(
             f"/v1/registrations/{registration}/cancel", json={}, headers={"idempotency-key": strong_key()}
         )
-        assert "Another name or address" not in (await house.public.get(f"/r/{link}?lang=en")).text
+        assert "Change name or address" not in (await house.public.get(f"/r/{link}/invoice?lang=en")).text
         shown = (await house.organizer.get(f"/v1/registrations/{registration}/invoices")).json()
         assert (len(shown["items"]), shown["total_minor"], shown["may_ask"]) == (2, 0, False)
 
@@ -914,8 +916,8 @@ async def test_people_ask_until_six_months_after_the_event(monkeypatch):
         for seconds, is_over in ((-1, False), (1, True)):
             now_ms = round(ends.timestamp() + seconds) * 1000
             monkeypatch.setattr(SystemClock, "now_ms", lambda _, now_ms=now_ms: now_ms)
-            page = (await house.public.get(f"/r/{link}")).text
-            assert ("Get an invoice" not in page, "please ask the organizer" in page) == (is_over, is_over)
+            page = (await house.public.get(f"/r/{link}/invoice")).text
+            assert ("Create invoice" not in page, "please ask the organizer" in page) == (is_over, is_over)
 
 
 async def test_money_of_one_millisecond_is_booked_in_its_order():

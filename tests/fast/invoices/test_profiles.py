@@ -149,8 +149,10 @@ async def test_settings_say_what_is_missing_and_forms_then_ask_for_the_leitweg_i
             await owner.open("/console/invoices?part=seller")
             return await owner.send(details | {"part": ""})
 
+        dialog = f"/r/{link}/invoice?edit=1"
+
         async def forms_ask():
-            return ['leitweg_id"' in await guest.open(path) for path in (f"/e/{event}", f"/r/{link}", write)]
+            return ['leitweg_id"' in await guest.open(path) for path in (f"/e/{event}", dialog, write)]
 
         page = await save(FRENCH_SELLER | {"vat_id": "", "tax_number": "1", "email": ""})
         assert "Add: SIREN (as register number), Contact e-mail." in page
@@ -165,12 +167,13 @@ async def test_settings_say_what_is_missing_and_forms_then_ask_for_the_leitweg_i
         assert "until you add" not in await save(GERMAN_SELLER)
         assert await forms_ask() == [True] * 3
 
-        await guest.open(f"/r/{link}")
+        await guest.open(dialog)
         form = PUBLIC_BODY | {"country": "DE"}
         assert "is not a valid Leitweg-ID" in await guest.send(
             form | {"leitweg_id": "1"}, f"/r/{link}/invoice"
         )
-        assert 'value="991-12345-73"' in await guest.send(form, f"/r/{link}/invoice")
+        await guest.send(form, f"/r/{link}/invoice")
+        assert 'value="991-12345-73"' in await guest.open(dialog)
         assert "XRechnung" not in await save(SELLER | {"country": "AT", "vat_id": "ATU12345675"})
         assert await forms_ask() == [False, True, True], "an ID that was entered is kept"
         await owner.open(write)

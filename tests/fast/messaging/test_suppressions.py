@@ -229,7 +229,7 @@ async def test_the_pages_button_stops_and_starts():
         moved = await house.public.post(action.group(1), data=stop)
         assert moved.status_code == 303
         after = (await house.public.get(moved.headers["location"])).text
-        assert "You will not get these any more." in after
+        assert "You won’t get these any more." in after
         assert "Send me reminders" in after
         assert len(await house.notification_settings.suppressions("acme", None, 10)) == 1
         await house.public.post(path, data=stop | {"choice": "receive"})
@@ -264,14 +264,14 @@ async def test_a_token_is_good_for_one_address_organizer_and_category():
 async def test_a_registrations_page_leads_to_the_choices():
     """Whoever has the link of a registration sees them, and gets a mail with a link that changes them."""
     async with told() as (house, made, _):
-        page = (await house.public.get(f"/r/{made['link']}?lang=en")).text
+        page = (await house.public.get(f"/r/{made['link']}/details?lang=en")).text
         assert f"/r/{made['link']}/mail?lang=en" in page
         choices = (await house.public.get(f"/r/{made['link']}/mail?lang=en")).text
-        assert "You get them" in choices
+        assert ">On<" in choices
         moved = await house.public.post(
             f"/r/{made['link']}/mail", data={"category": "reminder", "choice": "stop"}
         )
-        assert "The mail is on its way." in (await house.public.get(moved.headers["location"])).text
+        assert "The e-mail is on its way." in (await house.public.get(moved.headers["location"])).text
         assert await house.notification_settings.suppressions("acme", None, 10) == []
         [asked] = await house.notification_settings.actions(0, 10)
         assert asked.kind is AdminActionKind.TICKETS
@@ -306,7 +306,7 @@ async def test_a_person_takes_back_only_their_own_choice():
             "categories": {"reminder": False, "message": False}
         }
         page = (await house.public.get(f"/r/{made['link']}/mail?lang=en")).text
-        assert "Please ask them" in page
+        assert "Ask them to change it" in page
         assert "<form" not in page
 
 

@@ -47,7 +47,7 @@ async def test_the_payer_follows_a_cancelled_occurrence_and_its_rebooking(way):
         assert (await scene.house.organizer.post(path, json=body, headers=headers)).is_success
 
         async def is_owed():
-            return "You get back" in await scene.page("ada", adas)
+            return "You get €40 back" in await scene.page("ada", adas)
 
         await eventually(is_owed)
         assert "To be refunded: €40" in await mail_to_ada(scene, adas)
@@ -129,7 +129,7 @@ async def test_a_credit_note_leads_to_the_present_registration():
         await scene.document_mailed(link, 4)
         mail = next(mail for mail in scene.seen["ada"] if "/invoices/4/" in mail)
         assert (link_in(mail), "18 March" in mail) == (present, False)
-        assert "/invoices/4/" in (await scene.house.public.get(f"/r/{present}")).text
+        assert "/invoices/4/" in (await scene.house.public.get(f"/r/{present}/invoice")).text
 
 
 async def test_a_transferred_pass_is_called_a_card_and_its_refund_goes_to_the_payer():

@@ -50,7 +50,7 @@ async def test_every_public_page_shows_the_branding():
         offer = await house.public.post(f"/v1/registrations/{link}/offers", json={"seat": 1})
         paths = [f"/e/{event}", f"/r/{link}", f"/r/{link}/change", f"/r/{link}/mail", f"/tickets/{event}"]
         for path in (*paths, f"/o/{offer.json()['offer']}", "/e/acme"):
-            page = (await house.public.get(path)).text
+            page = " ".join((await house.public.get(path)).text.split())
             assert f'<img src="/images/acme/{logo}" alt="Müller &amp; &lt;b&gt;Söhne&lt;/b&gt;"' in page, path
             assert 'href="/colours/ffee00.css"' in page
             assert 'href="mailto:events@example.org"' in page

@@ -18,6 +18,7 @@ from tests.support.payments.shop import (
     refund_is,
 )
 from tests.support.payments.transfers import TERMS
+from tests.support.site.order_page import read, sums
 from veltrix.organizers.bulk.actions import BulkActions
 
 PRICED = {
@@ -30,11 +31,12 @@ async def test_half_the_price_comes_back_as_the_page_said():
     """Buyers read it before they order, and before they give the ticket back. Nobody else does anything."""
     async with a_shop(**STEPS) as (house, provider, event):
         page = (await house.public.get(f"/e/{event}?lang=en")).text
-        assert page.count("give a ticket back: 50% of the price until") == 2  # also above the button
+        assert "50% refund until" in page
         registration, link, payment = await paid(house, provider, event)
-        page = (await house.public.get(f"/r/{link}?lang=en")).text
-        assert "€12.50 comes back by itself, to the card or account that paid online" in page
-        assert "The organizer keeps €12.50." in page
+        assert "refund until" not in await read(house, f"/r/{link}")
+        page = await read(house, f"/r/{link}/cancel")
+        assert "You get €12.50 back To your card or online account." in page
+        assert ("The cancellation fee is €12.50." in page, "50% refund until" in page) == (True, True)
         found = (await give_back(house, link)).json()["registration"]
         assert (found["payment"]["total_minor"], found["payment"]["due_minor"]) == (1250, -1250)
         await gone_back(provider, payment, 1250)
@@ -45,8 +47,7 @@ async def test_half_the_price_comes_back_as_the_page_said():
 
         await eventually(settled)
         page = (await house.public.get(f"/r/{link}?lang=en")).text
-        shown = re.findall(r"<dt>([^<]+)</dt><dd>(€[\d.]+)</dd>", page)
-        assert shown == [("The organizer keeps", "€12.50"), ("Paid", "€25.00"), ("Sent back", "€12.50")]
+        assert sums(page) == {"Fee": "€12.50", "Paid": "€25.00", "Refunded": "€12.50"}
 
 
 async def test_what_was_promised_goes_back_before_the_organizer_decides_the_rest():
@@ -56,7 +57,7 @@ async def test_what_was_promised_goes_back_before_the_organizer_decides_the_rest
         await house.organizer.post(f"/v1/registrations/{registration}/cancel")
         await refund_recorded(house, provider, payment, 1250)
         text = html.unescape((await house.public.get(f"/r/{link}?lang=en")).text)
-        assert "The organizer still has to decide what comes back." in text
+        assert sums(text)["Not decided yet"] == "€12.50"
         assert "that was promised" not in text
         await house.organizer.post(
             f"/v1/registrations/{registration}/money-returns", headers={"idempotency-key": strong_key()}
@@ -71,7 +72,7 @@ async def test_what_was_promised_is_named_until_it_is_sent():
         ada = await office.paid("Ada")
         await office.cancel(ada)
         page = await house.public.get(f"/r/{house.service.base.signer.link(ada['id'], 1)}?lang=en")
-        assert "<dt>You get back</dt><dd>€12.50</dd>" in page.text
+        assert sums(page.text)["You get back"] == "€12.50"
 
 
 async def test_the_total_says_what_is_kept_of_a_ticket():
@@ -82,11 +83,8 @@ async def test_the_total_says_what_is_kept_of_a_ticket():
         await give_back(house, link, seat=2)
         await refund_recorded(house, provider, payment, 1250)
         page = (await house.public.get(f"/r/{link}?lang=en")).text
-        shown = re.findall(r"<dt>([^<]+)</dt><dd>(€[\d.]+)</dd>", page)
-        assert shown[:2] == [
-            ("Total", "€37.50"),
-            ("– of that, kept as a fee", "€12.50"),
-        ]
+        assert sums(page)["Fee"] == "€12.50"
+        assert "Total €37.50" in await read(house, f"/r/{link}/details")
 
 
 async def test_later_changes_are_not_for_those_who_bought_before():
@@ -97,7 +95,7 @@ async def test_later_changes_are_not_for_those_who_bought_before():
             f"/v1/events/{event}", json={"refund_steps": [], "returning": False}
         )
         assert changed.status_code == 200, changed.text
-        assert "€12.50 comes back by itself" in (await house.public.get(f"/r/{link}?lang=en")).text
+        assert "You get €12.50 back" in await read(house, f"/r/{link}/cancel")
         assert (await give_back(house, link)).status_code == 200
         await gone_back(provider, payment, 1250)
 
@@ -107,8 +105,8 @@ async def test_after_a_move_people_read_of_terms_that_last_longer():
     async with a_shop(**STEPS) as (house, provider, event):
         _, link, _ = await paid(house, provider, event)
         await house.organizer.patch(f"/v1/events/{event}", json={"venue": "New Barn"})
-        page = (await house.public.get(f"/r/{link}?lang=en")).text
-        assert "price back. The usual terms hold after that. Refund if you give a ticket back: 50" in page
+        page = (await house.public.get(f"/r/{link}/cancel?lang=en")).text
+        assert re.search(r"you get a full refund until [^.]+\. 50% refund until", page)
 
 
 async def test_when_the_event_is_moved_everything_comes_back():
@@ -125,8 +123,8 @@ async def test_when_the_event_is_moved_everything_comes_back():
         assert made.json()["full_refund_until"]
         made = await house.organizer.patch(path, json={"seats_per_registration": 3})
         assert made.json()["full_refund_until"]
-        page = (await house.public.get(f"/r/{link}?lang=en")).text
-        assert ("you get the full price back" in page, "The usual terms" in page) == (True, False)
+        page = (await house.public.get(f"/r/{link}/cancel?lang=en")).text
+        assert ("you get a full refund" in page, "% refund" in page) == (True, False)
         _, late, _ = await paid(house, provider, event, "Bo")
         assert (await give_back(house, late)).status_code == 403
         assert (await give_back(house, link)).status_code == 200

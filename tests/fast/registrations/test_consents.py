@@ -38,7 +38,7 @@ async def test_people_take_permissions_back_on_their_page():
         made = (await house.register(event, body)).json()
         link, key = made["link"], made["registration"]["id"]
         assert await seen(house, key) == ({"photos": True, "rules": True}, {"photos": True})
-        shown = (await house.public.get(f"/r/{link}")).text
+        shown = (await house.public.get(f"/r/{link}/permissions")).text
         assert shown.count('action="/r/' + link + "/permissions") == 2
         form = {"content-type": "application/x-www-form-urlencoded"}
         for fields, photos, news in (

@@ -223,7 +223,7 @@ async def test_a_seat_is_handed_on_alone():
         both = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert [each["contact"]["name"] for each in both] == ["Ada", "Mary"]
         page = await house.public.get(f"/r/{made['link']}")
-        assert page.text.count("<svg") == 2  # the brand's, and one QR code
+        assert page.text.count('class="qr"') == 1
 
 
 async def test_forged_links_are_unknown():

@@ -29,12 +29,12 @@ async def test_somebody_takes_another_date_with_all_tickets():
         friend = {"name": "Cy", "email": "cy@example.org"}
         body = person("Ada") | {"seats": [{"category": "std"}, {"category": "std", "attendee": friend}]}
         link = (await house.register(events[0], body)).json()["link"]
-        page = (await house.public.get(f"/r/{link}")).text
+        page = (await house.public.get(f"/r/{link}/date")).text
         assert re.findall(r'<option value="(evt_\w+)"', page) == events[2:]
         moved = await take(house, link, events[3])
         assert moved.status_code == 303, moved.text
         new = moved.headers["location"].split("/r/")[1].partition("?")[0]
-        assert "This is your new date" in (await house.public.get(moved.headers["location"])).text
+        assert "Your date has been changed." in (await house.public.get(moved.headers["location"])).text
         there = await registration(house, new)
         assert (there["event"], there["status"], len(there["seats"])) == (events[3], "confirmed", 2)
         assert (await registration(house, link))["status"] == "cancelled"
@@ -164,7 +164,7 @@ async def test_a_cancelled_date_can_be_exchanged():
         link = (await house.register(events[0], person("Ada"))).json()["link"]
         assert (await take(house, link, events[1])).status_code == 409
         assert (await house.organizer.post(f"/v1/events/{events[0]}/cancel")).status_code == 200
-        assert "Take another date" in (await house.public.get(f"/r/{link}")).text
+        assert "Choose another date" in (await house.public.get(f"/r/{link}")).text
         moved = await take(house, link, events[1])
         assert moved.status_code == 303, moved.text
 
@@ -177,10 +177,10 @@ async def test_who_has_their_money_back_pays_for_another_date():
         path = f"/v1/registrations/{made['registration']['id']}"
         assert (await house.organizer.post(f"{path}/payments", json={"amount_minor": 2500})).is_success
         assert (await house.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
-        assert "goes along" in (await house.public.get(f"/r/{made['link']}")).text
+        assert "moves to the new date" in (await house.public.get(f"/r/{made['link']}/date")).text
         assert (await house.organizer.post(f"{path}/payments", json={"amount_minor": -2500})).is_success
-        page = (await house.public.get(f"/r/{made['link']}")).text
-        assert ("you pay €25.00 for another one" in page, "goes along" in page) == (True, False)
+        page = (await house.public.get(f"/r/{made['link']}/date")).text
+        assert ("another one costs €25" in page, "moves to the new date" in page) == (True, False)
         moved = await take(house, made["link"], events[1])
         new = await registration(house, moved.headers["location"].split("/r/")[1].partition("?")[0])
         assert (new["status"], new["payment"]["due_minor"]) == ("held", 2500)
@@ -203,8 +203,8 @@ async def test_later_dates_do_not_bring_a_refund_back_that_is_over(days, kept_mi
         path, link = f"/v1/registrations/{made['registration']['id']}", made["link"]
         await house.organizer.post(f"{path}/payments", json={"amount_minor": 3500})
         for each in (await dates(house, series))[1:]:
-            page = (await house.public.get(f"/r/{link}")).text
-            assert ("does not extend the times for refunds" in page) == bool(kept_minor)
+            page = (await house.public.get(f"/r/{link}/date")).text
+            assert ("Refund deadlines stay the same" in page) == bool(kept_minor)
             link = (
                 (await take(house, link, each["event"])).headers["location"].split("/r/")[1].partition("?")[0]
             )
@@ -293,7 +293,7 @@ async def test_dates_with_another_price_are_not_called_full():
         dearer = [EVENT["categories"][0] | {"price": {"amount_minor": 2600}}, *EVENT["categories"][1:]]
         for each in events[1:]:
             assert (await house.organizer.patch(f"/v1/events/{each}", json={"categories": dearer})).is_success
-        page = (await house.public.get(f"/r/{link}")).text
+        page = (await house.public.get(f"/r/{link}/date")).text
         assert "at the same price" in page
         assert f'/{series}?lang=en">Other dates' in page
 

@@ -252,7 +252,7 @@ async def test_money_in_a_refund_file_does_not_pay_for_another_occurrence():
         account = {"account_holder": "Ada Lovelace", "iban": "DE02120300000000202051"}
         assert (await house.organizer.put(f"{path}/refund-account", json=account)).is_success
         assert (await house.organizer.post(f"/v1/events/{events[0]}/refund-files", json={})).is_success
-        assert "you pay €25.00 for another one" in (await house.public.get(f"/r/{link}")).text
+        assert "another one costs €25" in (await house.public.get(f"/r/{link}/date")).text
         new = (await rebook(house, link, events[1])).json()["link"]
         assert await sums(house, new) == ("held", 2500, 0)
 

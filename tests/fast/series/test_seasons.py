@@ -121,7 +121,7 @@ async def test_the_season_of_a_small_theatre():
             await house.organizer.post(f"{path}/payments", json={"amount_minor": 1800})
             paid[name] = made["link"], path
         assert (await house.organizer.post(f"/v1/events/{evenings[3]}/cancel")).status_code == 200
-        page = (await house.public.get(f"/r/{paid['Ada'][0]}")).text
+        page = (await house.public.get(f"/r/{paid['Ada'][0]}/date")).text
         assert re.findall(r'<option value="(evt_\w+)"', page) == [*evenings[:3], evenings[4]]
         moved = await take(house, paid["Ada"][0], evenings[4])
         assert moved.status_code == 303, moved.text

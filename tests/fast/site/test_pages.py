@@ -199,16 +199,16 @@ async def test_a_registration_is_confirmed_and_cancelled_by_its_buttons():
             )
             assert done.status_code == 303
         page = await house.public.get(done.headers["location"])
-        assert "Your registration is confirmed." in page.text
-        assert page.text.count("<svg") == 3
+        assert "You’re going" in page.text
+        assert page.text.count('class="qr"') == 2
         seat = made["registration"]["seats"][0]["number"]
         done = await house.public.post(f"{path}/cancel", data={"key": strong_key(), "seat": str(seat)})
         page = await house.public.get(done.headers["location"])
         assert "Ticket 1 was given back." in page.text
-        assert page.text.count("<svg") == 2
+        assert page.text.count('class="qr"') == 1
         await house.public.post(f"{path}/cancel", data={"key": strong_key()})
         page = await house.public.get(path)
-        assert "Cancelled" in page.text
+        assert "Order cancelled" in page.text
         assert "<form" not in page.text
         again = await house.public.post(f"{path}/cancel", data={"key": strong_key(), "seat": "99"})
         assert again.status_code == 409
@@ -236,7 +236,7 @@ async def test_names_and_answers_are_corrected_on_a_page():
         assert faulty.status_code == 422
         assert 'value="nuts"' in faulty.text
         done = await house.public.post(f"{path}/change", data=sent | {"name": "Ada King"})
-        assert "Your changes are saved." in (await house.public.get(done.headers["location"])).text
+        assert "Changes saved." in (await house.public.get(done.headers["location"])).text
         view = (await house.public.get(f"/v1/registrations/{made['link']}")).json()
         seats = view["registration"]["seats"]
         assert (view["contact"]["name"], view["answers"]) == ("Ada King", {"how": "a", "news": True})
@@ -283,20 +283,16 @@ async def test_an_old_page_changes_only_what_somebody_changed_there():
         ]  # fmt: skip
 
 
-@pytest.mark.parametrize("language", ["en", "de"])
-async def test_a_registrations_page_has_words_for_its_mail(language):
-    """Whatever its script says of the last mail, the page has it in the reader's language."""
+@pytest.mark.parametrize(("language", "words"), [("en", "couldn’t deliver"), ("de", "kam nicht an")])
+async def test_a_registrations_page_has_words_for_its_mail(language, words):
+    """Its script reveals them if the mail with the tickets bounces."""
     async with a_house() as house:
         event = await house.open_event()
         link = (await house.register(event, person("Ada"))).json()["link"]
-        page = (await house.public.get(f"/r/{link}?lang={language}")).text
+        page = (await house.public.get(f"/r/{link}?lang={language}&done=register")).text
         [script] = re.findall(r'src="([^"]*registration[^"]*)"', page)
-        read = set(re.findall(r"line\.dataset\.(\w+)", (await house.public.get(script)).text))
-    [line] = re.findall(r'<p [^>]*id="mail"[^>]*>', page)
-    assert 'data-zone="Europe/Berlin"' in line  # as all other times on the page
-    words = dict(re.findall(r'data-([\w-]+)="([^"]+)"', line))
-    assert {re.sub("[A-Z]", lambda letter: f"-{letter[0].lower()}", each) for each in read} == set(words)
-    assert "{time}" in words["sent"]
+        assert '"mail-returned"' in (await house.public.get(script)).text
+        assert re.search(rf'id="mail-returned"[^>]* hidden[^>]*>\s*<p>[^<]*{words}', page)
 
 
 @pytest.mark.parametrize("status", ["close", "cancel"])
@@ -318,9 +314,9 @@ async def test_a_registrations_page_says_when_its_event_was_called_off():
         made = (await house.register(event)).json()
         await house.organizer.post(f"/v1/events/{event}/cancel")
         text = (await house.public.get(f"/r/{made['link']}?lang=en")).text
-        assert re.findall(r'class="badge">(.*?)<', text) == ["Cancelled"]
-        assert "The organizer cancelled the event." in text
-        assert "can see the registration" in text
+        assert re.findall(r"<h1>(.*?)<", text) == ["Cancelled"]
+        assert "The organizer cancelled this event." in text
+        assert "/cancel" not in text
         assert made["registration"]["seats"][0]["ticket"] not in text
         change = await house.public.get(f"/r/{made['link']}/change?lang=en")
         assert (change.status_code, change.headers["location"]) == (303, f"/r/{made['link']}?lang=en")

@@ -106,7 +106,7 @@ async def test_a_form_may_be_sent_to_a_mangled_address():
             f"/u/acme/reminder/{choice}/", data={"List-Unsubscribe": "One-Click"}
         )
         assert answer.status_code == 200
-        assert "You do not get them" in answer.text
+        assert ">Off<" in answer.text
 
 
 @pytest.mark.parametrize(

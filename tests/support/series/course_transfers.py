@@ -37,5 +37,5 @@ async def a_school(**changes):
 
 def reference_on(page):
     """The only payment reference of a page."""
-    (found,) = set(re.findall(r"Payment reference</dt><dd><span>([^<]+)", page))
+    (found,) = set(re.findall(r"Reference</dt>\s*<dd>\s*<b[^>]*>([^<]+)", page))
     return found

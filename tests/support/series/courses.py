@@ -21,8 +21,3 @@ def hidden(page):
     """What a form sends that nobody typed."""
     found = re.findall(r'<input type="hidden" name="([^"]+)" value="([^"]*)"', page)
     return {name: unescape(value) for name, value in found}
-
-
-def sums(page):
-    """The amounts on the page of a registration, by their names."""
-    return dict(re.findall(r"<dt>([^<]+)</dt><dd>(€[^<]+)", page))

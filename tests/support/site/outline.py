@@ -6,7 +6,7 @@ from html.parser import HTMLParser
 
 
 class Outline(HTMLParser):
-    """What a page refers to, and whether each field has a label."""
+    """What a page refers to, whether each field has a label, and the `values` that its forms would send."""
 
     def __init__(self, text: str) -> None:
         super().__init__()
@@ -16,6 +16,8 @@ class Outline(HTMLParser):
         self.ids: list[str] = []
         self.hidden: dict[str, str] = {}
         self.inline: list[str] = []
+        self.values: dict[str, str] = {}
+        self._in_label = False
         self.feed(text)
 
     def handle_starttag(self, tag, attrs):
@@ -26,12 +28,23 @@ class Outline(HTMLParser):
         if given.get("id"):
             self.ids.append(given["id"])
         if tag == "label":
-            self.labels.add(given["for"])
+            self._in_label = True
+            self.labels.add(given.get("for", ""))
         if tag in ("input", "select", "textarea"):
-            if given.get("type") == "hidden":
-                self.hidden[given["name"]] = given["value"]
-            else:
-                self.fields.append(given["id"])
+            self._add_field(given)
         if tag == "style" or "style" in given or (tag == "script" and "src" not in given):
             self.inline.append(tag)
         self.inline += [name for name in given if name.startswith("on")]
+
+    def handle_endtag(self, tag):
+        self._in_label = self._in_label and tag != "label"
+
+    def _add_field(self, given):
+        if "name" in given and (given.get("type") not in ("checkbox", "radio") or "checked" in given):
+            self.values[given["name"]] = given.get("value") or ""
+        if given.get("type") == "hidden":
+            self.hidden[given["name"]] = given["value"]
+            return
+        self.fields.append(given.get("id") or given["name"])
+        if self._in_label or given.get("aria-label"):
+            self.labels.add(self.fields[-1])

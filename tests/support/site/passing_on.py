@@ -83,9 +83,11 @@ class Scene:
         assert response.is_success, response.text
         return response.json()
 
-    async def page(self, name, link, language="en"):
-        """The words on the page of a link."""
-        response = await self.house.public.get(f"/r/{link}?lang={language}")
+    async def page(self, name, link, language="en", dialog=""):
+        """The words on the page of a link, or in one of its dialogs. Its reader has `seen` all of them."""
+        for other in ("cancel", "details", "invoice"):
+            self.seen[name].append(html.unescape((await self.house.public.get(f"/r/{link}/{other}")).text))
+        response = await self.house.public.get(f"/r/{link}/{dialog}".rstrip("/"), params={"lang": language})
         assert response.status_code == 200
         self.seen[name].append(html.unescape(response.text))
         return " ".join(html.unescape(re.sub(r"<[^>]*>", " ", response.text)).split())

@@ -4,7 +4,8 @@ import pytest
 
 from tests.support.browser import browser
 from tests.support.e2e.running import Platform
-from veltrix.formatting.formats import LANGUAGES, amount
+from veltrix.formatting.formats import LANGUAGES
+from veltrix.formatting.formatter import Formatter
 from veltrix.texts import texts
 
 EVENT = {
@@ -27,7 +28,7 @@ async def test_somebody_buys_a_ticket(shared_platform: Platform, tmp_path, langu
     """They go back without paying, have a card declined, pay with another one, and have the ticket. Then
     the organizer gives a part back."""
     t = texts(language, "pages")
-    price = amount(2500, "EUR", language)
+    price = Formatter(language, 0).money(2500, "EUR")
     async with shared_platform.organizer(await shared_platform.key()) as organizer:
         await organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = (await organizer.post("/v1/events", json=EVENT)).json()["id"]
@@ -42,7 +43,7 @@ async def test_somebody_buys_a_ticket(shared_platform: Platform, tmp_path, langu
             await tab.open(f"{shared_platform.url}/e/{event}")
             await tab.run(FILL_IN)
             await tab.follow(t["buy"])
-            await reads(t["status_held"])
+            await reads(t["please_pay"].partition(" {")[0])
             for button, after in (
                 (t["practice_back"], t["done_unpaid"]),
                 (t["practice_decline"], t["practice_declined"]),

@@ -16,11 +16,35 @@ async def test_amounts_stay_on_one_line(tmp_path):
         with browser(tmp_path) as tab:
             await tab.look(width=320, dark=False, language="en")
             await tab.open(f"{url}/r/{link}?all=1")
-            lines = """[...document.querySelectorAll(".sums dd")].map((each) => {
-              const range = document.createRange();
-              range.selectNodeContents(each);
-              return range.getClientRects().length;
-            })"""
+            lines = """[...document.querySelectorAll("main p")].flatMap(({ firstChild: text }) =>
+              [...(text?.data ?? "").matchAll(/€[\\d.]*\\d/g)].map((amount) => {
+                const range = document.createRange();
+                range.setStart(text, amount.index);
+                range.setEnd(text, amount.index + amount[0].length);
+                return range.getClientRects().length;
+              }))"""
             found = await tab.run(lines)
             assert len(found) > 1
             assert set(found) == {1}
+
+
+async def test_the_refund_follows_the_choice_of_what_to_give_back(tmp_path):
+    """Its amount stands above the choices, and the only button gives back what was chosen."""
+    shown = "document.querySelector('dialog').innerText"
+    above = """[...document.querySelectorAll("dialog .outcome")].filter((outcome) => outcome.offsetParent)
+      .map((outcome) => outcome.offsetTop < document.querySelector("dialog .choice").offsetTop)"""
+    async with a_shop(**STEPS) as (house, provider, event), served(house) as url:
+        _, link, _ = await paid(house, provider, event, "Ada", 2)
+        with browser(tmp_path) as tab:
+            await tab.look(width=320, dark=True, language="en")
+            await tab.open(f"{url}/r/{link}")
+            await tab.click("Manage")
+            await tab.open_dialog("Give back tickets")
+            assert "You get €25 back" in await tab.run(shown)
+            await tab.run("[...document.querySelectorAll('dialog [type=radio]')].at(-1).click()")
+            text = await tab.run(shown)
+            assert ("You get €12.50 back" in text, "2 tickets" in text) == (True, False)
+            assert (await tab.run(above), await tab.violations(), await tab.off_screen()) == ([True], [], [])
+            await tab.follow("Give back 1 ticket")
+            assert "Ticket 2 was given back." in await tab.run("document.body.innerText")
+            assert await tab.run("document.querySelectorAll('.qr').length") == 1

@@ -71,7 +71,7 @@ async def pages_of(house: House) -> list[str]:
     return [
         "/", "/docs", f"/e/{event}?seats=2&code=half", f"/e/{event}?seats=5", f"/e/{full}", "/e/evt_x",
         "/e/acme", path, f"{path}/change", f"{path}/mail", f"/r/{seated}/tickets", f"/r/{own}",
-        f"/r/{own}/change", f"/r/{waiting}",
+        f"/r/{own}/change", f"/r/{waiting}", f"{path}/details", f"{path}/offer", f"{path}/cancel",
         f"/o/{offered.json()['offer']}", f"/o/{offered.json()['offer'][:-1]}", f"/tickets/{event}?done=sent",
     ]  # fmt: skip
 

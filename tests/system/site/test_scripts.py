@@ -10,7 +10,7 @@ import uvicorn
 
 from tests.support.browser import OPTIONS, chromium
 from tests.support.engines import free_port, running
-from tests.support.house import a_house, quick
+from tests.support.house import a_house, person, quick
 
 SOONER = b"const setTimeout = (run, ms, ...more) => window.setTimeout(run, ms / 50, ...more);\n"
 FILLED_IN = b"""
@@ -160,9 +160,10 @@ async def test_seats_left_are_watched_after_a_refusal(tmp_path):
 
 
 async def test_a_registration_is_watched_after_a_refusal(tmp_path):
-    """A registration's page whose stream was refused is shown anew all the same when it changes."""
+    """A waitlisted order's page whose stream was refused is shown anew all the same when it changes."""
     async with a_house() as house:
-        made = (await house.register(await house.open_event())).json()
+        event = await house.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5})
+        _, made = [(await house.register(event, person(name))).json() for name in ("Eve", "Ada")]
         site = Site(house, refusals=1)
         async with visited(site, f"/r/{made['link']}?lang=en", tmp_path):
             await site.sees("GET /v1/registrations/", "/stream")

@@ -37,7 +37,7 @@ async def test_passes_are_signed_and_show_the_ticket(files, tmp_path):
         event = await house.open_event(venue="Town hall")
         registered = (await house.register(event, person("Ada"))).json()
         path = f"/r/{registered['link']}"
-        page = (await house.public.get(path)).text
+        page = (await house.public.get(f"{path}/tickets")).text
         assert f"{path}/apple-wallet/1" in page
         assert f"{path}/google-wallet/1" in page
         apple = await house.public.get(f"{path}/apple-wallet/1")

@@ -32,7 +32,7 @@ class BankTransferView(NamedTuple):
     iban: str
     reference: str
     instructions: str
-    code: str
+    code: str = ""
 
     @property
     def qr(self) -> str:
@@ -117,14 +117,21 @@ def bank_transfer_view(
         amount=fmt.money(statement.due_minor, statement.currency),
         deadline="" if deadline_ms is None else fmt.deadline(deadline_ms, spec.time_zone, "by"),
     )
-    return BankTransferView(
+    view = BankTransferView(
         asked.strip(),
         account,
         format_iban(account.iban),
         reference,
         "" if account.instructions is None else account.instructions.best(fmt.language),
-        transfer_code(account, statement.due_minor, reference) if statement.currency == SEPA_CURRENCY else "",
     )
+    return with_transfer_code(view, statement.due_minor, statement.currency)
+
+
+def with_transfer_code(view: BankTransferView, due_minor: int, currency: str) -> BankTransferView:
+    """Only transfers in euros have a code."""
+    if currency != SEPA_CURRENCY:
+        return view
+    return view._replace(code=transfer_code(view.account, due_minor, view.reference))
 
 
 class CancellationPreview(NamedTuple):
@@ -171,6 +178,8 @@ def describe_cancellation(
         notes = [text["back_to_payer"]] if is_only_for_others else to_others
         return RefundPreview(text["no_refund"], notes=" ".join(notes))
     notes = _refund_notes(preview.refunds, currency, fmt)
+    if "online" in preview.refunds:
+        notes.append(text["refund_takes"])
     if account_hint and "transfer" in preview.refunds:
         notes.append(account_hint)
     if preview.fee_minor > 0:

@@ -21,7 +21,6 @@ from veltrix.ports.vault import Vault
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.registrations.corrections import ChangeBody, CorrectionOperations, SeatChange
 from veltrix.schemas.personal_data import decrypt_registrations
-from veltrix.site.common.event_summary import event_time_and_venue
 from veltrix.site.common.event_view import event_view
 from veltrix.site.common.forms import (
     answers_to_fields,
@@ -33,6 +32,7 @@ from veltrix.site.common.forms import (
 from veltrix.site.common.pages import RERENDER_FIELD, Pages
 from veltrix.site.common.registration_view import can_change
 from veltrix.site.registration.registration_page import parse_seat_number
+from veltrix.site.tickets.event_facts import event_facts
 from veltrix.web.authorization import Audience
 from veltrix.web.form_merging import SEEN, field_hashes, merge_form, with_unchecked_boxes
 from veltrix.web.operations import html_page
@@ -170,7 +170,7 @@ class EditRegistrationPages:
             request,
             "edit.html",
             event=event_view(event, language, self._clock.now_ms()),
-            facts=event_time_and_venue(event.spec, language),
+            facts=event_facts(event.spec, pages.formatter(request)),
             link=subject.link,
             single=subject.seat,
             claims=subject.is_unclaimed,

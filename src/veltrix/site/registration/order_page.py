@@ -146,7 +146,7 @@ class OrderPageBuilder:
         for seat in self._seats:
             if not seat.ticket and (with_active or not seat.active):
                 price = seat.price if self._view.status == "waitlisted" and seat.active else ""
-                state = "" if self._view.status == "expired" else seat.state
+                state = seat.state if is_open or len(self._seats) > 1 else ""
                 yield TicketLine(self._name(seat), _joined(seat.included, price), state)
             attendee = self._name(seat) if len(self._active) > 1 else ""
             for addon in seat.addons:
@@ -192,6 +192,8 @@ class OrderPageBuilder:
     def _give_back_title(self) -> str:
         if self._view.status == "waitlisted" and self._subject.seat is None:
             return str(self._text["leave_waitlist"])
+        if self._booking and self._booking.returns and (self._booking.whole or not self._view.may_cancel):
+            return str(self._text["give_back_all_dates"])
         if self._parts["card"] or (self._view.status == "held" and self._subject.seat is None):
             return str(self._text["cancel_order"])
         return str(self._text["give_back_tickets"].format(count=len(self._active) or 2))
@@ -221,14 +223,13 @@ class OrderPageBuilder:
         label, detail = text["all_tickets"], ""
         if count == 1:
             label, detail = self._name(self._active[0]), self._active[0].included
-        if view.status != "confirmed" or not count:
-            return GiveBackOption(label, detail, view.back, "", self._give_back_title())
-        consequence = text["tickets_end"].format(count=count)
+        has_tickets = view.status == "confirmed" and count > 0
+        consequence = text["tickets_end"].format(count=count) if has_tickets else ""
         if self._booking and self._booking.dates:
-            when = self._fmt.when(self._event.spec.starts_ms(), self._event.spec.time_zone, short=True)
-            consequence += " " + text["several_stay"]
+            when = self._fmt.when(self._event.spec.starts_ms(), self._event.spec.time_zone)
+            consequence = f"{consequence} {text['several_stay']}"
             return GiveBackOption(text["this_date"], when, view.back, consequence, text["cancel_date"])
-        button = text["give_back_count"].format(count=count)
+        button = text["give_back_count"].format(count=count) if has_tickets else self._give_back_title()
         return GiveBackOption(label, detail, view.back, consequence, button)
 
     def _give_back_booking(self) -> GiveBackOption:

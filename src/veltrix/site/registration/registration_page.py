@@ -31,7 +31,6 @@ from veltrix.ports.vault import Vault
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.schemas.email_typos import suggest_email_correction
 from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
-from veltrix.site.common.event_summary import event_time_and_venue
 from veltrix.site.common.event_view import event_view
 from veltrix.site.common.forms import faults_by_field, is_decided
 from veltrix.site.common.pages import Pages
@@ -45,6 +44,7 @@ from veltrix.site.event.recent_registrations import RecentRegistrationCookie
 from veltrix.site.registration.order_page import OrderPageBuilder
 from veltrix.site.registration.refund_form import RefundForm, RefundFormLoader
 from veltrix.site.registration.refund_status import RefundStatus
+from veltrix.site.tickets.event_facts import event_facts
 from veltrix.site.tickets.ticket_page import should_show_tickets_first
 from veltrix.texts import texts
 from veltrix.wallets.device_detection import wallets_for_device
@@ -252,7 +252,7 @@ class RegistrationRenderer:
             "dialogs": page.dialogs,
             "done": done,
             "awaits_mail": done in _MAILING_ACTIONS and trouble is DeliveryProblem.NONE,
-            "facts": event_time_and_venue(event.spec, fmt.language),
+            "facts": event_facts(event.spec, fmt),
             "it": view,
             "reader_name": view.name,
             "trouble": trouble.value,
@@ -390,7 +390,9 @@ class RegistrationPages:
         done, number, status = query.get("done", ""), query.get("seat", ""), registration.status
         seat = next((candidate for candidate in registration.seats if str(candidate.number) == number), None)
         if done == "cancel" and status is not RegistrationStatus.CANCELLED:
-            return self._cancellation_message(request, subject, seat) if seat and not seat.active else ""
+            if seat is None or seat.active or seat.number == subject.seat:  # the heading says that
+                return ""
+            return self._cancellation_message(request, subject, seat)
         if done == "addons" and (seat is None or not seat.active):
             return ""
         is_due = bool(

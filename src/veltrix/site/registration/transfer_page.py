@@ -26,11 +26,11 @@ from veltrix.ports.system import Clock
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations, TransferBody
 from veltrix.registrations.transfer_offers import TransferOfferOperations
 from veltrix.schemas.registration_requests import check_answers, check_contact
-from veltrix.site.common.event_summary import event_time_and_venue
 from veltrix.site.common.event_view import event_view
 from veltrix.site.common.forms import faults_by_field, parse_form_answers, read_form, seat_questions
 from veltrix.site.common.pages import FORM_MEDIA_TYPES, RERENDER_FIELD, Pages
 from veltrix.site.registration.registration_page import RegistrationRenderer, parse_seat_number
+from veltrix.site.tickets.event_facts import event_facts
 from veltrix.texts import texts
 from veltrix.web.authorization import Audience
 from veltrix.web.headers import is_strong_key
@@ -220,7 +220,7 @@ class TicketTransferPages:
             request,
             "offer.html",
             event=page_view,
-            facts=event_time_and_venue(event.spec, language),
+            facts=event_facts(event.spec, pages.formatter(request)),
             giver=offer.giver or texts(language, "pages")["somebody"],
             going=[offered_seat.title for offered_seat in offer.seats],
             due=pages.formatter(request).money(due_minor, seat.currency) if due_minor > 0 else "",

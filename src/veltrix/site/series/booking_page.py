@@ -47,7 +47,7 @@ from veltrix.ports.system import Clock
 from veltrix.records.bookings import BookingStage
 from veltrix.registrations.actions import RegistrationAccess
 from veltrix.schemas.registration_requests import SeatIn
-from veltrix.series.bookings.bank_transfer import BankTransferView, bank_transfer_view
+from veltrix.series.bookings.bank_transfer import bank_transfer_view
 from veltrix.series.bookings.booking_actions import BookingActions
 from veltrix.series.bookings.operations import ROUTE, BookingBody, BookingOperations, DateIn
 from veltrix.series.bookings.refund_terms import BookedSpec, occurrence_refund_terms
@@ -64,6 +64,7 @@ from veltrix.site.common.forms import (
     whole_number,
 )
 from veltrix.site.common.pages import RERENDER_FIELD, Pages
+from veltrix.site.common.payment_view import BankTransferView, with_transfer_code
 from veltrix.site.common.seat_forms import SeatForm, seat_form
 from veltrix.site.common.ticket_types import CategoryView, free_by_pool
 from veltrix.site.event.event_page import next_idempotency_key
@@ -369,6 +370,12 @@ def _is_as_shown(occurrence: EventView, seen: str, now_ms: int) -> bool:
     return terms in ("1", _terms_snapshot(occurrence)) and steps == seats
 
 
+def _bank_transfer(order: OrderOccurrences, language: str, now_ms: int) -> BankTransferView | None:
+    transfer = bank_transfer_view(order.held, order.due_minor, language, now_ms)
+    currency = order.held[0].registration.seats[0].currency
+    return transfer and with_transfer_code(BankTransferView(*transfer), order.due_minor, currency)
+
+
 class BookingPart:
     """The part of the registration's page that lists the other occurrences of its booking."""
 
@@ -423,7 +430,6 @@ class BookingPart:
         cancellable_times = cancellable_times if len(cancellable_times) > 1 else []
         payer = registration if current.is_active or not active else active[0].registration
         online = await self._pay_button(payer, order, language)
-        transfer = bank_transfer_view(occurrences, order.due_minor, language, now_ms)
         moved = may_return_moved(current.event.spec, registration, now_ms)  # it can be cancelled alone
         others_stay = all(other.is_active for other in others)
         return BookingSectionView(
@@ -436,7 +442,7 @@ class BookingPart:
             fee,
             is_course and not moved,
             terms,
-            transfer,
+            _bank_transfer(order, language, now_ms),
             others_stay,
             signer.link(payer.id, payer.holder),
             _expired_occurrences(registration, occurrences, self._fmt(language)),

@@ -12,9 +12,9 @@ from veltrix.domain.registration import RegistrationStatus
 from veltrix.formatting.formats import format_iso_local
 from veltrix.ports.system import Clock
 from veltrix.registrations.actions import RegistrationAccess
-from veltrix.site.common.event_summary import event_time_and_venue
 from veltrix.site.common.event_view import event_view
 from veltrix.site.common.pages import Pages
+from veltrix.site.tickets.event_facts import event_facts
 from veltrix.site.tickets.ticket_validity import ticket_validity
 from veltrix.site.tickets.valid_tickets import ValidTicketLoader, ValidTickets
 from veltrix.wallets.device_detection import wallets_for_device
@@ -47,7 +47,7 @@ class TicketPage:
         if tickets is None:
             return pages.redirect(request, f"/r/{request.params['link']}", FULL_PAGE_QUERY)
         spec, language = tickets.event.spec, pages.language(request)
-        facts, registration = event_time_and_venue(spec, language), tickets.subject.registration
+        facts, registration = event_facts(spec, pages.formatter(request)), tickets.subject.registration
         days = {
             seat.number: ticket_validity(
                 spec, registration.categories_of(seat.number), pages.formatter(request)

@@ -12,6 +12,7 @@ from tests.support.console.door import a_phone
 from tests.support.console.door_payments import MANY, payment_of
 from tests.support.house import person, strong_key
 from tests.support.site.conference import ACCOUNT
+from tests.support.site.order_page import sums
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 
 NOW = "2026-01-01T10:00:00Z"
@@ -73,7 +74,7 @@ async def test_cash_of_the_wrong_person_is_taken_back_later():
         assert "recorded by mistake" not in text
         assert await payment_of(house, registration) == ("confirmed", 0, 2500)
         page = (await house.public.get(f"/r/{made['link']}?lang=en")).text
-        assert "Please transfer €25.00" in page and "Sent back" not in page
+        assert sums(page) == {"To pay": "€25.00"}
         assert await scanned(2) == "paid"
         paid = {"amount_minor": 2500, "source": "transfer"}
         await house.organizer.post(f"/v1/registrations/{registration}/payments", json=paid)
@@ -113,7 +114,7 @@ async def test_a_guest_pays_by_phone_at_the_door():
         path = _read(picture.text).removeprefix("http://house")
         guest = house.client()
         page = (await guest.get(path)).text
-        assert "Pay €25.00 now" in page
+        assert "Pay €25 now" in page
         sent = await guest.post(path, data={"key": strong_key()})
         assert "https://" in sent.text, sent.text
         (opened,) = provider.pages.values()
@@ -143,7 +144,7 @@ async def test_nobody_is_sent_to_pay_for_a_real_ticket_in_practice():
         assert (settings["cash"], settings["online"]) == (True, False)
         for path in (f"/r/{link}", f"/r/{link}/tickets"):
             page = (await house.public.get(path)).text
-            assert ("€25.00" in page, "Pay now" in page, f"/r/{link}/pay" in page) == (True, False, False)
+            assert ("€25 to pay" in page, "Pay now" in page, f"/r/{link}/pay" in page) == (True, False, False)
 
 
 def _read(svg):

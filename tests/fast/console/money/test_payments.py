@@ -24,6 +24,7 @@ from tests.support.series.bookings import book, booking
 from tests.support.series.changes import letters
 from tests.support.series.date_changes import registration as registration_of
 from tests.support.series.series import a_series
+from tests.support.site.order_page import read, sums
 from veltrix.console.common.failed_refunds import why_failed
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.limits import NEWEST_RULES
@@ -89,8 +90,7 @@ async def test_a_payment_has_its_day_and_way_and_can_be_taken_back():
         assert ada.asked.startswith("Take back the €25.00 that were recorded for Ada?")
         assert "recorded by mistake" not in text
         page = (await house.public.get(f"/r/{made['link']}?lang=en")).text
-        assert "Please transfer €25.00" in page
-        assert "Sent back" not in page
+        assert sums(page) == {"To pay": "€25.00"}
         again = {"amount_minor": -2500, "mistaken": True}
         refused = await house.organizer.post(
             f"/v1/registrations/{made['registration']['id']}/payments", json=again
@@ -271,10 +271,10 @@ async def test_what_a_bank_took_back_does_not_go_back_again():
         async def refunds():
             return (await house.organizer.get(f"{path}/online-payments")).json()["items"][0]["refunds"]
 
-        assert "comes back by itself" in (await house.public.get(f"/r/{link}")).text
+        assert "You get €12.50 back" in await read(house, f"/r/{link}/cancel")
         await bank_has(2500)
-        text = (await house.public.get(f"/r/{link}")).text
-        assert "does not go back a second time" in text and "comes back by itself" not in text
+        text = await read(house, f"/r/{link}/cancel")
+        assert "isn’t refunded a second time" in text and "You get €" not in text
         body = {"payment": payment, "amount_minor": 1250}
         assert (await house.organizer.post(f"{path}/refunds", json=body)).is_client_error
         await give_back(house, link)
@@ -286,7 +286,7 @@ async def test_what_a_bank_took_back_does_not_go_back_again():
             return [refund.status for refund in account.refunds] == ["failed"]
 
         await eventually(is_entered)
-        assert "does not go back a second time" in (await house.public.get(f"/r/{link}")).text
+        assert "isn’t refunded a second time" in (await house.public.get(f"/r/{link}")).text
         text = await (await browser()).open(f"/console/events/{event}/people/{registration}")
         assert "Send nothing" in text and "Send the money yourself" not in text
         await bank_has(0)
@@ -394,11 +394,7 @@ async def test_a_failed_refund_is_owed_to_who_paid(action, rules):
         await gone_back(provider, payment, 2500)
         await failed(house, provider, event, payment)
         holder = (await house.public.get(f"/r/{house.signer.link(registration, 2)}?lang=en")).text
-        assert ("Cancelled" in holder, "by itself" in holder, "You get back" in holder) == (
-            True,
-            False,
-            False,
-        )
+        assert ("Order cancelled" in holder, "your card" in holder, sums(holder)) == (True, False, {})
         owner, money = await browser(), f"/console/events/{event}/payments"
         page, whose = f"/console/events/{event}/people/{registration}", "belongs to Ada (ada@example.org)"
         text = await owner.open(page)
@@ -524,8 +520,7 @@ async def test_an_organizer_gives_money_back_online_with_one_button():
         await house.public.get(f"/r/{link}/paid")
         assert (await house.public.post(f"/v1/registrations/{link}/cancel", json={})).is_success
         page = (await house.public.get(f"/r/{link}")).text
-        assert "The organizer still has to decide what comes back." in page
-        assert "It comes back by itself" not in page
+        assert sums(page) == {"Paid": "€25.00", "Not decided yet": "€25.00"}
 
         owner = await browser()
         text = await owner.open(f"/console/events/{event}/people/{buyer}")
@@ -553,7 +548,7 @@ async def test_a_provider_that_refuses_payments_is_no_secret(monkeypatch):
         _, link = await bought(house, event)
         monkeypatch.setattr(provider, "open", _refused)
         paid = await house.public.post(f"/r/{link}/pay", data={"key": strong_key()}, follow_redirects=True)
-        assert "The payment page could not be opened." in paid.text
+        assert "The payment page couldn’t be opened." in paid.text
         owner, page = await browser(), f"/console/events/{event}"
         text = await owner.open(page)
         assert "Your payment provider refused the last online payment." in text
@@ -599,7 +594,7 @@ async def test_a_cancelled_event_says_what_becomes_of_the_money():
         provider.pay((await begun(house, link))["id"])
         await house.public.get(f"/r/{link}/paid")
         await house.organizer.post(f"/v1/events/{event}/cancel")
-        undecided = "The organizer still has to decide what comes back."
+        undecided = "The organizer has yet to decide on a refund."
         assert undecided in (await house.public.get(f"/r/{link}")).text
         assert (await house.organizer.post(f"/v1/registrations/{buyer}/money-returns", json={})).is_success
         assert undecided not in (await house.public.get(f"/r/{link}")).text
@@ -614,7 +609,7 @@ async def test_a_cancelled_event_asks_before_a_part_goes_back():
         hers = f"/console/events/{event}/people/{registration}"
         await house.organizer.post(f"/v1/registrations/{registration}/payments", json={"amount_minor": 1000})
         await house.organizer.post(f"/v1/events/{event}/cancel")
-        assert "<dt>Total</dt><dd>€10.00</dd>" in (await house.public.get(f"/r/{ada['link']}")).text
+        assert "Total €10 " in await read(house, f"/r/{ada['link']}/details")
         for typed, keeps in (("4", True), ("6", False)):
             await owner.open(hers)
             await owner.send({"action": "paid", "amount": typed, "refund": "1"}, hers)
@@ -635,7 +630,7 @@ async def test_nobody_owes_anything_for_a_cancelled_event():
             path = f"/v1/events/{event}/export?format=readable"
             book = CalamineWorkbook.from_filelike(io.BytesIO((await house.organizer.get(path)).content))
             headings, row = book.get_sheet_by_index(0).to_python()
-            owed = ("Still owed", "Still owed", "not paid", "Missing", "To pay at the door")
+            owed = ("Still owed", "Still owed", "not paid", "Missing", "to pay at the door")
             return [words in page for words, page in zip(owed, pages, strict=True)], dict(
                 zip(headings, row, strict=True)
             )

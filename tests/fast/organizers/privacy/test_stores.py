@@ -329,7 +329,8 @@ async def check_exports(house, events, links):
     assert not re.search(f"{PAID_FROM}|{NEW_EMAIL}|throne|{REFERENCE}", str(own["online"]))
     assert not re.search(f"Bob|Cleo|Dora|phone-of-dora|{OF_BOB}", str([export, own]))
     for link in links.values():
-        assert f'href="/v1/registrations/{link}/export"' in (await house.public.get(f"/r/{link}")).text
+        page = await house.public.get(f"/r/{link}/details", follow_redirects=True)
+        assert f'href="/v1/registrations/{link}/export"' in page.text
 
     holder = await succeeded(house.organizer.get("/v1/people/export", params={"email": "cleo@example.org"}))
     assert not re.search(f"(?i)zenobia|{ADDRESS['name']}", str(holder))

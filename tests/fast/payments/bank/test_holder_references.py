@@ -7,7 +7,7 @@ from tests.support.payments.questions import Treasurer
 from tests.support.payments.refund_files import IBAN, OTHER, Office
 from tests.support.payments.transfers import TERMS, paid_by_transfer
 from tests.support.series.course_transfers import a_school, reference_on
-from tests.support.series.courses import sums
+from tests.support.site.order_page import sums
 
 BUYER = {"name": "Ada", "street": "1 Road", "postal_code": "10115", "city": "Berlin", "country": "DE"}
 
@@ -88,4 +88,4 @@ async def test_each_holder_reads_what_they_paid_themselves(invoiced):
         adas, bos = sums(await page(house, adas_page)), sums(await page(house, bos_page))
         assert (bos["Paid"], bos["Paid by others"], bos["To pay"]) == ("€5.00", "€10.00", "€10.00")
         assert (adas["Paid"], adas.get("Paid by others")) == ("€10.00", "€5.00" if invoiced else None)
-        assert "Somebody else paid for this ticket" not in await page(house, bos_page)
+        assert "Someone else paid for this ticket" not in await page(house, bos_page)

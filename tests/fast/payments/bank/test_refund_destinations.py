@@ -52,7 +52,7 @@ async def test_a_refund_to_two_accounts_names_both():
         for _ in range(2):
             assert await destinations(house, ada) == [(IBAN, 1000, False), (OTHER, 1500, False)]
             page = (await house.public.get(f"/r/{house.signer.link(ada['id'], 1)}?lang=en")).text
-            assert "DE89 … 3000 (€10.00), FR14 … 2606 (€15.00)" in page
+            assert "DE89 … 3000 (€10), FR14 … 2606 (€15)" in page
             text = await member.open(f"/console/events/{office.event}/people/{ada['id']}")
             assert (IBAN in text, OTHER in text, "Not the account that paid" in text) == (True, True, False)
             await office.make()

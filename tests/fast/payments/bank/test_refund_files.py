@@ -15,6 +15,7 @@ from tests.support.house import a_house
 from tests.support.invoices.business import SELLER
 from tests.support.payments.refund_files import IBAN, OTHER, Office
 from tests.support.payments.transfers import TERMS, paid_by_transfer
+from tests.support.site.order_page import sums, words_on
 from veltrix.domain.money.orders import order_of
 from veltrix.payments.bank.sepa import SepaCreditTransfer, SepaDebtorAccount, credit_transfers, sepa_text
 from veltrix.records.refund_accounts import BankAccount, EnteredAccount
@@ -178,11 +179,11 @@ async def test_people_enter_their_account_on_their_page():
         office = Office(house, await house.open_event(**TERMS))
         ada = await office.paid("Ada")
         link = house.service.base.signer.link(ada["id"], 1)
-        assert "To which account?" not in (await house.public.get(f"/r/{link}")).text
+        assert 'name="iban"' not in (await house.public.get(f"/r/{link}")).text
         await office.cancel(ada)
         text = (await house.public.get(f"/r/{link}")).text
-        assert "The organizer still has to decide what comes back." in text
-        assert "If you get money back by bank transfer: to which account?" in text
+        assert "Refund of €25 not decided yet" in text
+        assert "Which account should a refund by bank transfer go to?" in text
         path, form = f"/r/{link}/refund-account", {"account_holder": "Ada", "iban": IBAN[:-1] + "1"}
         answer = await house.public.post(path, data=form)
         assert (answer.status_code, "not a valid IBAN" in answer.text) == (422, True)
@@ -190,7 +191,7 @@ async def test_people_enter_their_account_on_their_page():
         answer = await house.public.post(path, data=form | {"iban": IBAN})
         assert answer.status_code == 303
         text = (await house.public.get(answer.headers["location"])).text
-        assert "Your account is saved." in text and "DE89 … 3000" in text and IBAN not in text
+        assert "Account saved." in text and "DE89 … 3000" in text and IBAN not in text
         await office.waive_fee(ada)
         assert (await office.make())["people"] == 1
 
@@ -204,7 +205,7 @@ async def test_the_account_of_a_refund_in_a_file_stays():
         made = await office.make()
         link = house.service.base.signer.link(ada["id"], 1)
         page = (await house.public.get(f"/r/{link}")).text
-        assert "DE89 … 3000" in page and "cannot be changed any more" in page and 'name="iban"' not in page
+        assert "DE89 … 3000" in page and "can’t be changed" in page and 'name="iban"' not in page
         typed = {"account_holder": "Ada", "iban": OTHER}
         answer = await house.public.post(f"/r/{link}/refund-account", data=typed)
         assert (answer.status_code, "cannot be changed any more" in answer.text) == (409, True)
@@ -232,16 +233,18 @@ async def test_people_read_how_and_when_their_money_comes_back():
         async def read(page):
             return (await house.public.get(page)).text
 
-        known, unknown = [await read(page) for page in pages]
-        assert "It goes to the account DE89 … 3000." in known
-        assert "We ask for the account right afterwards." in unknown
+        known, unknown = [
+            await read(page.replace("?", "/cancel?") if "?" in page else f"{page}/cancel") for page in pages
+        ]
+        assert "It goes to DE89 … 3000." in known
+        assert "We’ll ask for your account next." in unknown
         await office.cancel(ada)
-        assert "We write to you as soon as it was sent." in await read(pages[0])
+        assert "You get €25 back By bank transfer to DE89" in words_on(await read(pages[0]))
         made = await office.make()
         await house.organizer.post(f"{office.path}/refund-files/{made['id']}/sent")
         text = await read(pages[0])
-        assert "€25.00 was sent to your bank account on" in text
-        assert "as soon as it was sent" not in text
+        assert "€25 was refunded to your bank account on" in text
+        assert "You get back" not in sums(text)
 
 
 async def test_a_refund_outside_the_eea_needs_the_organizers_address(schema):

@@ -22,6 +22,7 @@ from veltrix.domain.identifiers import received_id
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.payments.online import lifecycle
 from veltrix.payments.online.records import Stage
+from veltrix.texts import texts
 
 
 async def test_whoever_pays_has_the_ticket():
@@ -63,10 +64,10 @@ async def test_who_comes_back_from_the_provider_is_promised_no_tickets_of_a_canc
         (_, paid), (_, unpaid) = [await bought(house, event, name) for name in ("Ada", "Bo")]
         provider.pay((await begun(house, paid))["id"])
         back = (await house.public.get(f"/r/{paid}/paid")).headers["location"]
-        assert "The tickets are yours" in (await house.public.get(back)).text
+        assert "Payment received." in (await house.public.get(back)).text
         await house.organizer.post(f"/v1/events/{event}/cancel")
-        assert "The tickets are yours" not in (await house.public.get(back)).text
-        assert "are reserved" not in (await house.public.get(f"/r/{unpaid}?done=unpaid")).text
+        assert "Payment received." not in (await house.public.get(back)).text
+        assert "wasn’t completed" not in (await house.public.get(f"/r/{unpaid}?done=unpaid")).text
 
 
 async def test_who_comes_back_without_a_payment_does_not_read_that_it_has_arrived():
@@ -128,7 +129,7 @@ async def test_whoever_comes_back_is_not_asked_to_pay_twice(paid, busy, done):
         back = await house.public.get(f"/r/{link}/paid")
         assert back.headers["location"].endswith(f"done={done}")
         told = (await house.public.get(back.headers["location"])).text
-        assert ("You have not paid yet" in told, "Please do not pay again" in told) == (not busy, bool(busy))
+        assert ("wasn’t completed" in told, "Please don’t pay again" in told) == (not busy, bool(busy))
         if paid:
             await came(house, registration, "confirmed")
 
@@ -323,8 +324,8 @@ async def test_who_gets_no_refund_reads_that_it_comes_another_way():
         (found,) = await eventually(problems)
         assert found["refunds"][0]["unsettled"]
         text = (await house.public.get(f"/r/{link}")).text
-        assert "The organizer returns it in another way." in text
-        assert "It comes back by itself" not in text
+        assert "The organizer will refund you another way." in text
+        assert "To your card" not in text
         await house.organizer.post(f"{path}/{payment}/dismiss", json={"returned": True})
         assert await problems() == []
         page.disputed = True
@@ -390,8 +391,8 @@ async def test_who_pays_by_transfer_is_not_led_to_pay_twice():
         for method, instead in (("transfer", True), ("online", False)):
             made = (await house.register(event, person(method) | {"payment": method})).json()["registration"]
             text = (await house.public.get(f"/r/{house.service.base.signer.link(made['id'], 1)}")).text
-            assert ("Or pay online instead" in text) is instead
-            assert text.find("Please transfer") < text.index("Pay €")
+            assert ("Pay online" in text) is instead
+            assert text.find("Please transfer") < text.index('id="pay"')
 
 
 async def test_people_can_go_back_after_a_declined_practice_card():
@@ -434,7 +435,7 @@ async def test_a_practice_ticket_says_what_it_is():
         _, link, _ = await practised(house, event)
         for language, words in (("en", "Practice ticket"), ("de", "Übungsticket"), ("fr", "Billet d’essai")):
             page = (await house.public.get(f"/r/{link}?lang={language}")).text
-            assert page.count(words) == 2
+            assert words in page and texts(language, "pages")["practice_ticket_note"] in page
             assert "essai:" not in page
             (printed,) = pages_of(await house.public.get(f"/r/{link}/tickets.pdf?lang={language}"))
             assert words in text_of(printed)

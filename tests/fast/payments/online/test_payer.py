@@ -20,6 +20,7 @@ from tests.support.payments.shop import (
 )
 from tests.support.series.changes import letters
 from tests.support.series.date_changes import a_course, take
+from tests.support.site.order_page import read, sums
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.notices import NoticeKind
 from veltrix.notification.mail.seat_lines import balance_of
@@ -105,12 +106,12 @@ async def test_the_page_of_who_paid_says_what_became_of_the_money():
         await refund_recorded(house, provider, payment, 1250)  # as was promised
         text = html.unescape((await house.public.get(page)).text)
         assert "What you passed on" in text
-        assert "<dt>Not decided yet</dt><dd>€12.50</dd>" in text
+        assert sums(text)["Not decided yet"] == "€12.50"
         returned = await house.organizer.post(f"/v1/registrations/{holder}/money-returns", json={})
         assert returned.status_code == 200, returned.text
         await refund_recorded(house, provider, payment, 2500)
         text = html.unescape((await house.public.get(page)).text)
-        assert "<dt>Sent back</dt><dd>€25.00</dd>" in text
+        assert sums(text)["Refunded"] == "€25.00"
         assert "Bo" not in re.sub(r"<[^>]*>", "", text)
 
 
@@ -136,10 +137,11 @@ async def test_an_extra_goes_back_to_the_card_of_the_holder_who_paid_it():
         event = await house.open_event(payment={"online": {}}, **WITH_DINNER)
         link, adas, bos = await with_own_dinner(house, provider, event)
         page = (await house.public.get(f"/r/{link}?lang=en")).text
-        assert "€5.00 comes back by itself" in page
-        assert TO_OTHER_PAYER in page
-        assert "€12.50" not in page
-        assert "Somebody else paid for this ticket" not in page
+        assert "Someone else paid for this ticket" not in page
+        dialog = await read(house, f"/r/{link}/cancel")
+        assert "You get €5 back To your card" in dialog
+        assert TO_OTHER_PAYER in dialog
+        assert "€12.50" not in page + dialog
         found = (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]
         await give_back(house, link, found["seats"][1]["number"])
         await gone_back(provider, bos, 500)
@@ -158,7 +160,7 @@ async def test_both_payers_get_their_part_after_another_date_was_taken():
         link, adas, bos = await with_own_dinner(house, provider, events[0])
         moved = await take(house, link, events[1])
         (link,) = re.findall(r"/r/(\w+)", moved.headers["location"])
-        assert TO_OTHER_PAYER in (await house.public.get(f"/r/{link}?lang=en")).text
+        assert TO_OTHER_PAYER in (await house.public.get(f"/r/{link}/cancel?lang=en")).text
         await give_back(house, link)
         await gone_back(provider, adas, 1250)
         await gone_back(provider, bos, 500)
@@ -175,10 +177,10 @@ async def test_who_paid_reads_of_no_refund_when_the_ticket_takes_another_date():
             base.ports.queries, await base.ports.queries.registration(registration)
         )
         moved = await take(house, base.signer.link(bo.id, bo.holder), events[1])
-        assert "get back" not in (await house.public.get(f"/r/{link}?lang=en")).text
+        assert "You get" not in await read(house, f"/r/{link}")
         await give_back(house, re.findall(r"/r/(\w+)", moved.headers["location"])[0])
         await refund_recorded(house, provider, payment, 1250)
-        assert "€12.50 was sent back" in (await house.public.get(f"/r/{link}?lang=en")).text
+        assert "€12.50 was refunded" in (await house.public.get(f"/r/{link}?lang=en")).text
 
 
 @pytest.mark.parametrize("rules", [10, NEWEST_RULES])
@@ -220,7 +222,7 @@ async def test_people_read_the_later_date_after_the_event_was_moved():
     """What the event promises now counts for them too, so their page says so."""
     async with a_shop(**STEPS) as (house, provider, event):
         _, link, _ = await paid(house, provider, event)
-        event_path, page = f"/v1/events/{event}", f"/r/{link}?lang=en"
+        event_path, page = f"/v1/events/{event}", f"/r/{link}/cancel?lang=en"
         shown = (await house.organizer.get(event_path)).json()
         before = until(await house.public.get(page))
         body = {"full_refund_until": None}
@@ -234,7 +236,7 @@ async def test_people_read_the_later_date_after_the_event_was_moved():
 
 def until(page):
     """Until when half the price comes back, as a registration's page says it."""
-    found = re.search(r"50% of the price until \w+, (\d+ \w+ \d+)", " ".join(page.text.split()))
+    found = re.search(r"50% refund until (\d+ \w+ \d+)", " ".join(page.text.split()))
     assert found, page.text
     return datetime.strptime(found[1], "%d %B %Y").replace(tzinfo=UTC)
 

@@ -86,7 +86,7 @@ async def test_a_refund_that_waits_for_balance_is_sent_only_when_it_leaves(provi
         await let_pass(hours=20 * 24)
         assert (await sending_and_sent(shop, ada), await refund_mails(shop)) == ((2500, 0), 0)
         page = await page_of(shop, ada)
-        assert "was sent back" not in page and "10 days" not in page
+        assert "was refunded" not in page and "10 days" not in page
         (refund,) = (await shop.get(f"/v1/events/{shop.event}/online-payments"))["items"][0]["refunds"]
         assert (refund["state"], refund["awaits_balance"]) == ("requested", True)
         sums = await books(shop)
@@ -103,7 +103,7 @@ async def test_a_refund_that_waits_for_balance_is_sent_only_when_it_leaves(provi
         shop.double.top_up()
         await shop.settle()
         assert (await sending_and_sent(shop, ada), await refund_mails(shop)) == ((0, 2500), 2)
-        assert "€25.00 was sent back" in await page_of(shop, ada)
+        assert "€25 was refunded" in await page_of(shop, ada)
         assert (shop.refunds(ada), (await books(shop))["refunded_minor"]) == ([2500], 5000)
         assert "top up" not in await shop.console()
 
@@ -140,7 +140,7 @@ async def test_a_dispute_cancels_the_refund_that_waits_at_mollie(rules_version):
         shop.double.top_up()
         await shop.settle()
         assert [shop.double.payments[buyer.page].refunded for buyer in (ada, bo)] == [0, 20]
-        assert "does not go back a second time" in await page_of(shop, ada)
+        assert "isn’t refunded a second time" in await page_of(shop, ada)
 
 
 @in_simulated_time
@@ -305,7 +305,7 @@ async def test_tickets_that_were_refunded_in_the_dashboard_are_not_refunded_agai
         assert [await shop.balance(buyer) for buyer in (ada, bo)] == [("confirmed", 2500), ("cancelled", 0)]
         assert ((await books(shop))["refunded_minor"], await shop.unaccounted()) == (7500, [])
         page = await page_of(shop, bo)
-        assert "€50.00 was sent back" in page and "in another way" not in page
+        assert "€50 was refunded" in page and "another way" not in page
         assert "to refund" not in await shop.console(f"/people/{bo.id}")
         assert (await shop.get(f"/v1/events/{shop.event}/online-payment-problems"))["items"] == []
 

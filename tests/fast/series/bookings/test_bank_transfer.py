@@ -10,8 +10,9 @@ from tests.support.invoices.business import sheets_of_month, words
 from tests.support.payments.shop import eventually
 from tests.support.series.bookings import book, booking, open_dates
 from tests.support.series.course_transfers import ACCOUNT, a_school, booked, reference_on
-from tests.support.series.courses import a_course, sums
+from tests.support.series.courses import a_course
 from tests.support.series.priced_dates import PRICED, TIMES, balances
+from tests.support.site.order_page import sums
 from veltrix.domain import limits
 from veltrix.domain.event import instant_ms
 
@@ -24,6 +25,7 @@ async def test_page_mail_and_invoice_ask_for_the_same_transfer():
         own, ids, _ = await booked(house, invoice="true")
         page = (await house.public.get(own)).text
         reference = reference_on(page)
+        assert "Scan with your banking app" in page
         assert re.findall(r"Please transfer (\S+)", page) == ["€150.00"]
         last = house.service.base.links.page(house.service.base.signer.link(ids[-1], 1))
         assert reference_on((await house.public.get(last[last.index("/r/") :])).text) == reference
@@ -88,7 +90,7 @@ async def test_a_course_that_is_given_back_has_one_sum_and_one_account():
         own = own.partition("?")[0]
         await house.public.post(f"{own}/dates/cancel", data={"key": strong_key()})
         page = (await house.public.get(own)).text
-        assert sums(page) == {"The organizer keeps": "€75.00", "Paid": "€85.00", "You get back": "€10.00"}
+        assert sums(page) == {"Fee": "€75.00", "Paid": "€85.00", "You get back": "€10.00"}
 
         account = {"account_holder": "Ada Lovelace", "iban": "DE02120300000000202051"}
         assert (await house.public.post(f"{own}/refund-account", data=account)).status_code == 303
@@ -98,10 +100,10 @@ async def test_a_course_that_is_given_back_has_one_sum_and_one_account():
 
         files = f"/v1/events/{desk.event}/refund-files"
         file = (await house.organizer.post(files)).json()["id"]
-        assert "cannot be changed any more" in (await house.public.get(own)).text
+        assert "can’t be changed" in (await house.public.get(own)).text
         assert (await house.organizer.post(f"{files}/{file}/sent")).is_success
         page = (await house.public.get(own)).text
-        assert (sums(page)["Sent back"], sums(page).get("You get back")) == ("€10.00", None)
+        assert (sums(page)["Refunded"], sums(page).get("You get back")) == ("€10.00", None)
 
 
 async def test_the_page_names_each_way_in_which_a_course_comes_back():
@@ -121,8 +123,8 @@ async def test_the_page_names_each_way_in_which_a_course_comes_back():
         await house.public.post(f"{own}/dates/cancel", data={"key": strong_key()})
         page = (await house.public.get(own)).text
         assert sums(page)["You get back"] == "€150.00"
-        assert "€50.00 comes back by bank transfer" in page
-        assert "If you get money back by bank transfer: to which account?" in page
+        assert "€50 by bank transfer." in page
+        assert "Which account should a refund by bank transfer go to?" in page
 
 
 async def test_a_payment_without_a_reference_is_suggested_for_all_dates():

@@ -106,9 +106,9 @@ async def test_a_person_leads_to_their_other_dates():
         links = [made[0]["link"], made[2]["link"], new]
         for link in links:
             page = (await house.public.get(f"/r/{link}?all=1")).text
-            part = re.search(r'id="together".*?</section>', page, re.DOTALL)[0]
+            part = re.search(r"Booked together.*?</section>", page, re.DOTALL)[0]
             assert re.findall(r'href="/r/(\w+)', part) == [each for each in links if each != link]
-            assert "€75.00" in part
+            assert "€75<" in part
         ids = [(await registration(house, link))["id"] for link in links]
         path = f"/console/events/{events[0]}/people/{ids[0]}"
         page = await ada.open(path)
@@ -145,11 +145,11 @@ async def test_a_course_is_sold_and_given_back_only_as_a_whole():
         booked = await house.public.post(page, data=form | {"payment": "at_door"})
         assert booked.status_code == 303, booked.text
         own = (await house.public.get(booked.headers["location"])).text
-        assert ("Give all dates back" in own, "Cancel the registration" in own) == (True, False)
+        assert ("Give back all dates" in own, "Give back ticket" in own) == (True, False)
         link = booked.headers["location"].split("/r/")[1].partition("?")[0]
         single = await house.public.post(f"/v1/registrations/{link}/cancel", json={})
         assert (single.status_code, single.json()["type"][-13:]) == (409, "only_together")
         gone = await house.public.post(f"/r/{link}/dates/cancel", data={"key": strong_key()})
-        assert "You have given the dates back." in (await house.public.get(gone.headers["location"])).text
+        assert "Your dates are cancelled." in (await house.public.get(gone.headers["location"])).text
         assert (await house.organizer.post(f"/v1/events/{events[0]}/registrations", json=person())).is_success
         assert (await house.public.get(f"/e/acme/{series}")).status_code == 200

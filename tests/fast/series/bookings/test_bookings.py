@@ -14,6 +14,7 @@ from tests.support.series.priced_dates import PRICED
 from tests.support.series.processes import simulate
 from tests.support.series.series import a_series
 from tests.support.series.series import dates as dates_of
+from tests.support.site.order_page import read
 
 
 async def free_seats(house, event):
@@ -275,11 +276,11 @@ async def test_people_book_a_course_on_its_page():
         assert booked.status_code == 303, booked.text
         shown = await house.public.get(booked.headers["location"])
         assert "Booked together" in shown.text
-        assert "Pay €150.00 now" in shown.text
-        assert "This is only about this date. You keep the others." in shown.text
+        assert "Pay €150 now" in shown.text
         assert shown.text.count("/r/r1") >= len(dates) - 1
         first = booked.headers["location"].partition("?")[0].removeprefix("/r/")
-        second = re.search(r'<li><a href="/r/(r1\w+)', shown.text)[1]
+        assert "Your other dates are not affected." in await read(house, f"/r/{first}/cancel")
+        second = re.search(r'"row-link" href="/r/(r1\w+)', shown.text)[1]
         assert first in (await house.public.get(f"/r/{second}")).text
         await house.public.post(f"/v1/registrations/{first}/cancel", json={})
         assert first not in (await house.public.get(f"/r/{second}")).text, "it is not booked any more"
@@ -331,7 +332,7 @@ async def test_people_choose_how_to_pay_for_a_course():
         assert re.findall(r'name="payment" value="(\w+)"', shown) == ["online", "at_door"]
         form = chosen | {"key": strong_key(), "name": "Ada", "email": "ada@example.org", "payment": "at_door"}
         booked = await house.public.post(page, data=form)
-        assert "To pay at the door" in (await house.public.get(booked.headers["location"])).text
+        assert "to pay at the door" in (await house.public.get(booked.headers["location"])).text
 
 
 async def test_nobody_has_a_transferred_course_before_it_is_paid():

@@ -11,9 +11,9 @@ from tests.support.invoices.bookings import a_course, invoices
 from tests.support.invoices.business import SELLER, sheets_of_month
 from tests.support.payments.shop import a_shop, eventually
 from tests.support.series.course_transfers import a_school, booked, reference_on
-from tests.support.series.courses import sums
 from tests.support.series.priced_dates import PRICED
 from tests.support.series.series import jump
+from tests.support.site.order_page import give_back_offer, sums, words_on
 from veltrix.domain import limits
 from veltrix.domain.event import instant_ms
 from veltrix.domain.money.orders import order_of
@@ -108,11 +108,10 @@ async def test_the_fee_is_that_of_the_whole_course(euros, kept, back):
     """As far as it was paid. Question, page, mail, invoice and books say the same."""
     async with a_school() as house:
         own, ids, _, _ = await paid(house, euros, invoice="true")
-        page = (await house.public.get(own)).text
-        assert re.findall(r"(€\S+) comes back in all", page) == ([back] if back else [])
-        assert f"<p>The organizer keeps {kept}.</p>" in page
+        offer = await give_back_offer(house, own)
+        assert (offer["Fee"], offer.get("You get back")) == (kept, back)
         shown = await given_back(house, own)
-        assert (shown["The organizer keeps"], shown.get("You get back")) == (kept, back)
+        assert (shown["Fee"], shown.get("You get back")) == (kept, back)
         assert (f"To be refunded: {back[:-3]} " if back else f"a fee of {kept[:-3]}.") in last_mail(house)
         await invoiced(house, ids[0], min(euros, 75) * 100)
         assert [row[-1] for row in (await sheets_of_month(house))[2][4:]] == [0, 0, max(0, euros - 75), 0]
@@ -127,9 +126,9 @@ async def test_people_get_back_what_they_read_before(more_minor, back):
         own, ids, _, _ = await paid(house, 0, HALF | {"categories": odd}, invoice="true")
         money = {"amount_minor": 24690 + more_minor}
         await house.organizer.post(f"/v1/registrations/{ids[0]}/dates/payments", json=money)
-        assert re.findall(r"(€\S+) comes back in all", (await house.public.get(own)).text) == [back]
+        assert (await give_back_offer(house, own))["You get back"] == back
         shown = await given_back(house, own)
-        assert (shown["The organizer keeps"], shown["You get back"]) == ("€123.45", back)
+        assert (shown["Fee"], shown["You get back"]) == ("€123.45", back)
         await invoiced(house, ids[0], 12345)
 
 
@@ -146,9 +145,7 @@ async def test_what_was_kept_before_is_no_part_of_what_comes_back():
         ):
             done = await house.organizer.post(f"{first}/{path}", json=body)
             assert done.is_success, done.text
-        page = (await house.public.get(own)).text
-        assert re.findall(r"(€\S+) comes back in all", page) == ["€137.50"]
-        assert "<p>The organizer keeps €137.50.</p>" in page
+        assert await give_back_offer(house, own) == {"You get back": "€137.50", "Fee": "€137.50"}
         assert (await given_back(house, own))["You get back"] == "€137.50"
 
 
@@ -173,7 +170,7 @@ async def test_a_date_that_stays_leads_to_the_cancelled_ones_and_their_money():
         jump(house, "2031-03-20T12:00")
         await house.organizer.post(f"/v1/registrations/{ids[0]}/dates/cancel")
         page = (await house.public.get(f"{own}?all=1")).text
-        gone = page.partition("Dates that you no longer have")[2].partition("</section>")[0]
+        gone = page.partition("Cancelled dates")[2].partition("</section>")[0]
         assert (gone.count('href="/r/'), sums(gone)) == (5, {"Not decided yet": "€125.00"})
         assert (await house.organizer.post(f"/v1/registrations/{ids[1]}/dates/money-returns")).is_success
         house.clock.now_ms = now_ms  # her session would be over
@@ -201,19 +198,19 @@ async def test_the_fee_can_be_kept_of_a_transfer_that_is_recorded_late(before, l
         assert (await desk.answer(question)).is_success
         assert "23 April" not in last_mail(house), "they never had that day"
         page = (await house.public.get(own)).text
-        assert ("Payment for these 6 dates" in page, "still has to decide" in page) == (True, True)
-        assert "<dt>You get back</dt><dd>€25.00</dd>" in page
+        assert ("For all 6 dates" in page, "not decided yet" in page) == (True, True)
+        assert sums(page)["You get back"] == "€25.00"
         ada, told = await browser(), len(mails(house))
         series = (await house.organizer.get(f"/v1/events/{desk.event}")).json()["series"]
-        page = await ada.open(f"/console/series/{series}")
-        assert re.findall(r"still decide to keep[^€]*([^<]+)", page) == [f"€{75 - before}.00"]
+        page = await ada.open(f"/console/series/{series}/money")
+        assert words_on(page).endswith(f"Of which undecided €{75 - before}")
         page = await ada.open(f"/console/events/{desk.event}/people/{ids[0]}")
         assert "for all dates" in page
         assert kept_on(page) == f"{75 - before}.00"
         await ada.send({"action": "keep_all", "amount": kept_on(page)})
         assert "for all dates that were cancelled together" in ada.asked
         shown = sums((await house.public.get(own)).text)
-        assert shown == {"The organizer keeps": "€75.00", "Paid": "€100.00", "You get back": "€25.00"}
+        assert shown == {"Fee": "€75.00", "Paid": "€100.00", "You get back": "€25.00"}
         assert "The organizer keeps €75.00. €25.00 comes back by bank transfer." in last_mail(house)
         assert (len(mails(house)), "23 April" in last_mail(house)) == (told + 1, False)
         assert (await invoiced(house, ids[0], 7500)).ends == "2031-04-22"
@@ -262,7 +259,7 @@ async def test_a_course_goes_back_with_one_transfer(euros, back):
         told = len(mails(house))
         for _ in range(2):
             assert not (await api.post(f"{first}/refund-files/{file['id']}/sent")).json()["refused"]
-        assert sums((await house.public.get(own)).text)["Sent back"] == f"€{back}.00"
+        assert sums((await house.public.get(own)).text)["Refunded"] == f"€{back}.00"
         assert (len(mails(house)), f"been refunded €{back} " in last_mail(house)) == (told + 1, True)
         assert [row[-1] for row in (await sheets_of_month(house))[1]] == [euros, -back]
 
@@ -273,10 +270,10 @@ async def test_the_series_and_its_cancellation_name_sums():
         _, ids, _, _ = await paid(house, 85)
         second = (await house.service.base.ports.queries.registration(ids[1])).event
         ada, series = await browser(), (await house.organizer.get("/v1/series")).json()["items"][0]["id"]
-        page = await ada.open(f"/console/series/{series}")
-        assert ("€85.00" in page, "€65.00" in page) == (True, True)
+        page = await ada.open(f"/console/series/{series}/money")
+        assert ("€85<" in page, "€65<" in page) == (True, True)
         page = await ada.open(f"/console/series/{series}/later?what=cancel&event={second}")
-        assert "Give back what people have paid: €60.00" in page
+        assert "Refund €60 " in words_on(page)
 
 
 async def test_a_card_gets_everything_back_with_one_decision():

@@ -10,11 +10,12 @@ from tests.support.console.browsing import mails
 from tests.support.house import EVENT, a_house, notices_of, strong_key
 from tests.support.payments.shop import a_shop, begun, eventually, noticed
 from tests.support.series.bookings import book, booking
-from tests.support.series.courses import ADA, a_course, hidden, sums
+from tests.support.series.courses import ADA, a_course, hidden
 from tests.support.series.date_changes import registration, take
 from tests.support.series.priced_dates import PRICED, TIMES
 from tests.support.series.series import a_series, settled
 from tests.support.series.series import dates as dates_of
+from tests.support.site.order_page import give_back_offer, read, sums, words_on
 from veltrix.domain.event import instant_ms
 from veltrix.ports.errors import OutcomeUnknown
 from veltrix.ports.payment_provider import ProviderRefund, RefundState
@@ -43,7 +44,7 @@ async def test_the_total_is_what_dates_with_different_prices_cost():
         assert re.findall(r"\d × [^<]+", shown) == ["5 × Standard, €25", "1 × Standard, €100"]
         assert re.findall(r"<li>\s*([^<]+) · €100", shown) == ["Tuesday 22\xa0April 2031, 19:00"]
         booked = await house.public.post(page, data=hidden(shown) | ADA)
-        assert "€225.00" in (await house.public.get(booked.headers["location"])).text
+        assert "€225 " in (await house.public.get(booked.headers["location"])).text
 
 
 async def test_nobody_orders_more_than_they_have_seen():
@@ -107,7 +108,7 @@ async def test_a_course_promises_refunds_only_until_it_begins():
         order = (await house.public.get(f"/e/acme/{series}/dates", params=chosen)).text
         booked = await house.public.post(f"/e/acme/{series}/dates", data=hidden(order) | ADA)
         own = re.findall(r'href="(/r/\w+)', (await house.public.get(booked.headers["location"])).text)
-        for page in (f"/e/{events[0]}", f"/e/{events[-1]}", *set(own)):
+        for page in (f"/e/{events[0]}", f"/e/{events[-1]}", *(f"{path}/cancel" for path in set(own))):
             shown = (await house.public.get(f"{page}?all=1")).text
             promised = set(re.findall(r"Full refund until ([^,]+), 19:00", shown))
             assert promised == {"18\xa0March 2031"}, page
@@ -134,16 +135,16 @@ async def test_one_mail_tells_of_all_refunds_of_a_course():
         assert gone.status_code == 303, gone.text
 
         async def returned():
-            return sums((await house.public.get(gone.headers["location"])).text).get("Sent back") == "€150.00"
+            return sums((await house.public.get(gone.headers["location"])).text).get("Refunded") == "€150.00"
 
         await eventually(returned)
         assert [(len(page.refunds), page.refunded_minor) for page in provider.pages.values()] == [(1, 15000)]
         ((_, mail),) = mails(house)[before:]
         assert "€150.00 comes back by itself" in mail.get_body(("plain",)).get_content()
         page = (await house.public.get(gone.headers["location"])).text
-        assert sums(page) == {"Paid": "€150.00", "Sent back": "€150.00"}
-        assert re.findall(r"(€\S+) was sent back on", page) == ["€150.00"]
-        assert "Payment for these 6 dates" in page
+        assert sums(page) == {"Paid": "€150.00", "Refunded": "€150.00"}
+        assert re.findall(r"(€\S+) was refunded", page) == ["€150"]
+        assert "For all 6 dates" in page
 
 
 async def test_a_courses_refund_survives_a_lost_answer_and_fails_as_a_whole(monkeypatch):
@@ -206,19 +207,17 @@ async def test_a_cancelled_date_is_no_part_of_the_course_any_more():
         assert (await house.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
         for page in (f"/r/{links[0]}", f"/e/{events[0]}"):
             assert "cancelled the date on Tuesday, 18\xa0March 2031" in (await house.public.get(page)).text
-        assert "You keep the others." in (await house.public.get(f"/r/{links[0]}")).text
+        assert "Your other dates are not affected." in (await house.public.get(f"/r/{links[0]}")).text
         page = (await house.public.get(f"/r/{links[1]}")).text
-        assert re.findall(r'([^>]+)</a> <span class="badge plain">Cancelled', page) == [
-            "Tuesday, 18\xa0March 2031, 19:00"
-        ]
-        assert ("€125.00" in page, "€150.00" in page, "Give all dates back" in page) == (True, False, True)
+        assert re.findall(r"(\d+ \w+) 2031, 19:00 Cancelled", words_on(page)) == ["18 March"]
+        assert ("€125" in page, "€150" in page, "Give back all dates" in page) == (True, False, True)
         left = (await house.public.get(f"/v1/registrations/{links[1]}/dates")).json()
         assert (len(left["dates"]), left["total_minor"], left["due_minor"]) == (5, 12500, 12500)
         path = f"/v1/registrations/{left['dates'][0]['registration']}/dates/payments"
         assert (await house.organizer.post(path, json={"amount_minor": 2500})).is_success
         page = (await house.public.get(f"/r/{links[1]}")).text
-        assert "All dates together: €125.00" in page
-        assert re.findall(r"<dt>([^<]+)</dt><dd>€100.00", page) == ["To pay for all dates"]
+        assert "All dates together: €125<" in page
+        assert re.findall(r"€100 ([^<]+)", page) == ["to pay at the door for all dates"]
         paid = (await house.organizer.post(path, json={"amount_minor": 10000})).json()
         assert [each["due_minor"] for each in paid["dates"]] == [0] * 5
         gone = await house.public.post(f"/r/{links[1]}/dates/cancel", data={"key": strong_key()})
@@ -266,7 +265,7 @@ async def test_refunds_for_a_course_count_from_its_first_date():
         ]
         for shown in (
             order,
-            *[(await house.public.get(each)).text for each in (f"/e/{events[-1]}", f"/r/{links[-1]}")],
+            *[(await house.public.get(each)).text for each in (f"/e/{events[-1]}", f"/r/{links[-1]}/cancel")],
         ):
             assert re.findall(r"refund until (\d+)\sMarch", shown) == ["11", "17"]
         ids = [(await registration(house, each))["id"] for each in links]
@@ -277,7 +276,7 @@ async def test_refunds_for_a_course_count_from_its_first_date():
         now_ms = house.clock.now_ms
         ahead_ms = instant_ms("2031-03-15T19:00", "UTC") - now_ms()
         house.clock.now_ms = lambda: now_ms() + ahead_ms
-        assert "€75.00 comes back in all." in (await house.public.get(f"/r/{links[-1]}")).text
+        assert (await give_back_offer(house, f"/r/{links[-1]}"))["You get back"] == "€75.00"
 
 
 async def test_a_date_that_was_taken_away_is_sold_no_more():
@@ -383,8 +382,8 @@ async def test_the_page_of_a_date_that_was_changed_counts_the_new_one():
         events, links = await a_season(house)
         assert (await take(house, links[0], events[4])).status_code == 303
         page = (await house.public.get(f"/r/{links[0]}")).text
-        assert "All dates together: €75.00" in page
-        assert "<li>Tuesday, 15\xa0April 2031, 19:00</li>" in page
+        assert "All dates together: €75<" in page
+        assert "Tuesday 15 April 2031, 19:00" in await read(house, f"/r/{links[0]}/cancel")
 
 
 async def test_who_finds_no_free_date_is_led_to_the_series():
@@ -406,8 +405,7 @@ async def test_a_moved_date_of_a_course_is_given_back_alone():
         moved = {"starts_at": "2031-03-27T19:00", "ends_at": "2031-03-27T21:00"}
         assert (await house.organizer.patch(f"/v1/events/{events[1]}", json=moved)).is_success
         for date, may in ((made[2], False), (made[1], True)):
-            page = (await house.public.get(f"/r/{date['link']}")).text
-            assert (f"/r/{date['link']}/cancel" in page) == may
+            assert ("Give back this date" in await read(house, f"/r/{date['link']}/cancel")) == may
             path, key = f"/v1/registrations/{date['link']}/cancel", {"idempotency-key": strong_key()}
             assert (await house.public.post(path, json={}, headers=key)).is_success == may
 
@@ -437,17 +435,19 @@ async def test_a_date_that_is_added_to_a_course_can_be_taken_instead_of_a_cancel
         first = (await registration(house, links[0]))["id"]
         await house.organizer.post(f"/v1/registrations/{first}/dates/payments", json={"amount_minor": 15000})
         await house.organizer.post(f"/v1/events/{events[1]}/cancel", json={})
-        assert "there is no date to change to" in (await house.public.get(f"/r/{links[1]}")).text
+        assert "No other date has room" in (await house.public.get(f"/r/{links[1]}")).text
         added = await house.organizer.patch(f"/v1/series/{series}", json={"dates": ["2031-06-03T19:00"]})
         assert added.status_code == 200, added.text
         await settled(house, series)
         new = (await dates_of(house, series))[-1]["event"]
 
         async def offered():
-            return re.findall(r'<option value="(evt_\w+)"', (await house.public.get(f"/r/{links[1]}")).text)
+            return re.findall(
+                r'<option value="(evt_\w+)"', (await house.public.get(f"/r/{links[1]}/date")).text
+            )
 
         assert await eventually(offered) == [new]
-        assert 'id="other-date"' not in (await house.public.get(f"/r/{links[2]}")).text
+        assert "/date?" not in (await house.public.get(f"/r/{links[2]}")).text
         assert (await take(house, links[1], new)).status_code == 303
         dates = (await house.public.get(f"/v1/registrations/{links[0]}/dates")).json()
         assert (dates["dates"][-1]["event"], dates["total_minor"], dates["due_minor"]) == (new, 15000, 0)
@@ -463,7 +463,9 @@ async def test_a_date_that_ended_with_others_does_not_say_that_they_stay():
             id_ = (await house.public.get(f"/v1/registrations/{each['link']}")).json()["registration"]["id"]
             path, key = f"/v1/registrations/{id_}/cancel", {"idempotency-key": strong_key()}
             assert (await house.organizer.post(path, json={}, headers=key)).is_success
-            said.append("You keep the others." in (await house.public.get(f"/r/{each['link']}")).text)
+            said.append(
+                "Your other dates are not affected." in (await house.public.get(f"/r/{each['link']}")).text
+            )
         assert said == [True, False]
 
 

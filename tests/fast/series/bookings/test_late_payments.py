@@ -1,6 +1,7 @@
 """Money that arrives after the holds of a booking have expired gets all of its occurrences or none."""
 
 import asyncio
+import re
 
 import pytest
 
@@ -11,6 +12,7 @@ from tests.support.payments.shop import begun
 from tests.support.series.bookings import book, booking, open_dates
 from tests.support.series.priced_dates import PRICED
 from tests.support.series.processes import simulate
+from tests.support.site.order_page import read
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.statement import statement_of
@@ -112,3 +114,16 @@ def test_a_late_bank_transfer(full, rules):
         assert "€75\r\n" in mails(house)[-1][1].get_body(("plain",)).get_content()
 
     simulate(scenario, rules_version=rules)
+
+
+def test_a_hold_that_expired_names_all_its_dates():
+    """Only the first one has a mail, which leads to its page."""
+
+    async def scenario(platform):
+        events, link = await held_booking(platform.house)
+        await expire(platform, events, None)
+        page = await read(platform.house, f"/r/{link}")
+        dates = re.search("Reservation expired .* This applies to: (.*) Order again", page)[1]
+        assert len(dates.split(" · ")) == 3
+
+    simulate(scenario)

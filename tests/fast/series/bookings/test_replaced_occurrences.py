@@ -44,7 +44,7 @@ async def replaced(house, paid_minor):
     new, last = (await dates_of(house, series))[-1]["event"], dates[-1]["link"]
 
     async def offered():
-        return f'<option value="{new}"' in (await house.public.get(f"/r/{last}")).text
+        return f'<option value="{new}"' in (await house.public.get(f"/r/{last}/date")).text
 
     await eventually(offered)
     taken = await take(house, last, new)

@@ -10,8 +10,9 @@ from tests.support.invoices.business import SELLER
 from tests.support.payments.shop import a_shop, eventually, noticed
 from tests.support.series.bookings import book, booking
 from tests.support.series.course_transfers import ACCOUNT, a_school, booked, reference_on
-from tests.support.series.courses import a_course, sums
+from tests.support.series.courses import a_course
 from tests.support.series.priced_dates import balances
+from tests.support.site.order_page import sums
 from veltrix.domain.identifiers import received_id
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -39,7 +40,7 @@ async def test_the_total_of_the_invoice_pays_all_of_it(whole, index, by_hand):
         reference, link = reference_on((await house.public.get(own)).text), house.signer.link(ids[-1], 1)
         holding = await transfer(house, ids, index, whole=whole)
         page = (await house.public.get(f"/r/{link}")).text
-        assert sums(page)["To pay for all dates"] == "€150.00"
+        assert sums(page)["To pay"] == "€150.00"
         assert re.findall(r"Please transfer (\S+)", page) == ["€150.00"]
         if by_hand:
             path = f"/v1/registrations/{ids[0]}/dates"
@@ -79,7 +80,7 @@ async def test_without_an_invoice_the_buyers_reference_pays_for_what_they_kept()
         reference = reference_on((await house.public.get(own)).text)
         await transfer(house, ids, 0, whole=True)
         page = (await house.public.get(f"/r/{house.signer.link(ids[-1], 1)}")).text
-        assert sums(page)["To pay for all dates"] == "€125.00"
+        assert sums(page)["To pay"] == "€125.00"
         assert (await desk.send(f"{reference};125,00"))["payments"][0]["result"] == "recorded"
         assert await balances(house, ids) == [0] + [2500] * 5
 
@@ -90,12 +91,12 @@ async def test_the_new_holder_pays_only_for_their_own_occurrence():
         _, ids, desk = await booked(house, invoice="true")
         await transfer(house, ids, 0, whole=True)
         page = (await house.public.get(f"/r/{house.signer.link(ids[0], 2)}")).text
-        assert "To pay for all dates" not in sums(page)
+        assert sums(page) == {"To pay": "€25.00"}
         await desk.send(f"{reference_on(page)};25,00")
         assert await balances(house, ids) == [2500] + [0] * 5
         assert await payers(house, ids) == {(await house.ledger.registration(ids[0])).account.order}
         page = (await house.public.get(f"/r/{house.signer.link(ids[-1], 1)}")).text
-        assert sums(page)["To pay for all dates"] == "€125.00"
+        assert sums(page)["To pay"] == "€125.00"
 
 
 @pytest.mark.parametrize("whole", [False, True])

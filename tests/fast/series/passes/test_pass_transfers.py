@@ -8,6 +8,7 @@ from tests.support.payments.shop import came, eventually
 from tests.support.series.date_changes import link_of, registration
 from tests.support.series.passes import a_card, a_sale, act, book
 from tests.support.series.series import dates, settled
+from tests.support.site.order_page import read
 from veltrix.domain.commands import Cancel
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.identifiers import received_id
@@ -126,10 +127,10 @@ async def test_the_previous_holder_is_not_promised_the_visit_back(whole):
     """It returns to the pass, which is the new holder's."""
     async with a_house() as house:
         link, visit, events = await used_pass(house)
-        promises = ("the visit is yours again", "comes back to your card", "on the page of your card")
+        promises = ("To keep the visit", "goes back on your pass", "on your pass.")
 
         async def promised(ticket):
-            page = (await house.public.get(f"/r/{ticket}")).text
+            page = " ".join([await read(house, f"/r/{ticket}{path}") for path in ("", "/cancel", "/date")])
             return [promise for promise in promises if promise in page]
 
         assert await promised(visit)

@@ -15,6 +15,7 @@ from tests.support.payments.transfers import TERMS
 from tests.support.series.passes import AT_DOOR, OFFER, a_card, a_sale, act, book
 from tests.support.series.series import a_series, settled
 from tests.support.series.series import dates as dates_of
+from tests.support.site.order_page import read
 from veltrix.domain import limits
 from veltrix.domain.event import instant_ms
 from veltrix.domain.notices import NoticeKind
@@ -117,10 +118,10 @@ async def test_people_know_until_when_a_visit_comes_back():
         link, said = await a_card(house, sale, begin=True), []
         for each in await dates_of(house, series):
             made = (await book(house, link, each["event"])).json()
-            page = (await house.public.get(f"/r/{made['link']}?all=1&lang=en")).text
-            said.append(("visit is yours again" in page, page.count("does not get the visit back")))
+            page = await read(house, f"/r/{made['link']}/cancel")
+            said.append(("To keep the visit" in page, "too late to get the visit back" in page))
             await act(house, made["link"], "cancel")
-        assert said == [(False, 2), (True, 0)]
+        assert said == [(False, True), (True, False)]
 
         async def one_is_back():
             return await left(house, link) == 2
@@ -253,18 +254,18 @@ async def test_people_choose_their_dates_on_the_page_of_the_card():
         link = await a_card(house, sale)
         page = (await house.public.get(f"/r/{link}?lang=en")).text.replace("\xa0", " ")
         assert "3 of 3 visits left" in page
-        assert "Tuesday, 18 March 2031" in page
+        assert "18 March 2031" in page
         date = re.search(r'name="event" value="(evt_\w+)"', page)[1]
         form = {"key": strong_key(), "event": date}
         booked = await house.public.post(f"/r/{link}/visits?lang=en", data=form)
         assert booked.status_code == 303, booked.text
         page = (await house.public.get(booked.headers["location"])).text
         assert "2 of 3 visits left" in page
-        assert "The date is yours" in page
+        assert "Booked" in page
         assert f'value="{date}"' not in page
-        ticket = re.search(r'<ul class="dates"><li><a href="/r/(r1\w+)', page)[1]
+        ticket = re.search(r'"row-link" href="/r/(r1\w+)', page)[1]
         shown = (await house.public.get(f"/r/{ticket}?lang=en")).text
-        assert ("Confirmed" in shown, "· paid by a visit of a card" in shown) == (True, True)
+        assert ("You’re going" in shown, "Paid with a pass" in shown) == (True, True)
         refused = await house.public.post(f"/r/{link}/visits?lang=en", data=form | {"key": strong_key()})
         assert (refused.status_code, "Sold out" in refused.text) == (409, True)
 
@@ -289,8 +290,8 @@ async def test_a_card_promises_no_more_dates_than_there_are():
         assert "Only 2 more dates are planned" in (await house.public.get(page)).text
         ahead_ms += 20 * limits.DAY_MS
         shown = (await house.public.get(f"/r/{link}")).text
-        assert ("No further dates are planned" in shown, "Choose your dates" in shown) == (True, False)
-        assert "This event is over." in (await house.public.get(f"/r/{visit}")).text
+        assert ("No further dates are planned" in shown, 'name="event"' in shown) == (True, False)
+        assert "This event is over" in (await house.public.get(f"/r/{visit}")).text
         ahead_ms += 60 * 31 * limits.DAY_MS
         assert (await house.organizer.get(f"/v1/series/{series}/cards")).json()["left"] == 0
 

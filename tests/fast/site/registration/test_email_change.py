@@ -69,7 +69,7 @@ async def test_no_page_promises_mail_that_nobody_sends():
             answer = await house.public.post(path, data=sent)
             assert answer.status_code == 303, answer.text
             page = (await house.public.get(answer.headers["location"])).text
-            assert "This server sends no e-mails at the moment." in page, path
+            assert "We can’t send e-mails at the moment." in page, path
             assert "on its way" not in page, path
         page = (await house.public.get(f"/e/{event}")).text
         assert "your tickets go there" not in page
@@ -95,7 +95,7 @@ async def test_a_new_address_counts_once_it_is_confirmed():
         done = await house.public.post(proof, data={"key": strong_key()})
         assert done.status_code == 303, done.text
         new = (await house.public.get(done.headers["location"])).text
-        assert "Your e-mail address is changed." in new
+        assert "E-mail address changed." in new
         assert "gmial" not in new
         before = await house.public.get(f"/r/{link}")
         assert (before.status_code, "another e-mail address" in before.text) == (410, True)
@@ -111,10 +111,10 @@ async def test_a_new_address_counts_once_it_is_confirmed():
 @pytest.mark.parametrize(
     ("status", "said"),
     [
-        (NoticeStatus.PENDING, "A link is on its way to:"),
-        (NoticeStatus.ACCEPTED, "We have sent a link to:"),
-        (NoticeStatus.REFUSED, "Our e-mail did not reach you. It went to:"),
-        (NoticeStatus.DEAD, "Our e-mail did not reach you. It went to:"),
+        (NoticeStatus.PENDING, "A link is on its way to"),
+        (NoticeStatus.ACCEPTED, "We’ve sent a link to"),
+        (NoticeStatus.REFUSED, "We couldn’t deliver our e-mail to"),
+        (NoticeStatus.DEAD, "We couldn’t deliver our e-mail to"),
     ],
 )
 async def test_the_page_says_what_became_of_the_mail_to_a_new_address(status, said):
@@ -133,9 +133,9 @@ async def test_the_page_says_what_became_of_the_mail_to_a_new_address(status, sa
         again_ms = now_ms + 5_000 if status is NoticeStatus.PENDING else None
         await house.notices.finish([Result(claimed.notice.id, claimed.fence, status, "", now_ms, again_ms)])
         page = (await house.public.get(path)).text
-        assert f'{said} <strong class="long">ada@example.com<' in page
+        assert f"{said} ada@example.com." in page
         assert 'value="ada@example.com"' in page
-        assert ("Open it there" in page) is (status not in FAILED)
+        assert ("Open it to confirm" in page) is (status not in FAILED)
         assert ("data-under-way" in page) is (status is NoticeStatus.PENDING)
         for wrong in (path.replace(link, other), path[:-9], f"{path}é"):
             page = await house.public.get(wrong)
@@ -182,7 +182,7 @@ async def test_no_code_in_the_mail_to_a_wrong_address_stays_valid():
         typed = {"key": strong_key(), "email": "ada@example.com"}
         await house.public.post(f"/r/{made['link']}/address", data=typed)
         proof = link_in(mails(house)[0][1])
-        assert "get a new ticket by e-mail" in (await house.public.get(proof)).text
+        assert "get a new ticket too" in (await house.public.get(proof)).text
         await house.public.post(proof, data={"key": strong_key()})
         before = made["registration"]["seats"]
         assert not any([await admitted(house, event, seat["ticket"]) for seat in before])
@@ -209,7 +209,7 @@ async def test_a_friend_changes_their_own_address():
         sent = {"key": strong_key(), "email": "bob@gmail.com"}
         assert (await house.public.post(f"{own}/address", data=sent)).status_code == 303
         proof = link_in(mails(house)[0][1])
-        assert "get a new ticket by e-mail" not in (await house.public.get(proof)).text
+        assert "get a new ticket too" not in (await house.public.get(proof)).text
         new = f"/r/{house.signer.seat_link(made['id'], made['seats'][1]['number'], 2)}"
         for _ in range(2):
             done = await house.public.post(proof, data={"key": strong_key()})
@@ -247,7 +247,7 @@ async def test_the_api_changes_addresses_too():
 
 
 @pytest.mark.parametrize(
-    ("reason", "said"), [(Reason.BOUNCE, "did not reach you"), (Reason.MANUAL, "it was turned off for it")]
+    ("reason", "said"), [(Reason.BOUNCE, "couldn’t deliver"), (Reason.MANUAL, "are turned off")]
 )
 async def test_a_page_says_first_that_mail_does_not_arrive(reason, said):
     """And what helps: another address, if this one does not exist."""
@@ -258,9 +258,8 @@ async def test_a_page_says_first_that_mail_does_not_arrive(reason, said):
         await house.notification_settings.suppress([Suppression("acme", address, EVERY_CATEGORY, reason, 1)])
         page = (await house.public.get(f"/r/{link}")).text
         assert said in page
-        shown = re.search(r'id="mail-returned" role="alert"( hidden)?>', page)
-        assert shown
-        assert (shown[1] is None) is (reason is Reason.BOUNCE)
+        assert ('id="mail-returned"' in page) is (reason is Reason.BOUNCE)
+        assert not re.search('id="mail-returned"[^>]* hidden', page)
 
 
 async def test_a_friend_s_ticket_that_came_back_is_sent_to_another_address():
@@ -278,8 +277,9 @@ async def test_a_friend_s_ticket_that_came_back_is_sent_to_another_address():
         came_back = Suppression("acme", address, EVERY_CATEGORY, Reason.BOUNCE, 1)
         await house.notification_settings.suppress([came_back])
         page = (await house.public.get(path)).text
-        assert "The ticket of bob did not arrive" in page and 'value="bob@gmail.com"' in page
-        assert "eve did not arrive" not in page
+        assert "The ticket for bob didn’t arrive" in page
+        dialog = (await house.public.get(f"{path}/friend")).text
+        assert re.findall(r'value="(\w+@[^"]+)', dialog) == ["bob@gmail.com"]
         for email in ("bob", "Bob@gmial.com"):
             typed = {"key": strong_key(), "seat": str(numbers[1]), "email": email}
             wrong = await house.public.post(f"{path}/friend", data=typed)
@@ -287,7 +287,7 @@ async def test_a_friend_s_ticket_that_came_back_is_sent_to_another_address():
         typed |= {"key": strong_key(), "email": "bob@gmail.com"}
         for _ in range(2):
             done = await house.public.post(f"{path}/friend", data=typed, follow_redirects=True)
-            assert "The new address is saved." in done.text and "did not arrive" not in done.text
+            assert "Address saved." in done.text and "didn’t arrive" not in done.text
         other = {"key": strong_key(), "seat": str(numbers[2]), "email": "mallory@example.org"}
         assert (await house.public.post(f"{path}/friend", data=other)).status_code != 303
         (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]

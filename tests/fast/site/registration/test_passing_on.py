@@ -34,11 +34,11 @@ async def test_neither_sees_anything_of_the_other(way, by):
         received, adas, bos = await scene.pass_on(way, first_link if by == "holder" else registration)
         scene.seen["bo"] = [scene.seen["bo"][0].replace("Ada Lovelace has passed a ticket on to you", "")]
         assert (received == registration) == (adas != first_link) == (way == "all")
-        assert "You get back €37.00" in await scene.page("ada", adas)
+        assert "You get €37 back" in await scene.page("ada", adas)
         page = await scene.page("bo", bos)
-        assert "Total €40.00 Paid by others €40.00" in page
+        assert "€40 paid by someone else" in page
         assert "Paid by others: €40.00" in scene.seen["bo"][0]
-        assert "Somebody else paid for this ticket: the money goes to them, not to you." in page
+        assert "Someone else paid for this ticket" in await scene.page("bo", bos, dialog="cancel")
         assert "refund-account" not in scene.seen["bo"][-1]
 
         ticket = (await public.get(f"/v1/registrations/{bos}")).json()["registration"]["seats"][0]["number"]
@@ -47,8 +47,8 @@ async def test_neither_sees_anything_of_the_other(way, by):
         assert (await scene.pay(received, 1300)).keys() == {"bo"}
         own_invoices = (await scene.post(bos, "invoices", {"buyer": {"name": "Newman Ltd"}}))["items"]
         assert [(invoice["id"], invoice["total_minor"]) for invoice in own_invoices] == [(4, 1300)]
-        page = await scene.page("bo", bos)
-        assert "€6.50 comes back by bank transfer." in page
+        page = await scene.page("bo", bos, dialog="cancel")
+        assert "You get €6.50 back By bank transfer." in page
         assert "The refund of what somebody else paid goes to them, not to you." in page
 
         scene.seen["bo"].append(str(await scene.post(bos, "cancel")))
@@ -57,12 +57,12 @@ async def test_neither_sees_anything_of_the_other(way, by):
         assert f"To be refunded: {'€57' if way == 'all' else '€20'} " in mails["ada"]
         assert link_in(mails["ada"]) == adas
         await scene.document_mailed(adas, 6 if way == "all" else 8)
-        assert "What you passed on" in await scene.page("ada", adas)
+        assert ("Passed on" if way == "all" else "What you passed on") in await scene.page("ada", adas)
 
         saved = await public.post(f"/r/{adas}/refund-account", data=ADAS_ACCOUNT)
         assert saved.status_code == 303
         assert "DE89 … 3000" in await scene.page("ada", adas)
-        assert "To which account?" in await scene.page("bo", bos)
+        assert "Which account should it go to?" in await scene.page("bo", bos)
         mails = await scene.pay(received, -6350 if way == "all" else -2650)
         assert "been refunded €6.50" in mails["bo"]
         assert f"been refunded {'€57' if way == 'all' else '€20'} " in mails["ada"]
@@ -75,20 +75,20 @@ async def test_neither_sees_anything_of_the_other(way, by):
 
         numbers = [invoice["number"] for invoice in invoices]
         assert numbers
-        assert numbers[0] in await scene.page("ada", adas)
+        assert numbers[0] in await scene.page("ada", adas, dialog="invoice")
         of_ada = [
             *ADA.values(),
             adas,
             first_link,
             "Example Engines",
             "DE89",
-            "Royal box ·",
+            ">Royal box<",
             '"box"',
             *numbers,
         ]
-        of_ada += ["€37.00", "€74.00", "€20.00", "€57.00"]
+        of_ada += ["€37", "€74", "€20", "€57"]
         assert [word for word in of_ada if word in " ".join(scene.seen["bo"])] == []
-        of_bo = ["Newman", BO["email"], own_invoices[0]["number"], bos, "Supper", "€13.00", "€6.50"]
+        of_bo = ["Newman", BO["email"], own_invoices[0]["number"], bos, "Supper", "€13", "€6.50"]
         assert [word for word in of_bo if word in " ".join(scene.seen["ada"])] == []
 
 
@@ -99,10 +99,10 @@ async def test_an_unpaid_ticket_stays_the_buyers_to_pay_only_with_an_invoice(way
     async with a_scene() as scene:
         registration, link = await scene.register("std", invoice=invoice)
         _, adas, bos = await scene.pass_on(way, link)
-        assert "Please transfer €40.00" in await scene.page("bo", bos)
-        assert ("Please transfer €40.00" in await scene.page("ada", adas)) == invoice
+        assert "Please transfer €40 " in await scene.page("bo", bos)
+        assert ("Please transfer €40 " in await scene.page("ada", adas)) == invoice
         await scene.post(registration, "payments", {"amount_minor": 4000})
-        assert "Confirmed" in await scene.page("bo", bos)
+        assert "You’re going" in await scene.page("bo", bos)
         assert "Please transfer" not in await scene.page("ada", adas)
 
 
@@ -123,10 +123,8 @@ async def test_the_payer_is_found_after_the_new_holder_took_another_date(way):
         assert (
             await scene.house.public.post(f"/r/{adas}/refund-account", data=ADAS_ACCOUNT)
         ).status_code == 303
-        assert "You get back €20.00 You get it by bank transfer, to the account DE89" in await scene.page(
-            "ada", adas
-        )
-        assert "You get back" not in await scene.page("bo", bos)
+        assert "You get €20 back By bank transfer to DE89" in await scene.page("ada", adas)
+        assert "You get €" not in await scene.page("bo", bos)
         assert (bos in " ".join(scene.seen["ada"]), adas in " ".join(scene.seen["bo"])) == (False, False)
 
 

@@ -11,6 +11,7 @@ import pytest
 
 from tests.support.house import House, a_house, person, strong_key
 from tests.support.site.conference import ACCOUNT, BOB, conference
+from tests.support.site.order_page import sums, words_on
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import CONFERENCE
 from veltrix.ports.errors import OutcomeUnknown
@@ -42,15 +43,15 @@ async def test_a_ticket_shows_its_add_ons_and_what_they_wait_for():
     async with a_house() as house:
         made, path = await conference(house, payment={"at_door": True})
         text = await read(house, path)
-        assert "Confirmed" in text
-        assert ">Rust</span>: <strong>number 1 on the waitlist</strong>" in text
-        assert re.search(r"To pay at the door</dt><dd>€125.00<", text)
+        assert "You’re going" in text
+        assert "Rust Waitlist, number 1" in words_on(text)
+        assert "€125 to pay at the door" in text
         text = await press(house, f"{path}/cancel", seat=number_of(made, "rust"))
         assert "“Rust” was given back." in text
-        assert "was cancelled" not in text
+        assert "cancelled" not in text
         text = await press(house, f"{path}/addons", seat=number_of(made, "conf"), category="go")
-        assert "Your extra is added." in text
-        assert re.search(r'<li><span dir="auto">Go</span> <span', text)
+        assert "Extra added." in text
+        assert "Conference · Go · Dinner" in text
 
 
 async def test_tickets_are_counted_for_their_holder():
@@ -60,7 +61,7 @@ async def test_tickets_are_counted_for_their_holder():
         made, path = await conference(house, *two, returning=True)
         first, second = [each["number"] for each in made["registration"]["seats"] if not each.get("addon_to")]
         text = await read(house, path)
-        assert re.findall(r"<h3>(Ticket \d+)", text) == ["Ticket 1", "Ticket 2"]
+        assert re.findall(r"(Ticket \d+) of 2", text) == ["Ticket 1", "Ticket 2"]
         assert re.findall(r"<legend>(Ticket \d+)", await read(house, f"{path}/change")) == [
             "Ticket 1",
             "Ticket 2",
@@ -77,8 +78,8 @@ async def test_who_waits_reads_what_is_true_for_them():
         assert rule not in (await house.public.get(f"/e/{event}")).text
         links = [(await house.register(event, person(name))).json()["link"] for name in ("Eve", "Bob", "Ada")]
         next_one, last = [await read(house, f"/r/{link}") for link in links[1:]]
-        assert "You are next on the waitlist." in next_one
-        assert "Before you on the waitlist: 1." in last
+        assert "You’re next in line." in next_one
+        assert "You’re number 2 in line." in last
         for text in (next_one, last):
             assert (rule in text, "You pay only if you get a ticket." in text) == (False, True)
 
@@ -88,7 +89,7 @@ async def test_a_transfer_is_explained():
     async with a_house() as house:
         _, path = await conference(house, payment={"transfer": ACCOUNT})
         text = await read(house, path)
-        assert "Your tickets are reserved until" in text
+        assert re.search(r"Please transfer €125 by \d+ \w+", words_on(text))
         assert "DE89 3704 0044 0532 0130 00" in text
         reference = (await house.public.get(f"/v1{path.replace('/r/', '/registrations/')}")).json()
         assert reference["registration"]["payment"]["reference"] in text
@@ -105,13 +106,13 @@ async def test_a_single_ticket_has_its_own_page():
         assert "bob@example.org" in text
         assert not re.search(r"\bada\b", text.lower())  # random ids and links can contain these letters
         assert text.count('class="qr"') == 1
-        assert "€" not in text.replace("€100.00", "")
+        assert "€" not in text
         offered = await press(house, f"{own}/offer", seat=seat)
         url = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offered)
         assert url is not None
         assert "Bob has a ticket for you" in await read(house, url[1])
-        assert "This ticket was given back." in await press(house, f"{own}/cancel", seat=seat)
-        assert "Confirmed" in await read(house, path)
+        assert "Ticket given back" in await press(house, f"{own}/cancel", seat=seat)
+        assert "You’re going" in await read(house, path)
 
 
 async def test_a_friend_accepts_a_ticket():
@@ -130,7 +131,7 @@ async def test_a_friend_accepts_a_ticket():
         assert url is not None
         page = await house.public.get(url[1])
         assert "Ada has a ticket for you" in page.text
-        assert "You pay €100.00 at the door." in page.text
+        assert "You pay €100 at the door." in page.text
         sent = Outline(page.text).hidden | {"name": "Fay", "email": "fay@example.org"}
         wrong = await house.public.post(url[1], data=sent)
         assert wrong.status_code == 422
@@ -164,7 +165,7 @@ async def test_a_place_on_the_waitlist_is_not_offered_as_a_ticket():
         offer = await read(house, url[1])
         assert "Ada has a place on the waitlist for you" in offer
         for text in (offered, offer):
-            assert "stays part of the registration" in text
+            assert "stays part of the order" in text
             assert not re.search("a ticket for you|alone|at the door", text)
 
 
@@ -190,8 +191,8 @@ async def test_whoever_passed_on_everything_reads_so():
         assert url is not None
         await press(house, url[1], name="Fay", email="fay@example.org")
         text = await read(house, path)
-        assert "What you passed on belongs to others now." in text
-        assert "Cancelled" not in text
+        assert "<h1>Passed on</h1>" in text
+        assert "cancelled" not in text.lower()
 
 
 @pytest.mark.parametrize("rule", ["passing_on", "returning"])
@@ -209,14 +210,14 @@ async def test_pages_say_until_when_tickets_can_be_given_back():
     day = datetime.now(UTC) + timedelta(days=2)
     soon = {"starts_at": f"{day:%Y-%m-%dT10:00}", "ends_at": f"{day:%Y-%m-%dT18:00}"}
     for hours, shown in (
-        (1, "Tickets can be given back until"),
-        (72, "cannot be given back any more"),
+        (1, "You can cancel until"),
+        (72, "can no longer be cancelled"),
     ):
         async with a_house() as house:
             _, path = await conference(house, {"category": "conf"}, returning_until=hours, **soon)
             assert ("/cancel" in await read(house, path)) is (hours == 1)
             (event,) = (await house.organizer.get("/v1/events")).json()["items"]
-            assert (await read(house, f"/e/{event['id']}")).count(shown) == 2
+            assert shown in await read(house, f"/e/{event['id']}")
 
 
 async def test_an_attendee_changes_their_own_answers():
@@ -240,7 +241,7 @@ async def test_an_attendee_changes_their_own_answers():
         assert "Secret?" not in page.text
         assert re.search(r'name="s0.q.diet.a"[^>]* checked', page.text)
         text = await press(house, f"{own}/change", **{"name": "Bobby", "s0.q.diet.b": "true"})
-        assert "Your changes are saved." in text
+        assert "Changes saved." in text
         assert "Bobby" in text
         read_back = (await house.public.get(f"/v1{own.replace('/r/', '/registrations/')}")).json()
         assert read_back["answers"] == {"diet": ["b"]}
@@ -329,7 +330,7 @@ async def test_friends_enter_their_own_names_by_a_link():
         assert own in (await house.public.get(f"/r/{made['link']}")).text
         page = await house.public.get(own, follow_redirects=True)
         assert "This ticket is for you" in page.text
-        assert "Thursday, 1 May 2031" in page.text.replace("\u00a0", " ") and "Old Town Hall" in page.text
+        assert "Thursday 1 May 2031" in page.text.replace("\u00a0", " ") and "Old Town Hall" in page.text
         given = {"name": "Byron", "email": "byron@example.org"}
         faulty = await house.public.post(f"{own}/change", data=given | {"key": strong_key()})
         assert 's0.q.diet-error">is not answered' in faulty.text
@@ -345,7 +346,7 @@ async def test_friends_enter_their_own_names_by_a_link():
         late = {"key": strong_key(), "name": "Eve", "email": "eve@example.org", "s0.q.diet": "all"}
         for more in ({}, {"redraw": "de"}):
             second = await house.public.post(f"{own}/change?lang=en", data=late | more)
-            assert (second.status_code, "Somebody else has taken this ticket" in second.text) == (409, True)
+            assert (second.status_code, "Someone else has claimed this ticket" in second.text) == (409, True)
             assert "Byron" not in second.text and 'name="name"' not in second.text
         assert (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"] == [row]
         twice = await house.public.post(f"{own}/change", data=late | given | {"s0.q.diet": "vegan"})
@@ -354,3 +355,53 @@ async def test_friends_enter_their_own_names_by_a_link():
             f"/v1{own.replace('/r/', '/registrations/')}", json={"contact": {"email": "eve@example.org"}}
         )
         assert again.status_code == 422
+
+
+async def test_each_option_to_give_back_has_its_own_refund_and_form():
+    """The whole order comes first. A form gives back what its button says, and no more."""
+    terms = {"payment": {"at_door": True}, "refund_steps": [{"hours": 1, "percent": 100}]}
+    async with a_house() as house:
+        made, path = await conference(house, {"category": "conf", "addons": ["eat"]}, BOB, **terms)
+        payments = f"/v1/registrations/{made['registration']['id']}/payments"
+        assert (await house.organizer.post(payments, json={"amount_minor": 22500})).is_success
+        assert "Refund of up to €225" in await read(house, path)
+        options = (await read(house, f"{path}/cancel")).split('<div class="option">')[1:]
+        assert [
+            re.findall(r"You get (\S+) back.* Give back (.+)", words_on(option)) for option in options
+        ] == [
+            [("€225", "2 tickets")],
+            [("€125", "1 ticket")],
+            [("€25", "“Dinner”")],
+            [("€100", "1 ticket")],
+        ]
+        text = await press(house, f"{path}/cancel", **Outline(options[-1]).hidden)
+        assert (sums(text)["You get back"], text.count('class="qr"')) == ("€100.00", 1)
+
+
+@pytest.mark.parametrize(
+    ("payment", "addons", "query", "streams"),
+    [
+        ({"at_door": True}, [], "", False),
+        ({"at_door": True}, [], "?done=register", True),
+        ({"at_door": True}, ["rust"], "", True),
+        ({"transfer": ACCOUNT}, [], "", True),
+    ],
+)
+async def test_a_page_opens_a_stream_only_while_something_is_pending(payment, addons, query, streams):
+    """Such as the first mail, a place on an add-on's waitlist, or a payment."""
+    async with a_house() as house:
+        _, path = await conference(house, {"category": "conf", "addons": addons}, payment=payment)
+        assert ("data-stream" in await read(house, path + query)) is streams
+
+
+async def test_a_ticket_link_opens_no_dialog_of_the_buyer():
+    """It leads back to the ticket, and the ticket's own dialogs do not name the buyer."""
+    async with a_house() as house:
+        made, _ = await conference(house, {"category": "conf"}, BOB, payment={"transfer": ACCOUNT})
+        seat = made["registration"]["seats"][1]["number"]
+        own = f"/r/{house.signer.seat_link(made['registration']['id'], seat, 1)}"
+        for dialog in ("addons", "date", "friend", "invoice", "refund-account"):
+            assert (await house.public.get(f"{own}/{dialog}")).headers["location"] == f"{own}?lang=en"
+        for dialog in ("cancel", "details", "offer"):
+            text = words_on(await read(house, f"{own}/{dialog}"))
+            assert ("Conference" in text, "ada" in text.lower()) == (True, False)

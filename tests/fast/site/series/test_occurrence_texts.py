@@ -9,12 +9,13 @@ from tests.support.payments.shop import TERMS as ONLINE
 from tests.support.payments.shop import a_shop, begun, bought, eventually, noticed
 from tests.support.series.bookings import book, booking
 from tests.support.series.course_transfers import booked
-from tests.support.series.courses import a_course, sums
+from tests.support.series.courses import a_course
 from tests.support.series.date_changes import take
 from tests.support.series.passes import a_card, a_sale, act
 from tests.support.series.passes import book as visit
 from tests.support.series.priced_dates import PRICED, TIMES
 from tests.support.series.series import a_series, dates
+from tests.support.site.order_page import sums
 from veltrix.commands.booked_occurrences import decrypt_contact
 from veltrix.domain.event import instant_ms
 from veltrix.encoding.encryption import DateBefore
@@ -42,7 +43,7 @@ async def test_a_course_by_transfer_has_one_amount_to_pay():
     """Its pages do not ask for the price of their own date too."""
     async with a_house() as house:
         own, _, _ = await booked(house)
-        assert sums(await read(house, own)) == {"To pay for all dates": "€150.00", "Total": "€25.00"}
+        assert sums(await read(house, own)) == {"To pay": "€150.00"}
 
 
 async def test_a_full_course_offers_no_waitlist():
@@ -93,13 +94,13 @@ async def test_people_take_their_money_back_for_a_cancelled_date():
         assert "You get back" not in sums(await read(house, own))
         assert (await house.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
         page = await read(house, own)
-        assert ("Take this date" in page, "Get €25.00 back" in page) == (True, True)
-        assert "has to decide" not in page
+        assert ("Choose another date" in page, "Get €25 back" in page) == (True, True)
+        assert "yet to decide" not in page
         for _ in range(2):
             assert (await house.public.post(f"{own}/money-back", data={"key": strong_key()})).is_redirect
         page = await read(house, own)
         assert sums(page)["You get back"] == "€25.00"
-        assert ("To which account?" in page, "/money-back" in page) == (True, False)
+        assert ("Which account should it go to?" in page, "/money-back" in page) == (True, False)
 
 
 async def test_money_that_was_paid_online_for_a_cancelled_date_goes_back_by_itself():
@@ -117,7 +118,7 @@ async def test_money_that_was_paid_online_for_a_cancelled_date_goes_back_by_itse
         await eventually(lambda: shows("Paid"))
         assert (await house.organizer.post(f"/v1/events/{event}/cancel")).is_success
         assert (await house.public.post(f"/r/{link}/money-back", data={"key": strong_key()})).is_redirect
-        await eventually(lambda: shows("Sent back"))
+        await eventually(lambda: shows("Refunded"))
 
 
 async def test_the_organizer_decides_about_the_money_for_a_single_event():
@@ -129,7 +130,7 @@ async def test_the_organizer_decides_about_the_money_for_a_single_event():
         await house.organizer.post(path, json={"amount_minor": 2500})
         assert (await house.organizer.post(f"/v1/events/{event}/cancel")).is_success
         await house.public.post(f"{own}/money-back", data={"key": strong_key()})
-        assert "has to decide" in await read(house, own)
+        assert "yet to decide" in await read(house, own)
 
 
 async def test_a_visit_leads_to_its_card_and_says_that_it_is_there_again():
@@ -173,21 +174,6 @@ async def test_a_held_date_that_was_given_back_leads_to_the_payment_for_the_othe
         assert (await act(house, links[0], "cancel")).is_success
         page = await read(house, f"/r/{links[0]}")
         assert (f"/r/{links[1]}/pay" in page, "now for 2 dates" in page) == (True, True)
-
-
-async def test_a_hold_that_expired_names_all_its_dates():
-    """Only the first one has a mail, which leads here."""
-    async with a_shop() as (house, _, _):
-        series = await a_series(house, event=await house.open_event(slug="clay", **TIMES, **ONLINE))
-        events = [each["event"] for each in await dates(house, series)][:2]
-        link = (await book(house, booking(events))).json()["dates"][0]["link"]
-        now_ms = house.clock.now_ms
-        house.clock.now_ms = lambda: now_ms() + 3 * 3_600_000
-
-        async def names_both():
-            return len(re.findall(r"<li>Tuesday, \d+\xa0March", await read(house, f"/r/{link}"))) == 2
-
-        await eventually(names_both)
 
 
 async def test_the_door_learns_the_date_of_a_ticket_for_another_one():

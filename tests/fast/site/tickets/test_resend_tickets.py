@@ -24,7 +24,7 @@ async def test_the_answer_is_the_same_for_everybody():
         ]
         assert len({(each.status_code, each.headers["location"], each.text) for each in answers}) == 1
         text = (await house.public.get(answers[0].headers["location"])).text
-        assert "If this address is registered, a mail with its tickets is on its way." in text
+        assert "If there are tickets for this address, an e-mail is on its way." in text
         asked = await house.notification_settings.actions(0, 10)
         assert len(asked) == 2  # asking again at once does nothing
         ada = (await house.ledger.registration(made["registration"]["id"])).person

@@ -60,9 +60,9 @@ async def test_a_phone_is_offered_its_own_wallet():
                     for name, count in (("Ada", 1), ("Bob", 2))]  # fmt: skip
         for browser_, expected in ((IPHONE, ["apple"]), (ANDROID, ["google"]), ("", ["apple", "google"])):
             phone = house.client(**{"user-agent": browser_})
-            for path in (f"/r/{one}", f"/r/{one}/tickets"):
-                page = (await phone.get(path)).text
-                assert [name for name in ("apple", "google") if f"{name}-wallet/" in page] == expected
+            assert (f"/r/{one}/wallet?" in (await phone.get(f"/r/{one}")).text) is bool(expected)
+            page = (await phone.get(f"/r/{one}/tickets")).text
+            assert [name for name in ("apple", "google") if f"{name}-wallet/" in page] == expected
             found = (await phone.get(f"/r/{one}/wallet?lang=en")).headers["location"]
             alone = len(expected) == 1
             assert found == f"/r/{one}/{f'{expected[0]}-wallet/1' if alone else 'tickets'}?lang=en"
@@ -90,10 +90,10 @@ async def test_a_ticket_has_its_own_day():
             body = person("Ada") | {"seats": [{"category": each} for each in tickets]}
             link = (await house.register(event, body)).json()["link"]
             page = (await house.public.get(f"/r/{link}/tickets?lang=en")).text.replace("\u00a0", " ")
-            return re.findall(r'<time class="badge"(?: datetime="([^"]*)")?[^>]*>([^<]*)', page)
+            return re.findall(r'<time class="badge plain"(?: datetime="([^"]*)")?[^>]*>([^<]*)', page)
 
-        monday, tuesday = ("2031-06-09", "Monday, 9 June 2031"), ("2031-06-10", "Tuesday, 10 June 2031")
+        monday, tuesday = ("2031-06-09", "Mon 9 Jun 2031"), ("2031-06-10", "Tue 10 Jun 2031")
         assert await shown("tue") == [tuesday]
         assert await shown("mon", "tue") == [monday, tuesday]
         ((day, words),) = await shown("both")
-        assert (day, words.startswith("Monday, 9 June 2031, 09:00 –")) == ("", True)
+        assert (day, words) == ("", "9 and 10 June 2031")

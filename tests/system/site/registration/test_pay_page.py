@@ -15,7 +15,8 @@ from tests.support.organizers.websites import a_website
 from tests.support.serving import served
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
-from veltrix.formatting.formats import LANGUAGES, amount
+from veltrix.formatting.formats import LANGUAGES
+from veltrix.formatting.formatter import Formatter
 from veltrix.texts import texts
 
 PROVIDERS = {"stripe": (StripeDouble, Stripe), "mollie": (MollieDouble, Mollie)}
@@ -78,9 +79,9 @@ async def test_a_form_on_another_website_leads_to_the_provider(tmp_path, languag
                 assert target == "_blank"
                 await tab.open(link)
                 double.faults.extend([Fault.BUSY] * 1000)
-                await tab.follow(t["pay_now"].format(amount=amount(2500, "EUR", language)))
+                await tab.follow(t["pay_now"].format(amount=Formatter(language, 0).money(2500, "EUR")))
                 shown = await tab.run("document.querySelector('main').innerText")
-                assert t["pay_waiting"] in shown
+                assert t["pay_going"] in shown
                 assert t["pay_held"] in shown
                 assert await tab.off_screen() == []
                 assert await tab.violations() == []

@@ -1,0 +1,33 @@
+"""Says when and where an event is, for the pages of people who have or get a ticket."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from veltrix.domain.event import EventSpec
+from veltrix.formatting.formatter import Formatter
+from veltrix.site.common.event_summary import event_time_and_venue
+from veltrix.texts import texts
+
+
+class EventFacts(NamedTuple):
+    """`month` and `day` fill the calendar tile. `hours` names the time zone if people may attend remotely."""
+
+    month: str
+    day: int
+    date: str
+    hours: str
+    place: str
+    address: str
+    map: str
+
+
+def event_facts(spec: EventSpec, fmt: Formatter) -> EventFacts:
+    summary = event_time_and_venue(spec, fmt.language)
+    starts_ms, ends_ms, zone = spec.starts_ms(), spec.ends_ms(), spec.time_zone
+    date, hours = fmt.days(starts_ms, ends_ms, zone, weekday=True), fmt.hours(starts_ms, ends_ms, zone)
+    if date != fmt.day(starts_ms, zone, weekday=True):
+        hours = texts(fmt.language, "pages")["first_day_from"].format(time=fmt.time(starts_ms, zone))
+    if summary.zone:
+        hours += f" {fmt.zone(starts_ms, zone)}"
+    return EventFacts(summary.month, summary.day, date, hours, summary.place, summary.address, summary.map)

@@ -1,0 +1,46 @@
+"""Reads the page of an order and its dialogs as people do."""
+
+import html
+import re
+
+_AMOUNT = r"€([\d,]+(?:\.\d\d)?)"
+_PHRASES = {
+    "Paid": rf"{_AMOUNT} paid(?! by someone else)",
+    "Paid by others": rf"{_AMOUNT} paid by someone else",
+    "Fee": rf"{_AMOUNT} cancellation fee",
+    "Refunded": rf"{_AMOUNT} (?:was )?refunded",
+    "You get back": rf"You get {_AMOUNT} back",
+    "Not decided yet": rf"Refund of {_AMOUNT} not decided yet",
+    "To pay": rf"Please (?:transfer|pay) {_AMOUNT}|{_AMOUNT} to pay",
+}
+
+
+def words_on(page):
+    """The text of a page's main part."""
+    main = re.search(r"<main.*</main>", page, re.DOTALL)
+    return " ".join(html.unescape(re.sub(r"<[^>]*>", " ", main[0] if main else page)).split())
+
+
+async def read(house, path):
+    """The text of the page or dialog at this address."""
+    response = await house.public.get(path, follow_redirects=True)
+    assert response.status_code == 200, response.text
+    return words_on(response.text)
+
+
+def sums(page):
+    """The amounts on a page by their kind, with cents. Several of one kind are added."""
+    text, amounts = words_on(page), {}
+    for kind, phrase in _PHRASES.items():
+        matches = ["".join(match).replace(",", "") for match in re.findall(phrase, text)]
+        if matches:
+            amounts[kind] = f"€{sum(map(float, matches)):.2f}"
+    return amounts
+
+
+async def give_back_offer(house, path):
+    """The sums that the dialog names for its first option, such as the whole order."""
+    page = (await house.public.get(f"{path}/cancel")).text
+    text = words_on(page.split('<div class="option">')[1])
+    fee = re.search(rf"The cancellation fee is {_AMOUNT}", text)
+    return sums(text) | ({"Fee": f"€{float(fee[1]):.2f}"} if fee else {})
