@@ -9,16 +9,18 @@ from typing import Any
 from veltrix.console.common.events import best
 from veltrix.console.common.pages import Visitor
 from veltrix.domain import limits
+from veltrix.domain.identifiers import SERIES
 
 
 async def course_prices(visitor: Visitor, event: dict[str, Any]) -> list[str]:
     """The price of each ticket for all dates of the course that an event belongs to; none if its dates are
     also sold alone."""
-    if not event["series"] or event["categories"][0]["card"]:
+    series = event["id"] if event["id"].startswith(SERIES) else event["series"]
+    if not series or event["categories"][0]["card"]:
         return []
-    if not (await visitor.api.get(f"/v1/series/{event['series']}"))["only_together"]:
+    if not (await visitor.api.get(f"/v1/series/{series}"))["only_together"]:
         return []
-    events = await events_of_course(visitor, event["series"])
+    events = await events_of_course(visitor, series)
     dates = sorted(events.values(), key=lambda each: each["id"] != event["id"])
     return prices_for(visitor, dates) if dates else []
 

@@ -121,6 +121,7 @@ class Visitor:
             profile=self.console.sign_ins.profile(self.member),
             navigation=self.navigation,
             header=values.pop("header", self._header),
+            whole_series=isinstance(self.api, SeriesAsEventApi),
             standing_notice=None if problem else self.navigation.standing_notice(self.call.mail_state),
             csrf=self.visit.csrf,
             may_write=self.api.may(Scope.WRITE),

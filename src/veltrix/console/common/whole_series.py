@@ -11,11 +11,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+import msgspec
+
 from veltrix.console.common.api import MemberApi
 from veltrix.domain import limits
 from veltrix.formatting.formats import local_datetime
 from veltrix.ports.members import Member
 from veltrix.records.brandings import BrandingStore, StoredBranding
+from veltrix.registrations.summaries import EventSummary, TicketTotals
 from veltrix.schemas.events import EventOut
 from veltrix.series.recurrence import LOCAL_TIME_FORMAT
 from veltrix.series.recurrence_text import describe_recurrence, shift_recurrence
@@ -99,7 +102,7 @@ class SeriesAsEventApi(MemberApi):
         if path == self._alias:
             return response | {"id": self._whole.series.id, "series": None}
         if path == f"{self._alias}/summary":
-            return response | {"registrations": await self._count_registrations()}
+            return response | await self._totals()
         if (method, path) == ("PUT", f"{self._alias}/branding"):
             await self._share_branding()
         return response
@@ -126,13 +129,18 @@ class SeriesAsEventApi(MemberApi):
         body = {"event": self._model.id, "patch": patch, "merge": True}
         await self.post(f"{self._whole.api_path}/changes", body, key=key)
 
-    async def _count_registrations(self) -> dict[str, int]:
-        """The registrations of all upcoming occurrences, by status."""
-        counts = Counter[str]()
+    async def _totals(self) -> dict[str, Any]:
+        """The registrations of all upcoming occurrences, which a change concerns; and of each category the
+        tickets of its fullest occurrence, which limit the change."""
+        registrations, tickets = Counter[str](), list[TicketTotals]()
         for date in self._whole.upcoming:
             if date.status in _EDITABLE and (date.taken or date.waiting):
-                counts.update((await self.get(f"/v1/events/{date.event}/summary"))["registrations"])
-        return dict(counts)
+                summary = await self.read(EventSummary, f"/v1/events/{date.event}/summary")
+                registrations.update(summary.registrations)
+                tickets += summary.tickets
+        tickets.sort(key=lambda totals: (totals.taken, totals.waiting))
+        fullest = {totals.category: totals for totals in tickets}
+        return {"registrations": dict(registrations), "tickets": msgspec.to_builtins([*fullest.values()])}
 
     async def _share_branding(self) -> None:
         """Make the branding that the API has just validated and saved for the model that of the series."""

@@ -98,3 +98,25 @@ async def test_a_dialog_changes_only_its_own_options():
         assert "Below 4, 3 days before" in await ada.send({"people": "4"})
         saved = (await house.organizer.get(f"/v1/series/{series}")).json()
         assert (saved["open"], saved["changeable_until"]) == (True, 48)
+
+
+async def test_a_price_changes_for_all_dates_and_seats_stay_enough_for_the_fullest():
+    """Codes belong to single dates, so the tab offers none."""
+    async with a_console() as (house, _, browser):
+        ticket = {"key": "std", "title": "Evening", "price": {"amount_minor": 2500, "currency": "EUR"}}
+        ada = await browser()
+        series, events = await pottery(house, categories=[ticket], payment={"at_door": True})
+        for name in ("Bo", "Cy"):
+            assert (await house.register(events[2], person(name))).is_success
+        path = f"/console/events/{series}/tickets"
+        assert "add=c" not in await ada.open(path)
+        await ada.open(f"{path}?edit=t-std")
+        price = re.search(r'name="([^"]*price)"', ada.page.text)[1]
+        assert "Saved." in await ada.send({price: "30"})
+        await settled(house, series)
+        for event in events:
+            (saved,) = (await house.organizer.get(f"/v1/events/{event}")).json()["categories"]
+            assert saved["price"]["amount_minor"] == 3000
+        await ada.open(f"{path}?edit=seats")
+        await ada.send({"p0.seats": "1"})
+        assert ada.page.status_code == 422

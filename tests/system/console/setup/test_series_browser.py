@@ -45,6 +45,10 @@ async def test_a_course_on_a_phone(tab, language):
         first = (await dates(house, drafts))[0]["event"]
         for name, path in {
             "series": f"/console/series/{series}",
+            "people": f"/console/series/{series}/attendees",
+            "money": f"/console/series/{series}/money",
+            "rule": f"/console/series/{series}/calendar",
+            "passes": f"/console/series/{series}/options/passes",
             "cards": f"/console/events/{sale}",
             "owner": f"/console/events/{sale}/people/{owner['id']}",
             "person": f"/console/events/{event}/people/{found['id']}",
@@ -57,4 +61,24 @@ async def test_a_course_on_a_phone(tab, language):
             "card": f"/r/{card}?all=1",
         }.items():
             await seen(tab, url + path, f"{name}-{language}")
+        await tab.open("about:blank")
+
+
+async def test_the_dates_follow_the_rule_while_it_is_typed(tab):
+    """Fields appear for the choices that use them, and one press creates the series."""
+    async with a_site() as (house, url, link):
+        await tab.look(width=1280, dark=False, language="en")
+        await tab.open(link)
+        await tab.follow(texts("en", "console")["sign_in"]["button"])
+        await tab.open(f"{url}/console/events/{await house.open_event(**TIMES)}")
+        await tab.click("More")
+        await tab.open_dialog("Repeat")
+        await tab.until("weekdays.offsetParent && !positions.offsetParent")
+        await tab.run("document.querySelector('[name=repeat][value=day]').click()")
+        await tab.until("!weekdays.offsetParent && dates.textContent.includes('Wed')")
+        await tab.run("const box = dates.querySelectorAll('[type=checkbox]')[1]; box.focus(); box.click()")
+        await tab.until("counted.textContent == '9 dates' && document.activeElement.name.startsWith('on.')")
+        await tab.follow("Create 9 dates")
+        (series,) = (await house.organizer.get("/v1/series")).json()["items"]
+        assert (series["rule"], series["without"]) == ("FREQ=DAILY;COUNT=10", ["2031-03-19T19:00"])
         await tab.open("about:blank")
