@@ -62,7 +62,7 @@ async def test_a_mail_in_a_file_is_never_called_sent(tmp_path):
         assert await office.status() == {"state": "not_set_up", "waiting": 1}
         browser = await office.sign_in()
         overview = await browser.open(f"/console/events/{event}")
-        assert "Mail doesn’t work." in overview
+        assert "Mail doesn’t work." in await browser.open("/console")
         assert "Mail is not set up" in overview.partition("Needs you")[2].partition("</li>")[0]
         assert "Not sent" in await browser.open(f"/console/events/{event}/messages")
         assert "No mail was sent" in await Browser(house.client()).open("/console/sign-in?done=link_mailed")

@@ -135,7 +135,7 @@ async def tag_and_filter(tab, t, tabs, name):
     assert t["changes"]["openEvent"] in await tab.run("document.querySelector('main').textContent")
     await look(tab)
     await tab.follow(t["nav"]["events"])
-    await tab.run("document.querySelector('.events a').focus()")
+    await tab.run("document.querySelector('.cards a').focus()")
     await tab.press("Enter", leaves=True)
     await tab.follow(tabs["/people"])
     await tab.follow(name)

@@ -257,7 +257,7 @@ def _name_of(event: EventOut, visitor: Visitor) -> str:
 
 
 def _label(visitor: Visitor, event: EventOut, other: EventOut) -> str:
-    """What tells an earlier event from this one: its name, or else its day."""
+    """What tells an earlier event from this one: its name, or else its start."""
     if other.title != event.title:
         return text_of(other.title, visitor)
-    return visitor.fmt.day(other.start_time, other.time_zone)
+    return visitor.fmt.when(other.start_time, other.time_zone, short=True)

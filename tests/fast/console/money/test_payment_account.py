@@ -20,7 +20,7 @@ async def test_the_console_leads_from_practice_to_real_payments():
         await house.public.get(f"/r/{made['link']}/paid")
         owner = await browser()
         text = await owner.open(f"/console/events/{event}")
-        assert "People pay online with practice money only." in text
+        assert "Online payments are in practice mode." in text
         assert 'href="/console/payment-account">Go live' in text
         text = await owner.open("/console/payment-account")
         assert 'value="practice"' not in text
@@ -29,7 +29,7 @@ async def test_the_console_leads_from_practice_to_real_payments():
         text = await owner.send({"provider": "stripe", "secret": "rk_test_1"})
         assert "Practice tickets" not in text
         assert 'value="practice"' in text
-        assert "practice money" not in await owner.open(f"/console/events/{event}")
+        assert "practice mode" not in await owner.open(f"/console/events/{event}")
 
 
 async def test_a_test_key_does_not_end_a_sale_by_mistake():

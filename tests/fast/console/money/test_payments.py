@@ -238,7 +238,7 @@ async def test_a_dispute_and_a_failed_refund_wait_on_the_overview():
         provider.fail_refund(refund)
         await house.public.post("/payment-notices/stripe/acme", content=payment)
         async with asyncio.timeout(20):
-            while "Online payments with a problem: 1" not in await owner.open(overview):  # noqa: ASYNC110 - pages have no event to wait for
+            while "1 online payment has a problem" not in await owner.open(overview):  # noqa: ASYNC110 - pages have no event to wait for
                 await asyncio.sleep(POLL_S)
         listed = (await house.organizer.get(f"/v1/events/{event}/online-payments")).json()["items"]
         assert (listed[0]["fee_minor"], listed[0]["disputed"]) == (55, True)
@@ -329,7 +329,7 @@ async def test_the_question_names_the_sum_that_goes_back():
         asked = await owner.client.post(
             f"/console/events/{event}", data=owner.hidden() | {"action": "cancel"}
         )
-        assert "€45.00 (registrations: 2)" in asked.text and "Another €30.00 is not sent" in asked.text
+        assert "€45 (registrations: 2)" in asked.text and "Another €30 is not sent" in asked.text
         await house.organizer.post(f"{path}/cancel")
         text = await previewed(action="return_money")
         assert "In total, €45.00 goes back" in text and "Another €30.00 is not sent" in text
@@ -476,8 +476,8 @@ async def test_the_sums_and_the_list_of_payments_agree():
         assert (figures(text)["Received"], figures(text)["Refunded"]) == ("€51", "€25.50")
         assert "recorded by hand" in text
         assert re.findall(r'<td class="at-end number">([^<]+)<', text) == ["\N{MINUS SIGN}€25.50", "€51.00"]
-        assert "<dt>Income</dt><dd><strong>€25.50</strong>" in await owner.open(
-            f"/console/events/{desk.event}"
+        assert re.search(
+            r"Money received</dt>\s*<dd>\s*<strong>€25.50<", await owner.open(f"/console/events/{desk.event}")
         )
         text = await owner.open(f"/console/events/{desk.event}/people/{ada['id']}")
         assert re.findall(r'<span class="number">([^<]+)<', text)[-3:] == ["€25.00", "€51.00", "-€25.50"]
@@ -659,8 +659,8 @@ async def test_the_end_of_practice_names_the_sales_that_it_stops():
         await owner.send({"action": "remove"}, page)
         assert "only paid online: Ball. Their sales stop until" in owner.asked
         text = await owner.open(f"/console/events/{event}")
-        assert "Nobody can pay online: you have no account" in text
-        assert "Nothing waits for you" not in text
+        assert "Nobody can pay online: no payment provider" in text
+        assert "Needs you" in text
 
 
 async def test_the_console_says_what_was_promised_back():
@@ -684,7 +684,7 @@ async def test_the_console_says_what_was_promised_back():
         await refund_recorded(house, provider, payments[0], 2500)
         await owner.open(f"/console/events/{event}")
         asks = await owner.client.post(f"/console/events/{event}", data=owner.hidden() | {"action": "cancel"})
-        assert "Everybody gets their money back: €25.00" in asks.text
+        assert "Everybody gets their money back: €25" in asks.text
         assert "Whoever had bought before the event was moved" in asks.text, "later buyers have no promise"
         assert 'name="return_money" hidden>\n1</textarea>' in asks.text
         await house.organizer.post(f"/v1/events/{event}/cancel")

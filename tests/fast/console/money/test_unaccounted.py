@@ -35,7 +35,7 @@ async def test_unknown_payments_are_settled_on_a_page():
             return {item["provider_id"]: item["id"] for item in items} if len(items) == 3 else None
 
         payments, owner, path = await eventually(ids), await browser(), "/console/finances/unaccounted"
-        assert "that are unaccounted for: 3" in await owner.open(f"/console/events/{event}")
+        assert "3 online payments or refunds are" in await owner.open(f"/console/events/{event}")
         assert "3 online payments or refunds are unaccounted for" in await owner.open("/console/finances")
         assert "cleo@example.org" in await owner.open(path)
         await owner.send({"payment": payments["cleo"], "action": "refund"})

@@ -193,7 +193,7 @@ async def test_a_single_date_is_cancelled_as_such():
         page = await ada.open(f"/console/series/{series}")
         assert ("1 of 3" in page, ">Cancelled<" in page) == (False, True)
         listed = (await ada.open("/console")).replace("\xa0", " ")
-        assert ("Next: Tuesday, 25 March" in listed, "Dates to come: 2" in listed) == (True, True)
+        assert ("next on 25 March" in listed, ">2 dates<" in listed) == (True, True)
 
 
 async def test_dates_change_on_the_same_form():
@@ -623,8 +623,8 @@ async def test_dates_of_a_series_are_told_apart_or_named_once():
         await house.organizer.patch(f"/v1/events/{last}", json={"payment": {"online": None, "at_door": True}})
         assert (await house.register(last)).is_success
         page = (await ada.open(f"/console/events/{last}")).replace("\xa0", " ")
-        names = ["Pottery, Tuesday, 25 March 2031, 19:00", "Pottery, Tuesday, 18 March 2031, 19:00"]
-        assert re.findall(r'<option value="evt_[^>]*>([^<]+)', page) == names
+        names = ["Tue 25 Mar 2031, 19:00", "Tue 18 Mar 2031, 19:00"]
+        assert re.findall(r'beside=evt_[^>]*>\s*<span>([^<\n]+)', page) == names
 
 
 async def test_the_invoice_for_several_dates_is_changed_from_any_of_them():

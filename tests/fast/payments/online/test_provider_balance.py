@@ -297,7 +297,7 @@ async def test_tickets_that_were_refunded_in_the_dashboard_are_not_refunded_agai
         if has_webhook:
             await shop.settle()
             assert (await books(shop))["refunded_minor"] == 7500
-            assert "unaccounted for: 2" in await shop.console()
+            assert "2 online payments or refunds are unaccounted for" in await shop.console()
         shop.double.notices.clear()
         await shop.cancel(ada, last_seat=True)
         await shop.cancel(bo)

@@ -100,7 +100,7 @@ async def test_a_helper_checks_people_in_also_without_a_network(tab, width, dark
         await tab.look(width=width, dark=dark, language=language)
         await tab.open(url + made["url"][made["url"].index("/door/") :])
         await look(tab)
-        await tab.fill({t["sign_in"]["name"]: "Tom"})
+        await tab.fill({t["door"]["your_name"]: "Tom"})
         await tab.follow(t["door"]["join_button"])
         await seen(tab, "document.querySelector('[data-door]').dataset.kept")
         await look(tab)
@@ -243,3 +243,23 @@ async def test_tickets_before_the_camera_are_checked_in(tmp_path):
             await seen(phone, "document.querySelector('[data-part=state]').textContent === 'Online'")
         rows = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert all(row["seats"][0]["checked_in_at"] for row in rows)
+
+
+async def test_a_ticket_that_was_used_on_an_earlier_day_says_the_day(tab):
+    """One that was used today says only the time."""
+    async with a_console() as (house, _, _browser), served(house) as url:
+        event = await house.open_event()
+        (ada,) = await registered(house, event, "Ada")
+        made = (await house.organizer.post(f"/v1/events/{event}/doors")).json()
+        await tab.look(width=390, dark=False, language="en")
+        await tab.open(url + made["url"][made["url"].index("/door/") :])
+        await tab.fill({"Your name": "Tom"})
+        await tab.follow("Start")
+        await seen(tab, "document.querySelector('[data-door]').dataset.ready")
+        _, said = await scan(tab, ada)
+        _, said = await scan(tab, ada, said)
+        assert "Came in at " in said
+        await tab.run("{ const now = Date.now; Date.now = () => now() + 24 * 3600 * 1000; }")
+        _, said = await scan(tab, ada, said)
+        assert re.search(r"Came in on \w+day.* at .*, checked by Tom", said)
+        await tab.open("about:blank")

@@ -1,0 +1,48 @@
+"""The page Tickets in a real browser."""
+
+from __future__ import annotations
+
+from tests.support.console.in_browser import a_site, look
+from veltrix.texts import texts
+
+
+async def test_a_ticket_and_its_code_are_added_and_deleted(tab):
+    """With an early price, and saved by Enter. VAT and deleting are dialogs."""
+    async with a_site() as (house, url, link):
+        event = await house.open_event(payment={"at_door": True})
+        await tab.look(width=320, dark=True, language="en")
+        await tab.open(link)
+        await tab.follow(texts("en", "console")["sign_in"]["button"])
+        await tab.open(f"{url}/console/events/{event}/tickets")
+        await tab.open_dialog("Change: VAT")
+        await tab.run("document.querySelector('[name=tax][value=included]').click()")
+        await tab.fill({"Rate in percent": "19"})
+        await look(tab)
+        await tab.follow("Save")
+
+        await tab.follow("Add ticket")
+        await tab.fill({"Name": "Crew", "Price (EUR)": "20"})
+        await tab.click("More options")
+        await tab.follow("Early-bird price")
+        await tab.until("document.activeElement.name?.endsWith('s0.price')")
+        await tab.type("15")
+        await tab.fill({"Or for the first": "2"})
+        await look(tab)
+        await tab.press("Enter", leaves=True)
+        categories = (await house.organizer.get(f"/v1/events/{event}")).json()["categories"]
+        assert [(added["price"]["amount_minor"], added["tax_percent"]) for added in categories[-2:]] == [
+            (1500, 19),
+            (2000, 19),
+        ]
+
+        await tab.click("Extra or code")
+        await tab.run("document.querySelector('[href*=\"add=c\"]').focus()")
+        await tab.press("Enter", leaves=True)
+        await tab.fill({"Code": "CREW"})
+        await look(tab)
+        await tab.follow("Save")
+        await tab.click("More: CREW")
+        await tab.open_dialog("Delete")
+        await tab.follow("Delete")
+        assert (await house.organizer.get(f"/v1/events/{event}")).json()["access_codes"] == []
+        await look(tab)
