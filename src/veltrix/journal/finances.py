@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from dataclasses import dataclass, replace
+from operator import attrgetter
 from typing import Final
 
 import msgspec
@@ -13,6 +14,7 @@ from veltrix.commands.buyers import previous_holders
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
 from veltrix.domain.account import MoneySource
+from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.journal import CASH_SIGNS, Entry, EntryKind, Totals
 from veltrix.domain.money.orders import order_of
 from veltrix.journal.journal import Journal
@@ -116,11 +118,7 @@ class FinanceOperations:
         for (event, currency), totals in (await self._journal.totals(selection)).items():
             by_currency[currency][event] = totals
         items = [
-            JournalTotal(
-                currency,
-                *Totals().plus(*by_event.values()),
-                await self._open_amounts(by_event, request.language),
-            )
+            await self._total(currency, by_event, request.language)
             for currency, by_event in sorted(by_currency.items())
         ]
         return json_response(JournalTotalList(items))
@@ -143,15 +141,7 @@ class FinanceOperations:
         selection, before = _selection(key, query), _position(query, key.organizer)
         await catch_up(self._journal)
         lines, last = await self._lines(selection, before, page_size(query))
-        items = [
-            JournalPayment(
-                *(line.entry.day, line.entry.kind, line.entry.source, line.amount_minor, line.row.currency),
-                await self._payer_name(key, line),
-                line.row.registration,
-                await self._event(line.row.event, request.language),
-            )
-            for line in lines
-        ]
+        items = [await self._payment(key, line, request.language) for line in lines]
         position = last and ".".join(map(str, (last.day, *last.position)))
         next_cursor = encode_cursor("journal_payments", key.organizer, position) if position else None
         return json_response(JournalPaymentPage(items, next_cursor))
@@ -173,6 +163,15 @@ class FinanceOperations:
                 before = row.cash_position
         return list(lines.values()), None
 
+    async def _payment(self, key: ApiKey, line: _Line, language: str) -> JournalPayment:
+        entry, event = line.entry, await self._event(line.row.event)
+        return JournalPayment(
+            *(entry.day, entry.kind, entry.source, line.amount_minor, line.row.currency),
+            await self._payer_name(key, line),
+            line.row.registration,
+            None if event is None else OtherEvent.of(event, language),
+        )
+
     async def _payer_name(self, key: ApiKey, line: _Line) -> str | None:
         registration, payer = await self._queries.registration(line.row.registration), line.entry.payer
         if registration is None:
@@ -184,19 +183,24 @@ class FinanceOperations:
             person = buyers.get(payer)
         return None if person is None else person.name
 
-    async def _open_amounts(self, by_event: dict[str, Totals], language: str) -> list[OpenAmounts]:
-        amounts = [(totals.refund_minor, totals.due_minor, event) for event, totals in by_event.items()]
-        largest = sorted(amounts, reverse=True)[: limits.OPEN_AMOUNTS_LISTED]
-        return [
-            OpenAmounts(event, due_minor, refund_minor)
-            for refund_minor, due_minor, event_id in largest
-            if (refund_minor or due_minor) and (event := await self._event(event_id, language))
-        ]
+    async def _total(self, currency: str, by_event: dict[str, Totals], language: str) -> JournalTotal:
+        """Nobody owes for a cancelled event, even before its accounts are settled."""
+        amounts = []
+        for event_id, totals in by_event.items():
+            if (totals.due_minor or totals.refund_minor) and (event := await self._event(event_id)):
+                due_minor = 0 if event.status is EventStatus.CANCELLED else totals.due_minor
+                if due_minor or totals.refund_minor:
+                    amounts.append(
+                        OpenAmounts(OtherEvent.of(event, language), due_minor, totals.refund_minor)
+                    )
+        amounts.sort(key=attrgetter("refund_minor", "due_minor", "event.id"), reverse=True)
+        total = Totals().plus(*by_event.values())._replace(due_minor=sum(item.due_minor for item in amounts))
+        return JournalTotal(currency, *total, amounts[: limits.OPEN_AMOUNTS_LISTED])
 
-    async def _event(self, event_id: str, language: str) -> OtherEvent | None:
+    async def _event(self, event_id: str) -> Event | None:
         """None if it was deleted."""
         try:
-            return OtherEvent.of((await self._event_cache.find(event_id)).event, language)
+            return (await self._event_cache.find(event_id)).event
         except Problem as problem:
             if problem.code != "unknown_event":
                 raise

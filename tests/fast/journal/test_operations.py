@@ -87,6 +87,16 @@ async def test_totals_are_those_of_the_events(rules):
         assert past == total | {"received_minor": 0, "returned_minor": 0}
 
 
+@pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
+async def test_nothing_is_due_for_a_cancelled_event(rules):
+    """Also before its accounts are settled, which pinned rules postpone."""
+    async with a_house(rules_version=rules) as house:
+        made = await bought(house, 1000)
+        assert (await house.organizer.post(f"/v1/events/{made['event']}/cancel")).is_success
+        (total,) = await items(house.organizer, "/v1/journal/totals")
+        assert (total["received_minor"], total["due_minor"]) == (1000, 0)
+
+
 async def test_a_payment_is_listed_once_with_its_payer():
     """Although it pays two tickets, and these were transferred since. A page never ends within a payment."""
     async with a_house() as house:
