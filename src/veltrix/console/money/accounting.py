@@ -59,6 +59,8 @@ class BookPages:
                 "payouts.html", page=await visitor.api.read(PayoutList, _PAYOUTS, cursor=cursor)
             )
         except Problem as problem:
+            if problem.code == "no_payment_account":
+                return visitor.go("/console/payment-account")
             return visitor.page("payouts.html", problem, page=None)
 
     @console_page("GET", "/payment-account/payouts/{payout}", "payout", Scope.READ)

@@ -107,3 +107,9 @@ async def test_each_dialog_of_the_account_keeps_the_other_parts():
         assert await saved("key", {"secret": "rk_test_2"}) == (["paypal"], True)
         address = (await house.organizer.get("/v1/payment-account")).json()["notice_url"]
         assert f'data-copy="{address}"' in await owner.open(f"{dialog}&part=webhook")
+
+
+async def test_payouts_without_an_account_lead_to_its_setup():
+    """Finances links them without asking for the account."""
+    async with a_console() as (_, _, browser):
+        assert "Take payments online" in await (await browser()).open("/console/payment-account/payouts")

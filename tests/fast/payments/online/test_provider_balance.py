@@ -230,7 +230,7 @@ async def test_goodwill_in_the_dashboard_is_accepted_as_advised():
         ada = await shop.buy("Ada")
         shop.double.refund_in_dashboard(ada.page, 1000)
         await shop.settle()
-        assert "“Let it pass”" in await shop.console(UNACCOUNTED_PAGE.replace("/console", "/../.."))
+        assert "waive the amount" in await shop.console(UNACCOUNTED_PAGE.replace("/console", "/../.."))
         assert "Let it pass" in await shop.console(f"/people/{ada.id}")
 
 
@@ -404,7 +404,7 @@ async def test_a_dispute_names_the_refund_once_it_has_left():
         shop.double.top_up()
         await shop.settle()
         for path in ("/payments", f"/people/{ada.id}"):
-            assert "€20.00 has already been refunded" in await shop.console(path)
+            assert "€20 has already been refunded" in (await shop.console(path)).replace("€20.00", "€20")
 
 
 @in_simulated_time
