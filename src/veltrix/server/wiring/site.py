@@ -31,7 +31,8 @@ from veltrix.site.registration.registration_page import (
     SectionLoader,
 )
 from veltrix.site.registration.transfer_page import TicketTransferPages
-from veltrix.site.series.booking_page import BookingPages, BookingPart
+from veltrix.site.series.booking_page import BookingPages
+from veltrix.site.series.booking_section import BookingPart
 from veltrix.site.series.pass_page import PassPages, PassPart
 from veltrix.site.series.rebooking_page import RebookingPages, RebookingPart
 from veltrix.site.tickets.apple_wallet_service import AppleWalletOperations

@@ -1,0 +1,254 @@
+"""What an order's page says about the other occurrences of its booking."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from veltrix.commands.booked_occurrences import (
+    BookedOccurrence,
+    BookingLookup,
+    OrderOccurrences,
+    booking_statement,
+    may_cancel_occurrence,
+    refund_and_fee_if_cancelled,
+    total_amount_due,
+)
+from veltrix.commands.feature_interfaces import SeriesReader
+from veltrix.domain.credentials import Signer
+from veltrix.domain.event import Event
+from veltrix.domain.money.refunds import may_return_moved
+from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
+from veltrix.domain.rules.bookings import awaits_payment, is_incomplete
+from veltrix.formatting.formatter import Formatter
+from veltrix.payments.online.purchases import Purchases
+from veltrix.ports.system import Clock
+from veltrix.registrations.actions import RegistrationAccess
+from veltrix.series.bookings.bank_transfer import bank_transfer_view
+from veltrix.series.bookings.refund_terms import BookedSpec, occurrence_refund_terms
+from veltrix.site.common.pages import Pages
+from veltrix.site.common.payment_view import BankTransferView, with_transfer_code
+from veltrix.texts import texts
+from veltrix.web.requests import HttpRequest
+
+
+class OccurrenceLink(NamedTuple):
+    """Another occurrence of the same booking, with the link to its registration."""
+
+    when: str
+    link: str
+    called_off: bool
+
+
+class CancelledOccurrencesView(NamedTuple):
+    """The cancelled registrations of a booking, and their fee and refund totals in words."""
+
+    dates: list[OccurrenceLink]
+    sums: list[str]
+
+
+class BookingSectionView(NamedTuple):
+    """The other occurrences of a booking, and the total price.
+
+    `due` is the amount due. `online` labels the button for one online payment, if there is one, and `pays_by`
+    is the link that starts it. `transfer` has the details for one bank transfer, if the booking is paid that
+    way.
+
+    `returns` are the occurrences that can be cancelled together, `back` is their refund and `kept` the fee.
+    `whole`: none can be cancelled alone, and `terms` says until when all can be. `others_stay`: all other
+    registrations are still valid. `expired` are the occurrences whose hold expired with this one. `gone` is
+    shown only on an active registration.
+    """
+
+    dates: list[OccurrenceLink]
+    total: str
+    due: str
+    online: str
+    returns: list[str]
+    back: str
+    kept: str
+    whole: bool
+    terms: str
+    transfer: BankTransferView | None
+    others_stay: bool
+    pays_by: str
+    expired: list[str]
+    gone: CancelledOccurrencesView | None
+
+
+def _expired_occurrences(
+    current: Registration, occurrences: Sequence[BookedOccurrence], fmt: Formatter
+) -> list[str]:
+    """The start times of the occurrences whose hold expired, if that includes `current` and at least one
+    other."""
+    expired = [
+        occurrence
+        for occurrence in occurrences
+        if occurrence.registration.status is current.status is RegistrationStatus.EXPIRED
+    ]
+    return [format_start(occurrence.event, fmt) for occurrence in expired if len(expired) > 1]
+
+
+class BookingPart:
+    """The part of the registration's page that lists the other occurrences of its booking."""
+
+    def __init__(
+        self,
+        clock: Clock,
+        signer: Signer,
+        series_reader: SeriesReader,
+        booked_occurrences: BookingLookup,
+        pages: Pages,
+        purchases: Purchases,
+    ) -> None:
+        self._clock = clock
+        self._signer = signer
+        self._series_reader = series_reader
+        self._pages = pages
+        self._purchases = purchases
+        self._booked_occurrences = booked_occurrences
+
+    async def together(self, request: HttpRequest, subject: RegistrationAccess) -> BookingSectionView | None:
+        """The booking's other occurrences that the same person still holds, or that were cancelled."""
+        registration, language = subject.registration, self._pages.language(request)
+        if subject.seat is not None:
+            return None
+        order = await self._booked_occurrences.order_occurrences(registration)
+        occurrences = order.held
+        if len(occurrences) == 1 and not order.transferred_due():
+            return None
+        signer, active = self._signer, [occurrence for occurrence in occurrences if occurrence.is_active]
+        now_ms = self._clock.now_ms()
+        cancellable = [occurrence for occurrence in active if may_cancel_occurrence(occurrence, now_ms)]
+        others = [occurrence for occurrence in occurrences if occurrence.registration.id != registration.id]
+        other_links = [
+            self._occurrence_link(other, language) for other in others if other.registration.status in ACTIVE
+        ]
+        total, due, refund, fee = await self._format_amounts(
+            order, cancellable, registration.seats[0].currency, language, now_ms
+        )
+        is_course = len(active) > 1 and not await self._series_reader.is_sold_individually(
+            subject.entry.event
+        )
+        if is_course and active[0] not in cancellable:  # the course has begun
+            cancellable, refund = [], ""
+        cancellable_times = [
+            format_start(occurrence.event, self._fmt(language)) for occurrence in cancellable
+        ]
+        current, terms = BookedOccurrence(registration, subject.entry.event), ""
+        if is_course and current.is_active:
+            this, first = (
+                BookedSpec(occurrence.registration, occurrence.event.spec)
+                for occurrence in (current, active[0])
+            )
+            terms = occurrence_refund_terms(this, first, now_ms, language)
+        cancellable_times = cancellable_times if len(cancellable_times) > 1 else []
+        payer = registration if current.is_active or not active else active[0].registration
+        online = await self._pay_button(payer, order, language)
+        moved = may_return_moved(current.event.spec, registration, now_ms)  # it can be cancelled alone
+        others_stay = all(other.is_active for other in others)
+        return BookingSectionView(
+            other_links,
+            total,
+            due,
+            online,
+            cancellable_times,
+            refund,
+            fee,
+            is_course and not moved,
+            terms,
+            _bank_transfer(order, language, now_ms),
+            others_stay,
+            signer.link(payer.id, payer.holder),
+            _expired_occurrences(registration, occurrences, self._fmt(language)),
+            self._cancelled_view(occurrences, language) if registration.status in ACTIVE else None,
+        )
+
+    def _fmt(self, language: str) -> Formatter:
+        return Formatter(language, self._clock.now_ms())
+
+    async def _format_amounts(
+        self,
+        order: OrderOccurrences,
+        cancellable: Sequence[BookedOccurrence],
+        currency: str,
+        language: str,
+        now_ms: int,
+    ) -> list[str]:
+        """The total, the amount due, and the refund and fee for `cancellable`; each is empty if zero."""
+        sums = (
+            order.total_minor,
+            order.due_minor,
+            *refund_and_fee_if_cancelled(
+                cancellable, await self._booked_occurrences.cancellation_fees(cancellable, now_ms), now_ms
+            ),
+        )
+        return [self._fmt(language).money(minor, currency) if minor else "" for minor in sums]
+
+    def _occurrence_link(self, occurrence: BookedOccurrence, language: str) -> OccurrenceLink:
+        link = self._signer.link(occurrence.registration.id, occurrence.registration.holder)
+        return OccurrenceLink(
+            format_start(occurrence.event, self._fmt(language)),
+            link,
+            occurrence.is_event_cancelled,
+        )
+
+    def _cancelled_view(
+        self, occurrences: Sequence[BookedOccurrence], language: str
+    ) -> CancelledOccurrencesView | None:
+        """The cancelled registrations among `occurrences`; None unless one of them was paid."""
+        cancelled = [
+            occurrence
+            for occurrence in occurrences
+            if occurrence.registration.status is RegistrationStatus.CANCELLED
+        ]
+        statement = booking_statement(cancelled)
+        if not statement.payments:
+            return None
+        sums = {
+            "money_fee": statement.fee_minor,
+            "money_refunded": statement.refunded_minor,
+            "refund_open" if statement.undecided_minor else "refund_amount": statement.refundable_minor,
+        }
+        words, fmt = texts(language, "pages"), self._fmt(language)
+        return CancelledOccurrencesView(
+            [self._occurrence_link(occurrence, language) for occurrence in cancelled],
+            [
+                words[key].format(amount=fmt.money(minor, statement.currency))
+                for key, minor in sums.items()
+                if minor
+            ],
+        )
+
+    async def _pay_button(self, payer: Registration, order: OrderOccurrences, language: str) -> str:
+        """The button's label: the amount and number of occurrences that one online payment covers. Empty
+        if nothing can be paid online."""
+        occurrences, transferred = order.held, dict[str, int]()
+        payable = [
+            occurrence
+            for occurrence in occurrences
+            if occurrence.is_active and awaits_payment(occurrence.registration)
+        ]
+        if not is_incomplete(payer):
+            unpaid = await self._purchases.unpaid(payer, occurrences)
+            payable = [occurrence for occurrence in occurrences if occurrence.registration in unpaid]
+            transferred = order.transferred_due()
+        if not payable:
+            return ""
+        others = [occurrence for occurrence in order.transferred if occurrence.registration.id in transferred]
+        count = len({occurrence.event.id for occurrence in (*payable, *others)})
+        due = self._fmt(language).money(
+            total_amount_due(payable) + sum(transferred.values()), payer.seats[0].currency
+        )
+        words = texts(language, "pages")
+        return str(words["several_pay_now" if count > 1 else "pay_now"].format(amount=due, count=count))
+
+
+def format_start(event: Event, fmt: Formatter) -> str:
+    return fmt.when(event.spec.starts_ms(), event.spec.time_zone)
+
+
+def _bank_transfer(order: OrderOccurrences, language: str, now_ms: int) -> BankTransferView | None:
+    transfer = bank_transfer_view(order.held, order.due_minor, language, now_ms)
+    currency = order.held[0].registration.seats[0].currency
+    return transfer and with_transfer_code(BankTransferView(*transfer), order.due_minor, currency)
