@@ -110,7 +110,10 @@ class RebookingPart:
             return ""
         if not is_visit:
             return str(words["date_practice"])
-        return str(words["date_by_card" if await self._bookings.holds_pass(registration) else "date_not"])
+        if not await self._bookings.holds_pass(registration):
+            return str(words["date_not"])
+        is_cancelled = subject.entry.event.status is EventStatus.CANCELLED
+        return str(words["date_on_card" if is_cancelled else "date_by_card"])
 
     async def _replacement(self, request: HttpRequest, subject: RegistrationAccess) -> tuple[str, str] | None:
         """The start time and link of the registration that replaced this one."""

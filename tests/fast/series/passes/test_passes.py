@@ -212,7 +212,7 @@ async def test_who_is_in_already_pays_for_that_visit_when_they_withdraw():
         )
         for event in events:
             assert (await book(house, link, event)).status_code == 200
-        (first, _) = re.findall(r'<li><a href="/r/(r1\w+)', (await house.public.get(f"/r/{link}")).text)
+        (first, _) = re.findall(r'"row-link" href="/r/(r1\w+)', (await house.public.get(f"/r/{link}")).text)
         ticket = (await house.public.get(f"/v1/registrations/{first}")).json()["registration"]["seats"][0][
             "ticket"
         ]
@@ -363,10 +363,10 @@ async def test_a_card_is_for_one_ticket():
     async with a_house() as house:
         series, sale = await a_sale(house, pools=pools, categories=tickets)
         for path in (f"acme/{series}", sale):
-            assert "Reduced: to any dates" in (await house.public.get(f"/e/{path}?lang=en")).text, path
+            assert "Reduced: any dates" in (await house.public.get(f"/e/{path}?lang=en")).text, path
         link, first = await a_card(house, sale), (await dates_of(house, series))[0]["event"]
         page = (await house.public.get(f"/r/{link}?lang=en")).text
-        assert (first in page, "For the ticket “Reduced”" in page) == (True, True)
+        assert (first in page, " · Reduced" in page) == (True, True)
         assert ("1 left" in page, "15 left" in page) == (True, False)
         assert (await house.register(first, person("Bo", category="reduced"))).status_code == 201
         assert first not in (await house.public.get(f"/r/{link}?lang=en")).text
@@ -440,7 +440,7 @@ async def test_a_card_for_practice_says_what_it_does_not_do():
         account = {"provider": "practice"}
         assert (await house.organizer.put("/v1/payment-account", json=account)).is_success
         _, sale = await a_sale(house, payment={"online": {}})
-        assert "It books no dates." in (await house.public.get(f"/e/{sale}?lang=en")).text
+        assert "pass books no dates." in (await house.public.get(f"/e/{sale}?lang=en")).text
         (offer,) = (await house.organizer.get(f"/v1/events/{sale}")).json()["categories"]
         link = (await house.register(sale, person(category=offer["key"]))).json()["link"]
         payment = (await begun(house, link))["id"]
@@ -448,7 +448,7 @@ async def test_a_card_for_practice_says_what_it_does_not_do():
         await house.public.get(f"/r/{link}/paid")
         page = (await house.public.get(f"/r/{link}?lang=en&all=1")).text
         assert "3 of 3 visits left" in page
-        assert ("It books no dates." in page, 'name="event"' in page) == (True, False)
+        assert ("pass books no dates." in page, 'name="event"' in page) == (True, False)
 
 
 async def changed(house, series, **change):

@@ -141,14 +141,15 @@ async def test_a_visit_leads_to_its_card_and_says_that_it_is_there_again():
         card, events = await a_card(house, sale), [each["event"] for each in await dates(house, series)]
         links = [(await visit(house, card, each)).json()["link"] for each in events[:2]]
         page = await read(house, f"/r/{links[0]}")
-        assert (f"/r/{card}?" in page, "on your card again" in page) == (True, False)
+        assert (f"/r/{card}?" in page, "is back on your pass" in page) == (True, False)
         assert (await act(house, links[0], "cancel")).is_success
         assert (await house.organizer.post(f"/v1/events/{events[1]}/cancel")).is_success
 
         async def are_back():
-            return all(["on your card again" in await read(house, f"/r/{each}") for each in links])
+            return all(["is back on your pass" in await read(house, f"/r/{each}") for each in links])
 
         await eventually(are_back)
+        assert "Cancel it" not in await read(house, f"/r/{links[1]}")
 
 
 async def test_another_date_knows_which_one_it_replaces():
