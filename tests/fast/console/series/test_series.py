@@ -624,7 +624,7 @@ async def test_dates_of_a_series_are_told_apart_or_named_once():
         assert (await house.register(last)).is_success
         page = (await ada.open(f"/console/events/{last}")).replace("\xa0", " ")
         names = ["Tue 25 Mar 2031, 19:00", "Tue 18 Mar 2031, 19:00"]
-        assert re.findall(r'beside=evt_[^>]*>\s*<span>([^<\n]+)', page) == names
+        assert re.findall(r"beside=evt_[^>]*>\s*<span>([^<\n]+)", page) == names
 
 
 async def test_the_invoice_for_several_dates_is_changed_from_any_of_them():

@@ -101,7 +101,7 @@ async def test_a_dialog_changes_only_its_own_options():
 
 
 async def test_a_price_changes_for_all_dates_and_seats_stay_enough_for_the_fullest():
-    """Codes belong to single dates, so the tab offers none."""
+    """Single-use codes belong to single dates, so the tab offers none."""
     async with a_console() as (house, _, browser):
         ticket = {"key": "std", "title": "Evening", "price": {"amount_minor": 2500, "currency": "EUR"}}
         ada = await browser()
@@ -109,7 +109,7 @@ async def test_a_price_changes_for_all_dates_and_seats_stay_enough_for_the_fulle
         for name in ("Bo", "Cy"):
             assert (await house.register(events[2], person(name))).is_success
         path = f"/console/events/{series}/tickets"
-        assert "add=c" not in await ada.open(path)
+        assert "add=b" not in await ada.open(path)
         await ada.open(f"{path}?edit=t-std")
         price = re.search(r'name="([^"]*price)"', ada.page.text)[1]
         assert "Saved." in await ada.send({price: "30"})

@@ -274,9 +274,10 @@ async def test_codes_of_a_series_change_on_all_dates():
     """A code that is added to the series works on its later dates."""
     async with a_console() as (house, _, browser):
         series, ada = await a_series(house), await browser()
-        await ada.open(f"/console/events/{series}/tickets?add=c")
+        assert 'name="c0.code"' in await ada.open(f"/console/events/{series}/tickets?add=c")
         await ada.send({"c0.code": "FRIENDS", "c0.kind": "free"})
         await settled(house, series)
+        assert ">FRIENDS<" in await ada.open(f"/console/events/{series}/tickets")
         dates = (await house.organizer.get(f"/v1/series/{series}/dates")).json()["items"]
         codes = [(await read(house, date["event"]))["access_codes"] for date in dates[:3]]
         assert [[code["code"] for code in of_date] for of_date in codes] == [["FRIENDS"]] * 3

@@ -26,7 +26,7 @@ async def test_a_ticket_and_its_code_are_added_and_deleted(tab):
         await tab.follow("Early-bird price")
         await tab.until("document.activeElement.name?.endsWith('s0.price')")
         await tab.type("15")
-        await tab.fill({"Or for the first": "2"})
+        await tab.fill({"Or until this many sell": "2"})
         await look(tab)
         await tab.press("Enter", leaves=True)
         categories = (await house.organizer.get(f"/v1/events/{event}")).json()["categories"]
