@@ -95,6 +95,12 @@ TIME_BACK_MIN_MS: Final = 10_000
 EVENTS_CACHED: Final = 1_000
 LEDGER_KEYS_REMEMBERED: Final = 50_000_000  # six bytes each; with more, more of them are looked up
 PAGES_CACHED: Final = 200
+CHECKOUT_VIEW_FRESH_S: Final = 1.0
+"""How old the free seats may be that the second step of the checkout is rendered with."""
+FEW_TICKETS_LEFT: Final = 20
+"""From so many down, the event page says how many tickets are left."""
+LISTED_PICTURES_MAX: Final = 50
+"""Later events of a public list get their default cover, which needs no lookup."""
 NEEDS_REMEMBERED: Final = 1_000
 DUE_PER_TICK: Final = 500
 TICK_INTERVAL_S: Final = 0.5

@@ -200,10 +200,7 @@ def parse_percent(text: str, language: str) -> int | ParseFailure:
 
 
 def parse_amount(text: str, currency: str, language: str) -> int | ParseFailure:
-    """An amount in minor units of the currency, typed on a page in this language.
-
-    `site/event/assets/amount.js` does the same for the running total.
-    """
+    """An amount in minor units of the currency, typed on a page in this language."""
     point = texts(language, "formats")["point"]
     plain = plain_text(text) if len(text) <= limits.PASTED_VALUE_MAX_CHARS else ""
     if plain.casefold() in _free_words(language):
@@ -226,18 +223,6 @@ def parse_amount(text: str, currency: str, language: str) -> int | ParseFailure:
     if abs(minor) > limits.PRICE_MAX_MINOR:
         return ParseFailure("too_large", most=amount(limits.PRICE_MAX_MINOR, currency, language))
     return int(minor)
-
-
-def amount_rules(currency: str, language: str) -> dict[str, Any]:
-    """What a page's script needs to read amounts as `parse_amount` does."""
-    signs = [sign for sign, currencies in _CURRENCY_SYMBOLS.items() if currency in currencies]
-    return {
-        "digits": MINOR_DIGITS.get(currency, 2),
-        "point": texts(language, "formats")["point"],
-        "words": [currency.lower(), *signs, *sorted(_LABELS)],
-        "free": _free_words(language),
-        "most": limits.PRICE_MAX_MINOR,
-    }
 
 
 def _free_words(language: str) -> list[str]:

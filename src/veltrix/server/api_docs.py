@@ -13,7 +13,9 @@ from veltrix.site.common.pages import Pages
 from veltrix.site.common.registration_view import group_operations
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import Operation, html_page
+from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, HttpResponse
+from veltrix.web.url_repair import lenient_query
 
 
 class ApiDocs:
@@ -47,5 +49,12 @@ class ApiDocs:
 
     @html_page("GET", "/docs", "docsPage", Audience.EVERYBODY)
     async def docs(self, request: HttpRequest) -> HttpResponse:
-        """The page to read and try the API."""
-        return self._pages.page(request, "docs.html", groups=self._groups)
+        """The list of all operations, or the dialog to read and try one of them."""
+        wanted = lenient_query(request.scope).get("operation")
+        if wanted is None:
+            return self._pages.page(request, "docs.html", groups=self._groups)
+        for _, operations in self._groups:
+            for operation in operations:
+                if operation["id"] == wanted:
+                    return self._pages.page(request, "api_operation.html", operation=operation)
+        raise Problem("not_found")

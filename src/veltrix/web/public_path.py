@@ -16,8 +16,8 @@ from veltrix.web.requests import JSON, HttpResponse
 
 URL_ATTRIBUTES: Final = (
     "href", "src", "action", "formaction",
-    "data-api", "data-frame", "data-keep", "data-live", "data-page", "data-path",
-    "data-registered", "data-stream", "data-worker",
+    "data-frame", "data-keep", "data-live", "data-page", "data-path",
+    "data-root", "data-stream", "data-worker",
 )  # fmt: skip
 """The attributes of our pages that hold URLs."""
 _URL_ATTRIBUTE_STARTS: Final = [f' {name}="/'.encode() for name in URL_ATTRIBUTES]

@@ -152,7 +152,10 @@ async def test_settings_say_what_is_missing_and_forms_then_ask_for_the_leitweg_i
         dialog = f"/r/{link}/invoice?edit=1"
 
         async def forms_ask():
-            return ['leitweg_id"' in await guest.open(path) for path in (f"/e/{event}", dialog, write)]
+            return [
+                'leitweg_id"' in await guest.open(path)
+                for path in (f"/e/{event}?step=details", dialog, write)
+            ]
 
         page = await save(FRENCH_SELLER | {"vat_id": "", "tax_number": "1", "email": ""})
         assert "Add: SIREN (as register number), Contact e-mail." in page

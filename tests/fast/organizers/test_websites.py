@@ -91,11 +91,12 @@ async def test_a_form_without_script_leads_to_the_page_in_a_new_tab():
     """The frame's own answer has a link, because the private page cannot be framed."""
     async with a_house(quick()) as house:
         event = await house.open_event()
-        page = (await house.public.get(f"/embed/{event}?lang=en")).text
-        assert f'target="_blank" data-frame="/embed/{event}?lang=en"' in page
+        assert f'action="/embed/{event}"' in (await house.public.get(f"/embed/{event}?lang=en")).text
+        page = (await house.public.get(f"/embed/{event}?lang=en&step=details")).text
+        assert f'action="/e/{event}?lang=en" target="_blank"' in page
         assert f'formaction="/embed/{event}?lang=en" formtarget="_self"' in page
         fields = {"key": "k" * 32, "name": "Ada", "email": "ada@example.org", "s0.category": "std"}
         answer = await house.public.post(f"/embed/{event}?lang=en", data=fields)
         assert answer.status_code == 200
-        assert 'target="_blank" rel="noopener">Open your registration</a>' in answer.text
+        assert 'target="_blank" rel="noopener">Open your order</a>' in answer.text
         assert "/r/r1" in answer.text

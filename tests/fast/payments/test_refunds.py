@@ -30,8 +30,8 @@ PRICED = {
 async def test_half_the_price_comes_back_as_the_page_said():
     """Buyers read it before they order, and before they give the ticket back. Nobody else does anything."""
     async with a_shop(**STEPS) as (house, provider, event):
-        page = (await house.public.get(f"/e/{event}?lang=en")).text
-        assert "50% refund until" in page
+        for step in ("tickets", "details"):
+            assert (await house.public.get(f"/e/{event}?step={step}")).text.count("50% refund until") == 1
         registration, link, payment = await paid(house, provider, event)
         assert "refund until" not in await read(house, f"/r/{link}")
         page = await read(house, f"/r/{link}/cancel")

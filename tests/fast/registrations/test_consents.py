@@ -31,7 +31,7 @@ async def test_people_take_permissions_back_on_their_page():
     async with a_house() as house:
         rules = {"key": "rules", "label": "Rules", "kind": "consent", "required": True}
         event = await house.open_event(form={"questions": [PHOTOS, NEWS, rules]})
-        page = (await house.public.get(f"/e/{event}")).text
+        page = (await house.public.get(f"/e/{event}?step=details")).text
         assert 'id="q.photos"' in page
         assert "checked" not in page.split('id="q.photos"')[1].split(">")[0]
         body = person("Ada", answers={"photos": True, "rules": True})

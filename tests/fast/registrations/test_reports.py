@@ -75,7 +75,7 @@ async def test_a_ticket_has_the_tax_of_its_parts():
             await house.register(event, person(name))
         (sold,) = (await report(house, event))["tickets"]
         assert (sold["amount_minor"], sold["tax_minor"]) == (28080, 2 * (1900 + 140))
-        assert "incl. 19% / 7% tax" in (await house.public.get(f"/e/{event}", follow_redirects=True)).text
+        assert "Includes VAT." in (await house.public.get(f"/e/{event}", follow_redirects=True)).text
 
 
 async def test_sales_are_counted_by_ticket_and_day():

@@ -173,7 +173,8 @@ async def test_the_page_to_try_it_has_every_operation():
         for path, methods in (await described(house))["paths"].items():
             for method, operation in methods.items():
                 assert f'id="{operation["operationId"]}"' in page
-                assert f'data-method="{method.upper()}" data-path="{path}"' in page
+                dialog = (await house.public.get(f"/docs?operation={operation['operationId']}")).text
+                assert f'data-method="{method.upper()}" data-path="{path}"' in dialog
 
 
 RELEASED = msgspec.json.decode((GOLDEN / "api" / "names.json").read_bytes())

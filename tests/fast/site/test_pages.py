@@ -38,6 +38,7 @@ async def every_page(house: House) -> dict[str, str]:
     waiting = await house.register(event, person("Eve", answers={"how": "a"}), prefer="respond-async")
     token = waiting.headers["location"].rpartition("/")[2]
     paths = ["/", "/docs", f"/e/{event}?seats=3", f"/r/{made['link']}", f"/d/{token}", "/e/evt_none"]
+    paths += [f"/e/{event}?seats=3&step=details", "/docs?operation=register"]
     return {path: (await house.public.get(path)).text for path in paths}
 
 
@@ -80,7 +81,7 @@ async def test_pages_speak_the_visitors_language():
         event = await house.open_event()
         german = await house.public.get(f"/e/{event}", headers={"accept-language": "de"})
         assert "Feier" in german.text
-        assert "Anmelden" in german.text
+        assert "Weiter" in german.text
         assert german.headers["content-language"] == "de"
         english = await house.public.get(f"/e/{event}?lang=en", headers={"accept-language": "de"})
         assert "Party" in english.text
@@ -95,17 +96,15 @@ async def test_an_event_is_found_by_its_slug():
         event = await house.open_event(slug="autumn")
         by_id, by_slug = [await house.public.get(path) for path in (f"/e/{event}", "/e/acme/autumn")]
         assert by_slug.status_code == 200
-        assert f'action="/e/{event}?lang=en#register"' in by_slug.text
-        assert re.sub(r'value="[0-9a-f]{32}"', "", by_id.text) == re.sub(
-            r'value="[0-9a-f]{32}"', "", by_slug.text
-        )
+        assert f'action="/e/{event}"' in by_slug.text
+        assert by_id.text == by_slug.text
 
 
 async def test_the_form_works_without_a_script():
     """Sent as a browser does, the form registers once and leads to the page; sent twice, too."""
     async with a_house() as house:
         event = await house.open_event(form=FORM)
-        page = await house.public.get(f"/e/{event}?seats=2")
+        page = await house.public.get(f"/e/{event}?seats=2&step=details")
         hidden = Outline(page.text).hidden
         sent = SENT | {"key": hidden["key"]}
         answers = [await house.public.post(f"/e/{event}", data=sent) for _ in range(2)]
@@ -173,7 +172,7 @@ async def test_who_is_in_line_is_led_on():
         page = await house.public.get(pages[1])
         assert page.status_code == 200
         assert 'http-equiv="refresh"' in page.text
-        assert "Before you: 1" in page.text
+        assert ">1</span>" in page.text and "person ahead of you" in page.text
         await house.decide()
         await house.public.get(refused.headers["location"])
         decided = await house.public.get(pages[0])
@@ -303,8 +302,8 @@ async def test_a_page_says_why_nobody_can_register(status):
         await house.organizer.post(f"/v1/events/{event}/{status}")
         page = await house.public.get(f"/e/{event}")
         assert page.status_code == 200
-        assert '<form id="form"' not in page.text
-        assert 'class="notice"' in page.text
+        assert (Outline(page.text).fields, 'id="closed"' in page.text) == ([], True)
+        assert Outline((await house.public.get(f"/e/{event}?step=details")).text).fields == []
 
 
 async def test_a_registrations_page_says_when_its_event_was_called_off():
@@ -339,11 +338,11 @@ async def test_nothing_that_people_write_becomes_markup():
 @pytest.mark.parametrize(
     ("opening", "says", "form"),
     [
-        ({"windows": [{"opens_at": "2030-03-01T09:00:00Z"}]}, "opens on Friday, 1 March 2030, 10:00", True),
+        ({"windows": [{"opens_at": "2030-03-01T09:00:00Z"}]}, "opens Friday 1 March 2030, 10:00", True),
         ({"windows": [{"closes_at": "2020-03-01T09:00:00Z"}]}, "Registration is closed.", False),
         (
             {"categories": [{"key": "std", "opens_at": "2030-03-01T09:00:00Z"}]},
-            "opens on Friday, 1 March 2030, 10:00",
+            "opens Friday 1 March 2030, 10:00",
             False,
         ),
         (
@@ -356,9 +355,11 @@ async def test_nothing_that_people_write_becomes_markup():
 async def test_a_page_says_when_registration_opens(opening, says, form):
     """Nobody fills in a form to learn that it is too early or too late; who is early may prepare."""
     async with a_house() as house:
-        text = (await house.public.get(f"/e/{await house.open_event(**opening)}?lang=en")).text
-        assert says in text.replace("\u00a0", " ")
-        assert ('<form id="form"' in text) is form
+        path = f"/e/{await house.open_event(**opening)}?lang=en"
+        for query in ("", "&step=details"):
+            text = (await house.public.get(path + query)).text
+            assert says in text.replace("\u00a0", " ")
+        assert ("email" in Outline(text).fields) is form
         assert (re.search(r'data-opens="[1-9]', text) is not None) is form
 
 

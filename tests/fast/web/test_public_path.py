@@ -23,7 +23,8 @@ async def test_people_register_below_a_path(seen):
             assert url.startswith("/tickets/"), f"{url} leads out of the path"
             return await house.public.request(method, seen + url.removeprefix("/tickets"), **more)
 
-        page = await at("GET", f"/tickets/e/{event}")
+        page = await at("GET", f"/tickets/e/{event}?step=details")
+        assert 'data-root="/tickets/"' in page.text, "for the script"
         urls = _URLS.findall(page.text)
         assert len(urls) > 5
         for name, url in urls:

@@ -118,7 +118,7 @@ async def test_odd_values_have_a_default(query):
         page = await house.public.get(f"/e/{await house.open_event()}?{query}", headers=HTML)
         assert page.status_code == 200
         assert page.headers["content-language"] == "en"
-        assert page.text.count('class="seat"') == (2 if "2" in query else 1)
+        assert f'name="n.std" value="{2 if "2" in query else 1}"' in page.text
 
 
 @pytest.mark.parametrize(

@@ -209,7 +209,8 @@ async def conference(platform: Platform) -> str:
     await _messages(platform, made)
     await _jobs(platform, made)
     await _series(platform)
-    platform.ask("", "/e/acme/devdays", f"/embed/{made}", has=["Dev Days", "Early bird", "Company"])
+    platform.ask("", "/e/acme/devdays", f"/embed/{made}", has=["Dev Days"])
+    platform.ask("", f"/e/{made}?step=details", has=["Dev Days", "Company"])
     platform.ask("", f"/embed/{made}/seats", f"/tickets/{made}", "/e/acme", has=["Dev Days"])
     return made
 

@@ -246,6 +246,12 @@ CORRECTED = [
         )
     ),
     Corrected(
+        "the event page had the questions of the second step, and price steps that were over",
+        path=r"/e/acme/devdays|/embed/\w+",
+        before=lambda text: text in ("Company", "Early bird"),
+        today=None,
+    ),
+    Corrected(
         "the seller's contact and address were missing although the invoices had them",
         path="/v1/branding",
         field="address|contact",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import html
+import re
 from typing import Any
 
 from tests.support.house import House
@@ -30,11 +31,39 @@ async def shown(house: House, path: str) -> str:
     return html.unescape((await house.public.get(path)).text).replace("\u00a0", " ")
 
 
+async def details(house: House, event: str, query: str = "") -> str:
+    """The second step for somebody who has opened the event's page and chosen this."""
+    await house.public.get(f"/e/{event}")
+    return await shown(house, f"/e/{event}?step=details&{query}")
+
+
+async def blank_form(house: House, event: str) -> dict[str, str]:
+    """The hidden fields of a form that leaves the tickets and their total open, as that of release 0.7.0."""
+    hidden = Outline(await details(house, event)).hidden
+    return {name: text for name, text in hidden.items() if name not in ("total", "seats")}
+
+
 async def submitted(house: House, event: str, **more: str) -> Any:
-    """What the form of the event's page answers to Ada."""
-    page = await house.public.get(f"/e/{event}")
-    sent = Outline(page.text).hidden | ADA | more
-    return await house.public.post(f"/e/{event}", data=sent)
+    """What the order form answers to Ada."""
+    return await house.public.post(f"/e/{event}", data=await blank_form(house, event) | ADA | more)
+
+
+def words(page: str) -> str:
+    """The page's body without its tags."""
+    return " ".join(html.unescape(re.sub(r"<[^>]*>", " ", page.partition("<body")[2])).split())
+
+
+def notes(page: str) -> list[str]:
+    """What the event's page says about the availability of each ticket."""
+    return re.findall(r'class="left quiet small"[^>]*>(.*?)<', page)
+
+
+def total(page: str) -> str:
+    return str(re.findall(r'id="total"[^>]*>(.*?)<', page)[0])
+
+
+def order_button(page: str) -> str:
+    return "".join(re.findall(r'id="order"[^>]*>(.*?)<', page))
 
 
 async def registrations(house: House, event: str) -> list[dict[str, Any]]:

@@ -75,6 +75,7 @@ NOT_LINKED = {
     "/r/worker.js": "browsers load it to keep tickets",
     "/readyz": "for operators",
     "/r/{link}/apple-wallet/{seat}": "needs a certificate of Apple's",
+    "/r/{link}/checkout": "the order form leads there",
     "/r/{link}/paid": "the payment provider leads there",
     "/r/{link}/google-wallet/{seat}": "needs an account of Google's",
     "/wallet/{language}/v1/devices/{device}/registrations/{type}": "iPhones ask it for changes",

@@ -140,7 +140,7 @@ async def test_a_proxy_serves_veltrix_below_a_path(tmp_path, proxy):
                 platform.client(trusted, "127.0.0.3") as bo,
             ):
                 page = await ada.get(f"/e/{event}")
-                assert f'action="{PATH}/e/{event}?lang=en#register"' in page.text
+                assert f'action="{PATH}/e/{event}"' in page.text
                 assert (await ada.get("/metrics")).status_code == 404
                 async with ada.stream("GET", f"/v1/events/{event}/seats/stream") as stream:
                     lines = stream.aiter_lines()

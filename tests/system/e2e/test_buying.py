@@ -41,6 +41,7 @@ async def test_somebody_buys_a_ticket(shared_platform: Platform, tmp_path, langu
 
             await tab.look(width=390, dark=False, language=language)
             await tab.open(f"{shared_platform.url}/e/{event}")
+            await tab.follow(t["continue"])
             await tab.run(FILL_IN)
             await tab.follow(t["buy"])
             await reads(t["please_pay"].partition(" {")[0])

@@ -40,7 +40,7 @@ async def test_the_invoice_comes_with_the_order_and_with_the_confirmation(shared
         await organizer.put("/v1/invoice-details", json=SELLER)
         assert (await organizer.put("/v1/templates/confirmed/en", json=OWN_TEXT)).status_code == 200
         event = await shared_platform.open_event(key, **(TAXED | {"payment": {"transfer": BANK}}))
-        page = (await http.get(f"/e/{event}?lang=en")).text
+        page = (await http.get(f"/e/{event}?lang=en&step=details")).text
         assert "I need an invoice" in page
         form = {
             "key": key_of(4711), "name": "Ada Lovelace", "email": "billed@example.org", "s0.category": "std",

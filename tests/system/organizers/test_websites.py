@@ -20,7 +20,7 @@ FRAME = """new Promise((resolve) => {
 
 LINK = """new Promise((resolve) => {
   const look = () => {
-    const link = document.querySelector("#said a");
+    const link = document.querySelector("#arrived:not([hidden]) a");
     if (link) resolve(link.href);
     else requestAnimationFrame(look);
   };
@@ -40,7 +40,7 @@ async def test_one_line_embeds_the_form_on_listed_websites_only(tmp_path):
                 await tab.look(width=390, dark=False)
                 await tab.open(listed)
                 height = await tab.run(FRAME)
-                assert height > 500
+                assert height > 400
                 assert await tab.run("document.documentElement.scrollWidth <= innerWidth")
                 assert tab.errors == []
                 await tab.open(other)
@@ -60,7 +60,9 @@ async def test_who_registers_in_a_frame_gets_the_page_in_a_new_tab(tmp_path):
             assert await tab.violations() == []
             await tab.open(f"{url}/embed/{event}?lang=en")
             assert await tab.violations() == []
-            await tab.fill({"Your name (required)": "Ada", "Your e-mail address (required)": "a@example.org"})
+            await tab.follow("Continue")
+            assert await tab.violations() == []
+            await tab.fill({"Name": "Ada", "E-mail": "a@example.org"})
             await tab.click("Buy now")
             link = await tab.run(LINK)
             assert link.startswith(f"{url}/r/r1")

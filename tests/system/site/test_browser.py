@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-import json
-import re
 from typing import Any
-from urllib.parse import parse_qsl
+
+import pytest
 
 from tests.support.browser import Browser, browser
-from tests.support.house import House, a_house, person
+from tests.support.house import House, a_house, person, quick
 from tests.support.invoices.business import TAXED, a_business
-from tests.support.serving import served
+from tests.support.payments.shop import eventually
+from tests.support.serving import served, served_app
 from tests.support.site.conference import ACCOUNT, BOB, conference
-from tests.support.site.ticket_form import CONFERENCE, KINDS
+from tests.support.site.ticket_form import CONFERENCE, KINDS, total
 from veltrix.domain import limits
 
 CHOICE = {"a": "A", "b": "B"}
@@ -36,26 +36,18 @@ OFFERED: dict[str, Any] = CONFERENCE | {
 LOOKS = ((1280, False), (390, True))
 FEWER = """document.querySelectorAll(".operation ~ .operation").forEach((each) => each.remove())"""
 """Leaves one operation of each section in the API's description, whose 17,000 elements are alike."""
-FILL_IN = """
-const form = document.getElementById("form");
-const set = (id, value) => {
-  const field = document.getElementById(id);
-  field.value = value;
-  field.dispatchEvent(new Event("change", { bubbles: true }));
-};
-set("name", "Ada");
-set("email", "ada@example.org");
-for (const id of ["s0.go", "s0.eat", "q.consent", "payment.at_door"]) document.getElementById(id).click();
-document.getElementById("s0.q.diet.b").click();
-set("s1.attendee", "Bob");
-set("s1.email", "bob@example.org");
-set("q.country", "DE");
-"""
-DRAWN = '/id="total"[^>]*>([^<]*)/'
-SENT = """JSON.stringify({
-  sent: new URLSearchParams(new FormData(document.getElementById("form"))).toString(),
-  total: document.getElementById("total").textContent,
-})"""
+TOTAL = "document.getElementById('total').textContent"
+SENT = "Object.fromEntries(new FormData(document.getElementById('form')))"
+
+
+async def tick(tab: Browser, name: str, value: str = "true") -> None:
+    await tab.run(f'document.querySelector(\'[name="{name}"][value="{value}"]\').click()')
+
+
+async def type_in(tab: Browser, fields: dict[str, str]) -> None:
+    for name, text in fields.items():
+        await tab.run(f"document.getElementById('{name}').select()")
+        await tab.type(text)
 
 
 async def pages_of(house: House) -> list[str]:
@@ -67,9 +59,11 @@ async def pages_of(house: House) -> list[str]:
     )
     own = house.signer.seat_link(made["registration"]["id"], seats[1]["number"], 1)
     full = await house.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5})
+    free = await house.open_event(categories=[{"key": "free"}])
     seated, waiting = [(await house.register(full, person(name))).json()["link"] for name in ("Eve", "Bob")]
     return [
-        "/", "/docs", f"/e/{event}?seats=2&code=half", f"/e/{event}?seats=5", f"/e/{full}", "/e/evt_x",
+        "/", "/docs", f"/e/{event}?seats=2&code=half", f"/e/{event}?n.conf=3&n.eat=1&step=details",
+        f"/e/{full}", f"/e/{full}?step=details", f"/e/{free}", "/docs?operation=register", "/e/evt_x",
         "/e/acme", path, f"{path}/change", f"{path}/mail", f"/r/{seated}/tickets", f"/r/{own}",
         f"/r/{own}/change", f"/r/{waiting}", f"{path}/details", f"{path}/offer", f"{path}/cancel",
         f"/o/{offered.json()['offer']}", f"/o/{offered.json()['offer'][:-1]}", f"/tickets/{event}?done=sent",
@@ -93,36 +87,50 @@ async def test_axe_finds_nothing(tmp_path, full):
                         assert await tab.run("document.documentElement.scrollWidth <= innerWidth"), path
 
 
-TYPED = """JSON.stringify(Object.fromEntries([...new FormData(document.getElementById("form"))]
-  .filter(([name]) => name !== "terms")))"""
-
-
 async def test_nothing_typed_is_lost(tmp_path):
-    """Tickets come and go without the server, answers are copied with one tap, and a reload changes nothing.
+    """Not by copying answers, a reload, another language, or going back for another ticket in either way.
     Two tickets about which nothing is asked fit on one screen of a phone."""
     diet = {"key": "diet", "label": "Diet?", "scope": "seat", "required": True}
     many = [{"key": "main", "capacity": 90}]
+    typed = {"name": "Ada", "s0.category": "std", "s1.category": "vip", "s1.q.diet": "vegan"}
     async with a_house() as house, served(house) as url:
         event = await house.open_event(pools=many, form={"version": 1, "questions": [diet]})
         simple = await house.open_event(pools=many, payment={"at_door": True})
         with browser(tmp_path) as tab:
+
+            async def one_more(ticket: str) -> None:
+                await tab.run(f"document.querySelector('[data-key={ticket}] [data-step=\"1\"]').click()")
+
             await tab.look(width=390, dark=False, language="en")
             await tab.open(f"{url}/e/{event}")
-            await tab.click("One more: VIP")
-            await tab.fill({"Your name (required)": "Ada", "Diet? (required)": "vegan"})
-            await tab.click("Same answers as for ticket 1")
-            await tab.click("One less: VIP")
-            await tab.click("One more: VIP")
-            typed = json.loads(await tab.run(TYPED))
-            assert {name: typed[name] for name in ("name", "s0.category", "s1.category", "s1.q.diet")} == {
-                "name": "Ada", "s0.category": "std", "s1.category": "vip", "s1.q.diet": "vegan",
-            }  # fmt: skip
-            assert await tab.run("document.getElementById('total').textContent") == "€124.00"
+            await one_more("vip")
+            assert await tab.run(TOTAL) == "€99.00", "the suggested ticket gives way"
+            await one_more("std")
             await tab.leave("location.reload()")
-            assert json.loads(await tab.run(TYPED)) == typed
-            await tab.open(f"{url}/e/{simple}")
-            await tab.click("One more: Standard")
-            assert await tab.run("document.getElementById('register').offsetHeight < 660")
+            assert await tab.run(TOTAL) == "€124.00"
+            await tab.follow("Continue")
+            await type_in(tab, {"name": "Ada", "s0.q.diet": "vegan"})
+            before = await tab.run(SENT)
+            await tab.leave("location.reload()")
+            assert await tab.run(SENT) == before
+            await tab.run("history.back()")
+            await tab.until("document.querySelector('[data-key=vip]')")
+            await tab.follow("Continue")
+            await tab.follow("Same as ticket 1")
+            assert (await tab.run(SENT)).items() >= typed.items()
+            await tab.follow("Tickets")
+            await one_more("vip")
+            await tab.follow("Continue")
+            await tab.click("English")
+            await tab.follow("Deutsch")
+            assert (await tab.run(SENT)).items() >= (typed | {"s2.category": "vip"}).items()
+            await tab.open(f"{url}/e/{simple}?n.std=2")
+            await tab.click("English")
+            await tab.follow("Deutsch")
+            await tab.follow("Weiter")
+            assert (await tab.run(SENT))["seats"] == "2"
+            assert await tab.run("document.getElementById('order').getBoundingClientRect().bottom < 700")
+            assert tab.errors == []
 
 
 def lengthened(value: Any, name: str = "") -> Any:
@@ -161,7 +169,8 @@ async def test_nothing_lies_off_the_screen(tmp_path):
             with browser(tmp_path) as tab:
                 await tab.look(width=320, dark=False)
                 for path in (
-                    f"/e/{made}?seats=3", f"/embed/{made}", "/e/acme", f"/r/{link}", f"/r/{link}/change",
+                    f"/e/{made}?n.conf=3&n.eat=1&step=details", f"/e/{made}", f"/embed/{made}",
+                    "/e/acme", f"/r/{link}", f"/r/{link}/change",
                     f"/r/{link}/mail", f"/r/{link}/address", f"/o/{offer}", f"/tickets/{made}", "/tickets",
                     f"/r/{valid['link']}", f"/r/{valid['link']}/tickets", f"/pay/{payer}",
                 ):  # fmt: skip
@@ -172,37 +181,38 @@ async def test_nothing_lies_off_the_screen(tmp_path):
 
 async def test_the_total_is_the_server_s_in_every_currency(tmp_path):
     """Browsers know other numbers of decimals for some."""
-    shown = "document.getElementById('total').textContent"
-    drawn = f"fetch(location.href).then((page) => page.text()).then((page) => {DRAWN}.exec(page)[1])"
     async with a_house() as house, served(house) as url:
         with browser(tmp_path) as tab:
             for currency in ("HUF", "RSD", "JPY", "KWD"):
                 price = {"amount_minor": 1234500, "currency": currency}
                 event = await house.open_event(categories=[{"key": "std", "price": price}])
-                await tab.open(f"{url}/e/{event}")
-                assert await tab.run(shown) == await tab.run(drawn), currency
-
-
-async def filled_in(tab: Browser, url: str) -> tuple[dict[str, str], str]:
-    """The fields of the form at this address after somebody has filled it in, and the total on the page."""
-    await tab.open(url)
-    await tab.run(f"(() => {{ {FILL_IN} }})()")
-    found = json.loads(await tab.run(SENT))
-    return dict(parse_qsl(found["sent"], keep_blank_values=True)), found["total"]
+                await tab.open(f"{url}/e/{event}?lang=en")
+                assert await tab.run(TOTAL) == total((await house.public.get(f"/e/{event}")).text), currency
 
 
 async def test_the_script_sends_what_the_form_sends(tmp_path):
-    """Both are the same request: sent by the script and then by the form, it registers once. The total that
-    the script shows is the server's."""
+    """Both are the same request: sent by the script and then by the form, it registers once. An extra that is
+    ticked brings its question and its total."""
     async with a_house() as house:
         event = await house.open_event(**OFFERED)
         async with served(house) as url:
             with browser(tmp_path) as tab:
-                fields, total = await filled_in(tab, f"{url}/e/{event}?seats=2&code=half")
-                drawn = await house.public.post(f"/e/{event}?lang=en", data=fields | {"redraw": "total"})
-                assert re.findall(r'id="total"[^>]*>(.*?)<', drawn.text) == [total] == ["€175.00"]
-                await tab.leave("document.querySelector('#form > button[type=submit]').click()")
+                await tab.open(f"{url}/e/{event}?n.conf=2&n.go=1&lang=en")
+                await tab.click("I have a code")
+                await tab.type("half")
+                await tab.press("Enter", leaves=True)
+                assert await tab.run(TOTAL) == "€150.00"
+                await tab.follow("Continue")
+                await tick(tab, "s0.a.eat", "eat")
+                await tab.until(f"{TOTAL} === '€175.00'")
+                for name, value in (("s0.q.diet.b", "true"), ("q.consent", "true"), ("payment", "at_door")):
+                    await tick(tab, name, value)
+                people = {"name": "Ada", "email": "ada@example.org", "s1.attendee": "Bob"}
+                await type_in(tab, people | {"s1.email": "bob@example.org"})
+                fields = await tab.run(SENT)
+                await tab.follow("Buy now")
                 path, language = await tab.run("[location.pathname, navigator.languages.join()]")
+                assert tab.errors == []
         again = await house.public.post(
             f"/e/{event}?lang=en", data=fields, headers={"accept-language": language}
         )
@@ -222,39 +232,80 @@ async def test_the_script_spreads_a_party_across_price_steps(tmp_path):
         {"key": "std", "pools": ["room"], "price": {"amount_minor": 2000}, "after": "early"},
     ]
     pools = [{"key": "room", "capacity": 9}, {"key": "early", "capacity": 1}]
-    fill_in = """for (const [id, value] of [["name", "Ada"], ["email", "ada@example.org"], ["n.early", 3]]) {
-      const field = Object.assign(document.getElementById(id), { value });
-      field.dispatchEvent(new Event("change", { bubbles: true }));
-    }"""
-    order = "document.querySelector('#form > button[type=submit]').click()"
     async with a_house() as house, served(house) as url:
         event = await house.open_event(
             pools=pools, categories=steps, payment={"at_door": True}, waitlist={"size": 5}
         )
         with browser(tmp_path) as tab:
             await tab.open(f"{url}/e/{event}?lang=en")
-            await tab.run(fill_in)
-            assert json.loads(await tab.run(SENT))["total"] == "€55.00"
+            for _ in range(2):
+                await tab.click("One more")
+            assert await tab.run(TOTAL) == "€55.00"
+            await tab.follow("Continue")
+            await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
             await house.register(event, person("Eve", category="early"))
-            await tab.leave(order)
-            assert json.loads(await tab.run(SENT))["total"] == "€60.00"
-            await tab.leave(order)
+            await tab.follow("Buy now")
+            assert await tab.run(TOTAL) == "€60.00"
+            await tab.follow("Buy now")
         _, row = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert (row["status"], row["payment"]["total_minor"]) == ("confirmed", 6000)
 
 
 async def test_only_an_invoice_over_a_large_sum_needs_the_address(tmp_path):
-    """The form asks for it as soon as the server would refuse the order."""
+    """The form comes back with the missing fields marked."""
     vip = TAXED["categories"][0] | {"key": "vip", "price": {"amount_minor": 25001, "currency": "EUR"}}
     async with a_business(categories=[vip]) as (house, event), served(house) as url:
         other = await house.open_event(**(TAXED | {"slug": "other"}))
         with browser(tmp_path) as tab:
-            needed = "[...document.querySelectorAll('.buyer :invalid')].map((each) => each.name)"
-            await tab.open(f"{url}/e/{other}")
-            await tab.click("I need an invoice")
-            assert await tab.run(needed) == []
-            await tab.open(f"{url}/e/{event}")
-            assert await tab.run(needed) == []
-            await tab.click("I need an invoice")
-            assert await tab.run(needed) == ["invoice.street", "invoice.city"]
-            assert tab.errors == []
+            marked = "[...document.querySelectorAll('[aria-invalid]')].map((field) => field.name)"
+            for ordered, missing in (
+                (other, []),
+                (event, ["invoice.street", "invoice.postal_code", "invoice.city"]),
+            ):
+                await tab.open(f"{url}/e/{ordered}?step=details&lang=en")
+                await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
+                await tab.click("I need an invoice")
+                await tab.follow("Buy now")
+                assert await tab.run(marked) == missing
+                assert await tab.run("location.pathname.startsWith('/r/')") is not bool(missing)
+
+
+@pytest.mark.parametrize("scripts", [True, False])
+async def test_the_order_button_leads_to_the_payment(tmp_path, scripts):
+    """With the script there is no page in between, and going back leads to the same order."""
+
+    async def app(*request):
+        await house.service.app(*request)
+
+    async with served_app(app) as url, a_house(quick(base_url=url)) as house:
+        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        event = await house.open_event(payment={"online": {}})
+        with browser(tmp_path) as tab:
+            await tab.allow_scripts(scripts)
+            await tab.open(f"{url}/e/{event}?lang=en")
+            await tab.follow("Continue")
+            await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
+            await tab.follow("Buy now")
+            if not scripts:
+                await eventually(lambda: tab.run("!location.pathname.endsWith('/checkout')"))
+            assert (await tab.run("location.pathname")).startswith("/practice-payments/")
+            if scripts:
+                await tab.run("history.back()")
+                await tab.until("document.getElementById('name')?.value === 'Ada'")
+                await tab.follow("Buy now")
+        assert len((await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]) == 1
+
+
+async def test_an_operation_of_the_api_can_be_tried(tmp_path):
+    """In its dialog, which shows the answer."""
+    async with a_house() as house, served(house) as url:
+        event = await house.open_event()
+        with browser(tmp_path) as tab:
+            await tab.open(f"{url}/docs?lang=en")
+            await tab.run("document.querySelector('#getEvent a').click()")
+            await tab.until(
+                "document.querySelector('dialog[open]') && !document.querySelector('[aria-busy]')"
+            )
+            await tab.fill({"event (path)": event})
+            await tab.click("Send")
+            await tab.until(f"document.getElementById('answer').textContent.includes('\"id\": \"{event}')")

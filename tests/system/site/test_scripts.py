@@ -60,7 +60,7 @@ class Site:
         elif (
             path.startswith("/assets/")
             and path.endswith(".js")
-            and not any(each in path for each in ("address", "line"))
+            and not any(name in path for name in ("address", "kit"))
         ):
             await self.house.service.app(scope, receive, self._with_script(send))
         else:
@@ -125,7 +125,7 @@ async def test_a_decision_is_shown_without_a_stream(tmp_path):
         await house.pause()
         house.service.reconfigure(quick(held_requests_max=0))  # in line at once
         site = Site(house, refusals=1_000, script=FILLED_IN)
-        async with visited(site, f"/e/{event}?lang=en", tmp_path):
+        async with visited(site, f"/e/{event}?lang=en&step=details", tmp_path):
             await site.sees("GET /v1/decisions/", "/stream")
             await site.sees("GET /v1/decisions/", times=5)  # refused once, and told to wait after that
             await house.decide()
@@ -140,7 +140,7 @@ async def test_a_form_sent_again_after_going_back_counts_once(tmp_path):
     async with a_house() as house:
         event = await house.open_event()
         site = Site(house, refusals=0, script=GOES_BACK)
-        async with visited(site, f"/e/{event}?lang=en", tmp_path):
+        async with visited(site, f"/e/{event}?lang=en&step=details", tmp_path):
             await site.sees(f"POST /line/{event}")
             await site.sees(f"POST /e/{event}", times=2)  # the browser knows that it registered here
             await site.sees("GET /r/", times=3)

@@ -15,6 +15,7 @@ from veltrix.site.event.legal_page import LegalPages
 from veltrix.site.event.queue_page import QueuedRegistrationOperations
 from veltrix.site.event.series_page import SeriesPages
 from veltrix.site.registration.attendee_bounces import AttendeeBouncePages, BouncedAttendeesSection
+from veltrix.site.registration.checkout_redirect import CheckoutRedirect
 from veltrix.site.registration.door_pay_page import DoorPayPages
 from veltrix.site.registration.edit_page import EditRegistrationPages
 from veltrix.site.registration.email_change import AddressProofs, EmailChangeOperations
@@ -117,6 +118,7 @@ def _event_pages(base: Foundation, features: Features, pages: Pages) -> list[obj
     )
     views = EventViews(
         base.ports.queries,
+        base.ports.clock,
         base.stores.series,
         pages,
         lists,
@@ -206,6 +208,7 @@ def _registration_pages(
         EditRegistrationPages(base.ports.vault, base.ports.clock, pages, actions, features.corrections),
         AttendeeBouncePages(base.ports.vault, pages, own_page, features.corrections, friends),
         pay_pages,
+        CheckoutRedirect(base.settings, base.signer, pages, actions, pay_pages),
         DoorPayPages(
             base.ports.queries,
             base.signer,

@@ -15,7 +15,7 @@ HEIGHT: Final = 600
 _PALETTE: Final = ("#3b3fb6", "#0f766e", "#c2410c", "#a21caf", "#0369a1", "#be123c", "#6d28d9")
 """For organizers who have not chosen a colour."""
 _LIGHTNESS_MAX: Final = 0.52  # white text stays readable on the picture
-_DARKENING_FACTOR: Final = 0.62
+_DARKENING_FACTOR: Final = 0.72
 _HUE_SHIFTS: Final = (-0.12, -0.08, -0.05, 0.04)  # across the gradient, as fractions of the colour wheel
 
 
@@ -29,7 +29,7 @@ def cover_svg(event: str, colour: str = "") -> str:
     end_hue = hue + _HUE_SHIFTS[seed[30] % len(_HUE_SHIFTS)]
     colours = _hex(hue, lightness, saturation), _hex(end_hue, lightness * _DARKENING_FACTOR, saturation)
     gradient = f"c{seed[:4].hex()}"  # a page may show several covers
-    motifs = _rings, _waves, _hills, _discs, _rays
+    motifs = _rings, _waves, _hills, _discs, _arches
     return (
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {HEIGHT}" class="cover" '
         'preserveAspectRatio="xMidYMid slice" aria-hidden="true">'
@@ -51,26 +51,26 @@ def _rings(seed: bytes) -> str:
 
 
 def _sun(seed: bytes) -> str:
-    centre = f'cx="{220 + 2 * seed[0]}" cy="{250 + seed[1] // 8}"'
+    centre = f'cx="{220 + 2 * seed[0]}" cy="{215 + seed[1] // 16}"'
     return (
-        f'<g fill="#fff"><circle {centre} r="190" opacity=".1"/><circle {centre} r="140" opacity=".14"/>'
-        f'<circle {centre} r="95" opacity=".85"/></g>'
+        f'<g fill="#fff"><circle {centre} r="170" opacity=".1"/><circle {centre} r="115" opacity=".14"/>'
+        f'<circle {centre} r="70" opacity=".85"/></g>'
     )
 
 
 def _waves(seed: bytes) -> str:
     waves = "".join(
-        f'<path d="M-{shift} {310 + 55 * row}q80-{30 + height // 12} 160 0{"t160 0" * 7}V600H0z"/>'
+        f'<path d="M-{shift} {335 + 50 * row}q80-{30 + height // 12} 160 0{"t160 0" * 7}V600H0z"/>'
         for row, (shift, height, _) in enumerate(_triples(seed, 5))
     )
-    return f'{_sun(seed)}<g fill="#0b1030" fill-opacity=".3">{waves}</g>'
+    return f'{_sun(seed)}<g fill="#0b1030" fill-opacity=".38">{waves}</g>'
 
 
 def _hills(seed: bytes) -> str:
     ridges = []
     for row in range(4):
         heights = (
-            290 + 70 * row + (-1) ** (peak + row) * (20 + seed[2 + 6 * row + peak] // 6) for peak in range(6)
+            335 + 60 * row + (-1) ** (peak + row) * (20 + seed[2 + 6 * row + peak] // 6) for peak in range(6)
         )
         points = " ".join(f"{220 * peak - 35 * row} {height}" for peak, height in enumerate(heights))
         ridges.append(f'<path d="M{points}V600H0z"/>')
@@ -85,13 +85,12 @@ def _discs(seed: bytes) -> str:
     return f'<g fill="#fff" fill-opacity=".13">{discs}</g>'
 
 
-def _rays(seed: bytes) -> str:
-    rays = "".join(
-        f'<path d="M{160 + 2 * seed[0]} 720 {290 * ray - 620} 0h{110 + width // 2}z" '
-        f'opacity=".{8 + light // 14:02}"/>'
-        for ray, (width, light, _) in enumerate(_triples(seed, 8))
-    )
-    return f'<g fill="#fff">{rays}</g>'
+def _arches(seed: bytes) -> str:
+    def stack(x: int, y: int, count: int) -> str:
+        return "".join(f'<circle cx="{x}" cy="{y}" r="{85 * ring}"/>' for ring in range(1, count + 1))
+
+    rising, hanging = stack(100 + seed[0], HEIGHT, 6), stack(WIDTH - seed[1], 0, 4)
+    return f'<g fill="#fff" fill-opacity=".08">{rising}{hanging}</g>'
 
 
 def _triples(seed: bytes, count: int) -> list[bytes]:

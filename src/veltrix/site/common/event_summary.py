@@ -9,10 +9,10 @@ from urllib.parse import quote_plus
 from veltrix.domain.event import EventSpec
 from veltrix.formatting.formats import (
     format_day_and_hours,
-    format_long_day,
     short_month,
     zone_label,
 )
+from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.venues import Attendance, attendance_at, may_attend_remotely
 
 _MAP_SEARCH_URL: Final = "https://www.google.com/maps/search/?api=1&query="
@@ -58,8 +58,9 @@ class ProgrammeDay(NamedTuple):
     items: list[tuple[str, str, str]]
 
 
-def programme(spec: EventSpec, language: str) -> list[ProgrammeDay]:
+def programme(spec: EventSpec, fmt: Formatter) -> list[ProgrammeDay]:
     """The programme in one language, in the organizer's order."""
+    language = fmt.language
     days: dict[int, list[tuple[str, str, str]]] = {}
     for item in spec.programme:
         details = item.details.best(language) if item.details else ""
@@ -67,7 +68,7 @@ def programme(spec: EventSpec, language: str) -> list[ProgrammeDay]:
     first_day = date.fromisoformat(spec.starts_local[:10])
     return [
         ProgrammeDay(
-            format_long_day(first_day + timedelta(days=day - 1), language) if len(days) > 1 else "", items
+            fmt.day(first_day + timedelta(days=day - 1), weekday=True) if len(days) > 1 else "", items
         )
         for day, items in days.items()
     ]

@@ -141,8 +141,10 @@ def event_view(
     pools: Sequence[PoolView] = (),
     waiting: int = 0,
     applied_code: AppliedCode | None = None,
+    *,
+    may_wait: bool = False,
 ) -> EventPageView:
-    """Build the view of an event, for its public page and for the pages of its registrations."""
+    """Build the view of an event. `may_wait`: a party larger than the free seats may join the waitlist."""
     spec, text = event.spec, texts(language, "pages")
     views = CategoryViewBuilder(spec, language, now_ms, pools, waiting, applied_code).views()
     tickets = [category for category in views if category.addon_to is None]
@@ -188,7 +190,7 @@ def event_view(
         form_version=spec.form.version,
         questions=_question_views(spec, QuestionScope.REGISTRATION, language),
         seat_questions=_question_views(spec, QuestionScope.SEAT, language),
-        seats_most=_max_seats(spec, _with_later_steps(on_sale, tickets), pools),
+        seats_most=_max_seats(spec, _with_later_steps(on_sale, tickets), pools, may_wait=may_wait),
         strict=has_strict_waitlist(spec),
         version=event.version,
         returning=cancellation_policy_text(spec, language, now_ms),
@@ -246,7 +248,12 @@ def _payment_options(spec: EventSpec, language: str, now_ms: int, *, waits: bool
         return []
     if terms.online is not None:
         options.append(
-            PaymentOption(PaymentMethod.ONLINE.value, text["pay_by_card"], "", text["pay_online_only"])
+            PaymentOption(
+                PaymentMethod.ONLINE.value,
+                text["pay_by_card"],
+                text["pay_by_card_hint"],
+                text["pay_online_only"],
+            )
         )
     if terms.transfer is not None and terms.transfer.offered(now_ms, spec.starts_ms()):
         deadline = text["pay_within_days"].format(days=terms.transfer.days)
@@ -298,13 +305,15 @@ def _with_later_steps(on_sale: Sequence[CategoryView], tickets: Sequence[Categor
     return [ticket for ticket in tickets if ticket.key in keys]
 
 
-def _max_seats(spec: EventSpec, on_sale: Sequence[CategoryView], pools: Sequence[PoolView]) -> int:
+def _max_seats(
+    spec: EventSpec, on_sale: Sequence[CategoryView], pools: Sequence[PoolView], *, may_wait: bool
+) -> int:
     """The most seats that one registration can have, by the event's rules and by what is available."""
     upper_bounds = [spec.seats_per_registration, limits.SEATS_PER_REGISTRATION_MAX]
     if spec.seats_per_person is not None:
         upper_bounds.append(spec.seats_per_person)
     if pools and on_sale:
-        waits = any(category.offer is CategoryAvailability.WAITLIST for category in on_sale)
+        waits = may_wait or any(category.offer is CategoryAvailability.WAITLIST for category in on_sale)
         seats_by_pool = {pool.key: pool.capacity if waits else pool.free for pool in pools}
         used_pools = {pool for category in on_sale for pool in category.pools}
         upper_bounds.append(

@@ -5,7 +5,7 @@ group can be chosen. `s0.price.TICKET` is the price that the buyer chooses. Answ
 with a field `….CHOICE` for each option of a multiple choice. `s0.drawn` names the ticket and add-ons whose
 questions the page rendered. With `s0.later`, the attendee answers them later.
 
-`n.TICKET` is the quantity of a ticket category; `apply_quantities` turns quantities into seats.
+`n.KEY` is the quantity of a ticket or add-on; `apply_quantities` and `assign_addons` turn them into seats.
 """
 
 from __future__ import annotations
@@ -64,14 +64,11 @@ def apply_quantities(values: dict[str, str], spec: EventSpec) -> list[int]:
     Seats keep their input, with another category if necessary. A seat at a later price step counts for its
     ticket. The first seat always stays, because it is the contact's; without a ticket, its category is "".
     """
-    if not any(name.startswith(QUANTITY_PREFIX) for name in values):
+    addon_fields = {QUANTITY_PREFIX + addon.key for addon in spec.categories if addon.addon_to is not None}
+    if not any(name.startswith(QUANTITY_PREFIX) for name in values.keys() - addon_fields):
         return []
-    unassigned = []
-    for spec_category in spec.categories:
-        match = re.match(r"\s*([0-9]{1,3})(?![0-9])", values.get(QUANTITY_PREFIX + spec_category.key, ""))
-        unassigned += [spec_category.key] * min(
-            int(match[1]) if match else 0, limits.SEATS_PER_REGISTRATION_MAX
-        )
+    tickets = [category.key for category in spec.categories if category.addon_to is None]
+    unassigned = [key for key in tickets for _ in range(_quantity(values, key))]
     unassigned = unassigned[: limits.SEATS_PER_REGISTRATION_MAX]
     seats: list[tuple[int, str]] = []
     while (category := values.get(f"s{len(seats)}.category")) is not None:
@@ -89,10 +86,37 @@ def apply_quantities(values: dict[str, str], spec: EventSpec) -> list[int]:
             seats[0] = 0, last_seat[1]
     kept_seats = [seat for seat in seats if seat[1] or not seat[0]]
     _renumber_seats(values, [index for index, _ in kept_seats])
-    categories = [category for _, category in kept_seats] + unassigned
+    categories = [category for _, category in kept_seats] + unassigned or [""]
     values |= {f"s{index}.category": category for index, category in enumerate(categories)}
     values["seats"] = str(len(categories))
     return list(range(len(kept_seats), len(categories)))
+
+
+def _quantity(values: Mapping[str, str], key: str) -> int:
+    match = re.match(r"\s*([0-9]{1,3})(?![0-9])", values.get(QUANTITY_PREFIX + key, ""))
+    return min(int(match[1]) if match else 0, limits.SEATS_PER_REGISTRATION_MAX)
+
+
+def assign_addons(values: dict[str, str], tickets: Sequence[str], addons: Sequence[CategoryView]) -> bool:
+    """Give the seats as many of each add-on as its quantity field says, and return whether all have found a
+    ticket. Seats keep what they have, as far as possible."""
+    missing = {}
+    for addon in (addon for addon in addons if QUANTITY_PREFIX + addon.key in values):
+        missing[addon.key] = _quantity(values, addon.key)
+        for seat, ticket in enumerate(tickets):
+            name = addon_field(seat, addon.key, addon.group)
+            if values.get(name) == addon.key and addon.fits(ticket) and missing[addon.key]:
+                missing[addon.key] -= 1
+            elif values.get(name) == addon.key:
+                del values[name]
+    # Add-ons that go with few tickets choose first.
+    for addon in sorted(addons, key=lambda addon: sum(map(addon.fits, tickets))):
+        for seat, ticket in enumerate(tickets):
+            name = addon_field(seat, addon.key, addon.group)
+            if missing.get(addon.key) and addon.fits(ticket) and not values.get(name):
+                values[name] = addon.key
+                missing[addon.key] -= 1
+    return not any(missing.values())
 
 
 def _earlier_step_among(keys: Iterable[str], category: str, spec: EventSpec) -> str:
@@ -148,7 +172,7 @@ def addons_chosen(
             name = addon_field(seat, category.key, category.group)
             if values.get(name) == category.key:
                 chosen.append(category.key)
-    return sorted(chosen)  # as the page's script does, so that both send the same request
+    return sorted(chosen)
 
 
 def addon_field(seat: int, key: str, group: str | None) -> str:
@@ -175,7 +199,6 @@ def register_body_from_form(
         if name or email:
             seat["attendee"] = {"name": name, "email": email} if email else {"name": name}
         questions = [question for question in spec.form.questions if is_asked(question, (category, *addons))]
-        # None without answers, as the page's script sends it: both must count as the same request.
         if values.get(f"s{index}.later"):
             seat |= {"attendee": None, "answers": None, "answers_later": True}
         else:

@@ -1,8 +1,8 @@
 """Caches rendered event pages, for the crowd that opens the same page when a sale begins.
 
 A page is rendered at most once a second, and again when its event changes or a ticket becomes available or
-sells out. Values that differ per request, such as free seats, are placeholders that are filled in on every
-hit.
+sells out. Values that differ per request, such as the form's key, are placeholders that are filled in on
+every hit.
 """
 
 from __future__ import annotations

@@ -12,6 +12,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from markupsafe import Markup, escape
+from msgspec import UNSET
 
 from veltrix.commands.decisions import DecisionOperations
 from veltrix.commands.gateway import DecidedCommand, QueuedCommand
@@ -22,6 +23,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
 from veltrix.domain.languages import TAG_MAX_CHARS, best_tag, tag_of
 from veltrix.domain.outcomes import Outcome
+from veltrix.domain.registration import PaymentMethod, Registration, RegistrationStatus
 from veltrix.formatting.formats import language_of
 from veltrix.formatting.formatter import Formatter
 from veltrix.kit.page_files import PageFiles
@@ -47,19 +49,8 @@ FORM_MEDIA_TYPES: Final = ("application/x-www-form-urlencoded",)
 RERENDER_FIELD: Final = "redraw"
 """The name of the buttons that only render a form again: in another language, or with more seats."""
 _BUNDLES: Final = {
-    "event.js": (
-        "fill.js",
-        "amount.js",
-        "event_page.js",
-        "event_free.js",
-        "event_tickets.js",
-        "event_total.js",
-        "event_answers.js",
-        "event_typed.js",
-        "event_line.js",
-        "event_start.js",
-    ),
-    "line.js": ("fill.js", "line.js"),
+    "event.js": ("checkout_base.js", "ticket_card.js"),
+    "checkout.js": ("checkout_base.js", "line.js", "typed_details.js", "order_form.js"),
 }
 """Assets that are concatenated from several source files."""
 _CSP_PREFIX: Final = (
@@ -139,7 +130,7 @@ class Pages:
             return self.page(request, "place_in_line.html", place=position)
         if settled.decision.kind != "register":  # other results may belong to somebody else
             raise Problem("unknown_decision")
-        return self.redirect(request, self.registration_path(request, settled))
+        return self.redirect_to_order(request, settled)
 
     def render_problem(self, problem: Problem, request: HttpRequest) -> HttpResponse:
         """Render a problem as a page, or as JSON for clients that accept only JSON."""
@@ -238,6 +229,14 @@ class Pages:
         registration = own_fact.fact.registration
         return f"/r/{self._signer.link(registration.id, registration.holder)}"
 
+    def redirect_to_order(self, request: HttpRequest, settled: DecidedCommand) -> HttpResponse:
+        """Redirect to a new order's online payment, or to its page. Raises the `Problem` of a refused one."""
+        path = self.registration_path(request, settled)
+        order = None if settled.own is None else settled.own.fact.registration
+        if order is None or not awaits_online_payment(order):
+            return self.redirect(request, path, "&done=register")
+        return self.redirect(request, f"{path}/checkout", "&form=1")
+
     def redirect(self, request: HttpRequest, path: str, extra_query: str = "") -> HttpResponse:
         """Redirect with 303, so that reloading the page does not submit the form again."""
         location = f"{path}?lang={self.language(request)}{extra_query}"
@@ -312,6 +311,11 @@ class Pages:
     def new_idempotency_key(self) -> str:
         """A new Idempotency-Key for a form."""
         return self._submitter.random_bytes.token(16).hex()
+
+
+def awaits_online_payment(order: Registration) -> bool:
+    is_online = order.payment is not UNSET and order.payment.method is PaymentMethod.ONLINE
+    return is_online and order.status is RegistrationStatus.HELD
 
 
 def offered_languages(request: HttpRequest) -> tuple[str, ...]:

@@ -6,18 +6,16 @@ once its predecessor is sold out or over.
 
 from __future__ import annotations
 
-import json
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from enum import StrEnum
 from typing import Final, NamedTuple
 
 from veltrix.domain.codes import locked_categories
-from veltrix.domain.event import Category, Discount, EventSpec, EventStatus, WaitlistMode, Window
+from veltrix.domain.event import Category, EventSpec, EventStatus, WaitlistMode, Window
 from veltrix.domain.money.pricing import AppliedCode, first_step, price_steps, price_with, steps_on_sale
-from veltrix.formatting.formats import format_amount_input, format_percents
+from veltrix.formatting.formats import format_amount_input
 from veltrix.formatting.formatter import Formatter
-from veltrix.formatting.number_parsing import amount_rules
 from veltrix.formatting.venues import may_attend_remotely
 from veltrix.ports.queries import EventView, PoolView
 from veltrix.texts import texts
@@ -43,13 +41,10 @@ ON_SALE: Final = (CategoryAvailability.FREE, CategoryAvailability.WAITLIST)
 
 
 class PriceChoice(NamedTuple):
-    """The price input of a pay-what-you-want ticket: a hint, the suggested price, and `amount_rules` as
-    JSON. `discount` comes from the entered access code."""
+    """The price input of a pay-what-you-want ticket: a hint, and the suggested price."""
 
     hint: str
     usual: str
-    rules: str
-    discount: Discount | None
 
 
 class CategoryView(NamedTuple):
@@ -69,7 +64,7 @@ class CategoryView(NamedTuple):
     price_minor: int
     full_minor: int
     before: str
-    tax: str
+    taxed: bool
     currency: str
     pools: tuple[str, ...]
     free: int
@@ -106,7 +101,8 @@ class CategoryViewBuilder:
         self._language = language
         self._text: Mapping[str, str] = texts(language, "pages")
         self._now_ms = now_ms
-        self._fmt = Formatter(language, now_ms, read_later=True)
+        # For readers in other zones, "tomorrow" may be another day.
+        self._fmt = Formatter(language, now_ms, read_later=may_attend_remotely(spec.venue))
         self._free_by_pool = {pool.key: pool.free for pool in pools}
         self._waiting = waiting
         self._applied_code = applied
@@ -131,18 +127,13 @@ class CategoryViewBuilder:
         price_minor = price_with(self._code, category)
         full_minor = category.price_minor
         free = seats_in_scarcest_pool(self._free_by_pool, category.pools)
-        note = text[f"offer_{availability.value}"]
+        note = "" if availability is CategoryAvailability.NEXT else text[f"offer_{availability.value}"]
         if availability is CategoryAvailability.FREE:
             note = note.format(free=self._fmt.count(free))
         elif availability is CategoryAvailability.LATER:
             note = note.format(
                 time=moment_text(self._spec, (category.window or Window()).opens_ms or 0, self._fmt)
             )
-        elif availability is CategoryAvailability.NEXT:
-            predecessor = self._spec.category(category.after or "")
-            note = note.format(ticket="" if predecessor is None else predecessor.title.best(language))
-            if predecessor is not None and predecessor.title == category.title:
-                note = text["next_price"]
         return CategoryView(
             category.key,
             category.title.best(language),
@@ -153,9 +144,7 @@ class CategoryViewBuilder:
             self._fmt.money(full_minor, currency)
             if price_minor != full_minor and category.minimum_minor is None
             else "",
-            text["price_tax"].format(tax=format_percents(category.tax_rates_bp, language))
-            if category.tax_rates_bp and price_minor
-            else "",
+            bool(price_minor and any(category.tax_rates_bp)),
             currency,
             category.pools,
             free,
@@ -194,13 +183,7 @@ class CategoryViewBuilder:
         hint = self._text["price_choice" if minimum_minor else "price_any"].format(
             usual=suggested, least=minimum
         )
-        code = None if self._applied_code is None else self._applied_code.code
-        return PriceChoice(
-            hint,
-            format_amount_input(category.price_minor, currency, self._language),
-            json.dumps(amount_rules(currency, self._language)),
-            code.discount if code is not None and code.opens((category.key,)) else None,
-        )
+        return PriceChoice(hint, format_amount_input(category.price_minor, currency, self._language))
 
     def _availability(self, category: Category) -> CategoryAvailability:
         """The availability, taking access codes and preceding or following categories into account."""

@@ -23,7 +23,7 @@ class EmbeddedPages:
 
     @html_page("GET", "/embed/{event}", "embeddedForm", Audience.EVERYBODY)
     async def form(self, request: HttpRequest) -> HttpResponse:
-        """The event page reduced to its registration form."""
+        """Both steps of the checkout, without the picture and the programme."""
         return await self._event_pages.event(request)
 
     @html_page("POST", "/embed/{event}", "embeddedFormSent", Audience.EVERYBODY)

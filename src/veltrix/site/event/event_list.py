@@ -13,23 +13,26 @@ from datetime import timedelta
 from typing import Final, NamedTuple
 
 import icalendar
+from markupsafe import Markup
 
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.event import EventStatus, Text
 from veltrix.domain.identifiers import EVENT, is_id
-from veltrix.formatting.formats import format_local_datetime
 from veltrix.formatting.ical import build_calendar_entry, new_calendar, utc_datetime
 from veltrix.formatting.markdown import markdown_to_text
 from veltrix.organizers.websites import WebsiteOperations
+from veltrix.ports.branding import Branding
 from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore
 from veltrix.series.occurrence_generator import public_occurrences, template_title
 from veltrix.series.slugs import series_path
-from veltrix.site.common.event_view import EventPageView, event_view
+from veltrix.site.common.cover_images import cover_svg
+from veltrix.site.common.event_view import event_view
 from veltrix.site.common.pages import Pages
 from veltrix.site.event.series_page import SeriesPages
+from veltrix.texts import texts
 from veltrix.web.authorization import Audience
 from veltrix.web.links import Links
 from veltrix.web.operations import html_page
@@ -48,11 +51,24 @@ class _CachedEventList(NamedTuple):
 class SeriesListRow(NamedTuple):
     """A series as one row of the list: its next occurrence, and the number of upcoming ones (`dates`)."""
 
+    id: str
+    url: str
+    title: str
+    dates: int
+    starts: str
+
+
+class ListedEvent(NamedTuple):
+    """A card of the public list. `picture` is the URL of an uploaded one, which replaces `cover`."""
+
+    starts: str
     url: str
     title: str
     when: str
-    dates: int
-    starts: str
+    place: str
+    note: str
+    picture: str
+    cover: Markup
 
 
 class PublicEventListPages:
@@ -88,26 +104,53 @@ class PublicEventListPages:
         if not views and not series:
             await self._listed_events(organizer)  # raises if the organizer has no public event
         await self._pages.load_branding(request, organizer)
-        now_ms, language = self._clock.now_ms(), self._pages.language(request)
-        upcoming = [view for view in views if view.event.spec.ends_ms() > now_ms]
-        rows: list[tuple[str, SeriesListRow | None, EventPageView | None]]
-        rows = [(series_row.starts, series_row, None) for series_row in series]
-        for view in upcoming:
-            event = self._pages.translated(request, view.event)
-            page_view = event_view(event, language, now_ms, view.pools, view.waiting)
-            rows.append((event.spec.starts_local, None, page_view))
+        upcoming = [view for view in views if view.event.spec.ends_ms() > self._clock.now_ms()]
+        rows = [self._series_card(request, series_row) for series_row in series]
+        for index, view in enumerate(upcoming):
+            branding = request.branding
+            if index < limits.LISTED_PICTURES_MAX:
+                branding = await self._brandings.find(organizer, view.event.id)
+            rows.append(self._event_card(request, view, branding))
         feed = f"{self._settings.current.base_url}/e/{organizer}/calendar.ics"
         response = self._pages.page(
             request,
             "event_list.html",
             organizer=organizer,
-            lines=sorted(rows, key=lambda row: row[0]),
+            rows=sorted(rows, key=lambda row: row.starts),
             feed=feed,
             subscribe=f"webcal://{feed.partition('://')[2]}",
         )
         response.private = False
         response.headers.append((b"cache-control", b"no-cache"))
         return response
+
+    def _event_card(self, request: HttpRequest, view: EventView, branding: Branding) -> ListedEvent:
+        event, fmt = self._pages.translated(request, view.event), self._pages.formatter(request)
+        page_view = event_view(event, fmt.language, fmt.now_ms, view.pools, view.waiting)
+        waitlist = texts(fmt.language, "pages")["offer_waitlist"] if page_view.waits else ""
+        return ListedEvent(
+            event.spec.starts_local,
+            f"/e/{event.id}",
+            page_view.title,
+            fmt.when(event.spec.starts_ms(), event.spec.time_zone, short=True),
+            page_view.venue.partition(", ")[0],
+            (page_view.closed or page_view.opens or waitlist).removesuffix("."),
+            branding.picture,
+            Markup(cover_svg(event.id, branding.colour)),  # noqa: S704 - contains no user input
+        )
+
+    def _series_card(self, request: HttpRequest, series: SeriesListRow) -> ListedEvent:
+        fmt, branding = self._pages.formatter(request), request.branding
+        return ListedEvent(
+            series.starts,
+            series.url,
+            series.title,
+            fmt.when(series.starts, "UTC", short=True),
+            "",
+            texts(fmt.language, "pages")["series_dates"].format(count=series.dates),
+            branding.picture,
+            Markup(cover_svg(series.id, branding.colour)),  # noqa: S704 - contains no user input
+        )
 
     @html_page("GET", "/", "startPage", Audience.EVERYBODY)
     async def start(self, request: HttpRequest) -> HttpResponse:
@@ -208,16 +251,8 @@ class PublicEventListPages:
             if upcoming and record.value.open and record.id not in unlisted:
                 title = Text(**template_title(record.value.template)).best(language)
                 starts = min(occurrence.starts for occurrence in upcoming)
-                when = format_local_datetime(starts, language)
-                rows.append(
-                    SeriesListRow(
-                        series_path(organizer, record.id, record.value.slug),
-                        title,
-                        when,
-                        len(upcoming),
-                        starts,
-                    )
-                )
+                path = series_path(organizer, record.id, record.value.slug)
+                rows.append(SeriesListRow(record.id, path, title, len(upcoming), starts))
         return rows
 
     async def _listed_events(self, organizer: str, *, single: bool = False) -> Sequence[EventView]:

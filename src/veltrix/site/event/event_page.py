@@ -1,15 +1,15 @@
-"""The public page of an event, and the handler of its registration form.
+"""The checkout: the public page of an event with its tickets, then the buyer's details, then the order.
 
-The form works without JavaScript: whenever more input is needed, the page is rendered again with the
-submitted values. A hidden Idempotency-Key makes resubmitting safe. The blank page is served from `PageCache`.
+Both steps have the event's address; the second is `?step=details`. They work without JavaScript: whenever
+more input is needed, a step is rendered again with the submitted values. A hidden Idempotency-Key in the
+details makes resubmitting safe. Blank pages are served from `PageCache`.
 """
 
 from __future__ import annotations
 
 import re
-from collections import Counter
-from collections.abc import Collection, Sequence
-from html import escape
+from collections import OrderedDict
+from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
 
 from markupsafe import Markup
@@ -23,25 +23,21 @@ from veltrix.commands.submitter import RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.codes import times_used
 from veltrix.domain.commands import Actor, Envelope, Register
-from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.event import Event, EventSpec, EventStatus, QuestionScope
 from veltrix.domain.identifiers import EVENT, SERIES, is_id
 from veltrix.domain.money.pricing import (
     AppliedCode,
     Quote,
-    first_step,
-    price_steps,
-    quote,
-    seats_across_steps,
 )
 from veltrix.domain.money.refunds import Course
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import PaymentMethod, Source
-from veltrix.formatting.formats import amount, format_count, format_time_of_day
+from veltrix.formatting.formatter import Formatter
 from veltrix.invoices.issuer import InvoiceDetailsOperations
 from veltrix.payments.online.accounts import NOT_SET_UP, AccountStore
 from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.registration import Ports
+from veltrix.ports.system import Clock
 from veltrix.registrations.register import RegisterHandler
 from veltrix.site.common.cover_images import cover_svg
 from veltrix.site.common.event_summary import event_time_and_venue, programme
@@ -54,7 +50,6 @@ from veltrix.site.common.event_view import (
 )
 from veltrix.site.common.forms import (
     QUANTITY_PREFIX,
-    addons_chosen,
     apply_quantities,
     copy_first_seat,
     faults_by_field,
@@ -64,18 +59,22 @@ from veltrix.site.common.forms import (
     register_body_from_form,
     requested_seat_count,
     seat_questions,
-    ticket_choices,
     whole_number,
 )
 from veltrix.site.common.page_cache import PageCache, event_cache_key, placeholder
-from veltrix.site.common.pages import FORM_MEDIA_TYPES, RERENDER_FIELD, Pages, forces_light_theme, is_framed
+from veltrix.site.common.pages import (
+    EMBED_PATH_PREFIX,
+    FORM_MEDIA_TYPES,
+    RERENDER_FIELD,
+    Pages,
+    forces_light_theme,
+    is_framed,
+)
 from veltrix.site.common.ticket_types import (
     CategoryAvailability,
-    CategoryView,
-    free_by_pool,
-    seats_in_scarcest_pool,
     would_be_waitlisted,
 )
+from veltrix.site.event.checkout_view import Checkout, quote_form
 from veltrix.site.event.event_list import PublicEventListPages
 from veltrix.site.event.page_metadata import event_head
 from veltrix.site.event.recent_registrations import RecentRegistrationCookie
@@ -91,43 +90,35 @@ from veltrix.web.url_repair import lenient_query
 
 _KEY_ATTEMPTS_MAX: Final = 10
 """How many Idempotency-Keys one submission tries, skipping those used by refused attempts."""
-_TIMES: Final = "\N{MULTIPLICATION SIGN}"
 _CODE_MAX_CHARS: Final = 200
 _OPENS_PLACEHOLDER: Final = "opens "
-_FREE_PLACEHOLDER: Final = "free "
+_DETAILS: Final = "details"
+_TICKETS: Final = "tickets"
+_SELECTION_FIELDS: Final = ("step", "seats", "s0.category", "code", "new_code")
+"""With the quantities, what a URL may say."""
 _ATTENDEE_FIELD: Final = re.compile(r"s[0-9]+\.(attendee|email)")
 _PREVIEW_NOTICE: Final = "preview"
 """The `notice` of a page that previews a draft."""
 _PRICE_NOTICE: Final = "price_now"
 
 
-class SeatForm(NamedTuple):
-    """One ticket in the form. `chosen`: its category and add-ons; `offered`: the add-ons available for it.
-
-    `asks`: it has something to choose or answer. `named`: an attendee field has a value or an error;
-    `filled`: any attendee or answer field has. `later`: the attendee will answer the questions later.
-    """
-
-    category: str
-    title: str
-    chosen: tuple[str, ...]
-    offered: frozenset[str]
-    asks: bool
-    named: bool = False
-    filled: bool = False
-    later: bool = False
-
-
 class AccessCodeCheck(NamedTuple):
     """The result of checking the entered access code: the usable code, or a problem code in `fault`. `stops`:
-    the form must not be submitted with this code."""
+    the form must not be submitted with this code. `is_new`: it was entered just now."""
 
     applied: AppliedCode | None = None
     fault: str = ""
     stops: bool = False
+    is_new: bool = False
 
 
 NO_CODE: Final = AccessCodeCheck()
+
+
+class _RecentView(NamedTuple):
+    view: EventView
+    course: Course | None
+    until_s: float
 
 
 class EventViews:
@@ -136,6 +127,7 @@ class EventViews:
     def __init__(
         self,
         queries: Queries,
+        clock: Clock,
         series_reader: SeriesReader,
         pages: Pages,
         lists: PublicEventListPages,
@@ -143,6 +135,8 @@ class EventViews:
         accounts: AccountStore,
     ) -> None:
         self._queries = queries
+        self._clock = clock
+        self._recent: OrderedDict[str, _RecentView] = OrderedDict()
         self._series_reader = series_reader
         self._pages = pages
         self._lists = lists
@@ -159,12 +153,38 @@ class EventViews:
             view = await queries.event(event) if is_id(EVENT, event) else None
         if view is None or view.event.status is EventStatus.DRAFT:
             raise Problem("unknown_event")
+        first = await self._series_reader.first_of_course(view.event)
+        course = None if first is None else Course.beginning_with(first.spec)
+        self._remember(view, course)
+        return await self._prepare(request, view, course)
+
+    async def recent(self, request: HttpRequest) -> EventView:
+        """Like `view`, but from memory: of all who ask within a second, at most one reads the ledger."""
+        event = request.params.get("event", "")
+        known = self._recent.get(event)
+        if known is not None and self._clock.monotonic_s() < known.until_s:
+            return await self._prepare(request, known.view, known.course)
+        if known is not None:
+            self._remember(known.view, known.course)
+        try:
+            return await self.view(request)
+        except Problem:
+            self._recent.pop(event, None)
+            raise
+
+    def _remember(self, view: EventView, course: Course | None) -> None:
+        until_s = self._clock.monotonic_s() + limits.CHECKOUT_VIEW_FRESH_S
+        self._recent[view.event.id] = _RecentView(view, course, until_s)
+        self._recent.move_to_end(view.event.id)
+        if len(self._recent) > limits.PAGES_CACHED:
+            self._recent.popitem(last=False)
+
+    async def _prepare(self, request: HttpRequest, view: EventView, course: Course | None) -> EventView:
         request.use_event_languages(view.event.spec)
         await self._pages.load_branding(request, view.event.organizer, view.event.id)
         details = await self._details.offered(view.event.organizer)
         request.invoices = None if details is None else details.buyer_form
-        first = await self._series_reader.first_of_course(view.event)
-        request.course = None if first is None else Course.beginning_with(first.spec)
+        request.course = course
         request.few_dates = await self._lists.series.remaining_if_too_few(view.event)
         terms = view.event.spec.payment
         if terms is not None and terms.online is not None:
@@ -199,7 +219,8 @@ class EventPages:
         self._pages = pages
         self._views = views
         self._recent_cookie = RecentRegistrationCookie(links.signer)
-        self._cache = PageCache()
+        self._blank_pages = PageCache()
+        self._selection_pages = PageCache()  # apart, so that many selections displace no event page
 
     @html_page("GET", "/e/{event}", "eventPage", Audience.EVERYBODY)
     @html_page("GET", "/e/{organizer}/{slug}", "eventPageBySlug", Audience.EVERYBODY)
@@ -213,34 +234,42 @@ class EventPages:
         return await self.event(request)
 
     async def event(self, request: HttpRequest) -> HttpResponse:
-        view, query = await self._views.view(request), lenient_query(request.scope)
-        values = {name: value for name, value in query.items() if name in ("seats", "code")}
-        if not values:
-            return self._cached_page(request, view)
+        values = {
+            name: value
+            for name, value in lenient_query(request.scope).items()
+            if value and (name in _SELECTION_FIELDS or name.startswith(QUANTITY_PREFIX))
+        }
+        step = _DETAILS if values.get("step") == _DETAILS else _TICKETS
+        view = await (self._views.recent(request) if step == _DETAILS else self._views.view(request))
+        if not values.keys() & {"code", "new_code"}:
+            return self._cached_page(request, view, values, step)
+        apply_quantities(values, view.event.spec)
         code = await self._check_access_code(request, view, values)
-        return self._render(request, view, values | {"key": self._pages.new_idempotency_key()}, code=code)
+        return self._render(request, view, values, code=code, step=step)
 
     def preview(self, request: HttpRequest, view: EventView) -> HttpResponse:
         """Render the page of an event that is not public, with registration disabled."""
-        return self._render(request, view, {}, notice=_PREVIEW_NOTICE)
+        return self._render(request, view, {}, notice=_PREVIEW_NOTICE, step=_TICKETS)
 
     @html_page("POST", "/e/{event}", "eventForm", Audience.EVERYBODY)
     async def register(self, request: HttpRequest) -> HttpResponse:
         """Register from the submitted form. Submitting the same form again does not register twice."""
         require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
         values = read_form(await request.body(self._settings.current.body_max_bytes))
-        view = await self._views.view(request)
+        view = await (self._views.recent(request) if RERENDER_FIELD in values else self._views.view(request))
         if request.few_dates == 0:
             return self._render(request, view, values, status=409)
         added = apply_quantities(values, view.event.spec)
         code = await self._check_access_code(request, view, values)
-        if RERENDER_FIELD in values:
-            copy_first_seat(values, values[RERENDER_FIELD], view.event.spec.categories)
-            return self._render(request, view, values, code=code)
+        if RERENDER_FIELD in values or code.is_new:
+            redraw = values.get(RERENDER_FIELD, "")
+            copy_first_seat(values, redraw, view.event.spec.categories)
+            step = _TICKETS if redraw == _TICKETS and values.get("step") != _DETAILS else _DETAILS
+            return self._render(request, view, values, code=code, step=step)
         if code.stops:
             return self._render(request, view, values, status=STATUS[code.fault], code=code)
         if values.get("s0.category") == "" and any(name.startswith(QUANTITY_PREFIX) for name in values):
-            return self._render(request, view, values, notice="no_ticket", code=code)
+            return self._render(request, view, values, code=code)
         if _lacks_seats(values, view.event.spec) or _new_seats_need_input(values, added, view.event.spec):
             return self._render(request, view, values, notice="seats_added", code=code)
         seats = range(requested_seat_count(values, limits.SEATS_PER_REGISTRATION_MAX))
@@ -254,43 +283,49 @@ class EventPages:
         tickets: list[str],
     ) -> HttpResponse:  # fmt: skip
         """Submit a complete form, unless the buyer would get or pay something else than it showed."""
-        now_ms, language, notice = self._ports.clock.now_ms(), self._pages.language(request), ""
-        shown_minor = _shown_total_minor(view, values, tickets, now_ms, code.applied, language)
-        current = _quote_form(view, values, tickets, now_ms, code.applied, language)
+        fmt, notice = self._pages.formatter(request), ""
+        shown_minor = _shown_total_minor(view, values, tickets, code.applied, fmt)
+        current = quote_form(view, values, tickets, code.applied, fmt)
         if _has_other_steps(current, tickets) or (current.total_minor > shown_minor and not code.fault):
             notice = _PRICE_NOTICE
         elif values.get("gets") == "seat" and self._would_be_waitlisted(request, view, code, tickets):
             notice = "waits_now"
         try:
-            path = await self._submit_registration(request, values, view, shown_minor, asks=bool(notice))
+            redirect = await self._submit_registration(request, values, view, shown_minor, asks=bool(notice))
         except Problem as problem:
             if is_decided(problem):
                 values["key"] = next_idempotency_key(values["key"])
                 view = await self._views.view(request)  # free seats may have changed
                 code = await self._check_access_code(request, view, values)
-                latest = _quote_form(
-                    view, values, tickets, self._ports.clock.now_ms(), code.applied, language
-                )
+                latest = quote_form(view, values, tickets, code.applied, self._pages.formatter(request))
                 is_dearer = problem.code == Refusal.PRICE_REFUSED and latest.total_minor > shown_minor
                 if problem.code != "key_reused" and (is_dearer or _has_other_steps(latest, tickets)):
                     return self._render(request, view, values, status=409, notice=_PRICE_NOTICE, code=code)
             if problem.code == Refusal.ACCESS_CODE_USED_UP and code.applied is not None:
                 return self._render(
-                    request, view, values, status=problem.status, notice="code_too_few", code=code
+                    request,
+                    view,
+                    values,
+                    status=problem.status,
+                    notice="code_too_few",
+                    code=code,
+                    step=_TICKETS,
                 )
             if problem.code == "key_reused":
                 values["again"] = "yes"  # this notice already asks for confirmation
                 return self._render(request, view, values, status=409, notice="sent_before", code=code)
             return self._render(request, view, values, problem, code=code)
-        if path is None:
+        if redirect is None:
             notice = "" if values.get("registered") and notice != _PRICE_NOTICE else notice
             return self._render(
                 request, await self._views.view(request), values, status=409, notice=notice, code=code
             )
-        return self._pages.redirect(request, path, "&done=register" if path.startswith("/r/") else "")
+        return redirect
 
-    def _cached_page(self, request: HttpRequest, view: EventView) -> HttpResponse:
-        """The page with a blank form, from the cache."""
+    def _cached_page(
+        self, request: HttpRequest, view: EventView, selection: dict[str, str], step: str
+    ) -> HttpResponse:
+        """A step without personal data, from the cache."""
         pages, spec, now_ms = self._pages, view.event.spec, self._ports.clock.now_ms()
         variant = (
             request.branding,
@@ -302,35 +337,37 @@ class EventPages:
             forces_light_theme(request),
             _shows_seats_only(request),
             request.invoices,
+            hash(frozenset(selection.items())),
         )
         key = (event_cache_key(view), pages.language(request), pages.preferred_languages(request), variant)
-        free, language = free_by_pool(view), pages.language(request)
+        cache = self._selection_pages if selection else self._blank_pages
 
         def fill(name: str) -> str:
-            if name == "key":
-                return pages.new_idempotency_key()
-            if name == "waiting":
-                return escape(_waiting_text(view, language))
             if name.startswith(_OPENS_PLACEHOLDER):
                 return str(max(0, int(name.removeprefix(_OPENS_PLACEHOLDER)) - now_ms))
-            category = spec.category(name.removeprefix(_FREE_PLACEHOLDER))
-            if category is None:
-                return ""
-            count = format_count(seats_in_scarcest_pool(free, category.pools), language)
-            return escape(texts(language, "pages")["offer_free"].format(free=count))
+            return pages.new_idempotency_key()
 
-        response = self._cache.find(key, now_ms, fill)
+        response = cache.find(key, now_ms, fill)
         if response is None:
-            self._cache.keep(key, spec, now_ms, self._render(request, view, {}, everybody=True))
-            response = self._cache.find(key, now_ms, fill)
+            apply_quantities(selection, spec)
+            cache.keep(key, spec, now_ms, self._render(request, view, selection, step=step, everybody=True))
+            response = cache.find(key, now_ms, fill)
         assert response is not None, "it was kept for now"
         return response
 
     async def _check_access_code(
         self, request: HttpRequest, view: EventView, values: dict[str, str]
     ) -> AccessCodeCheck:
-        """Check the access code in the form. Wrong codes are counted."""
-        spec, text = view.event.spec, values.get("code", "").strip()[:_CODE_MAX_CHARS]
+        """Check the access code in the form; one that was just entered replaces it. Wrong codes are
+        counted."""
+        entered = values.pop("new_code", "").strip()
+        if entered:
+            values["code"] = entered
+        check = await self._look_up_code(request, view, values.get("code", "").strip()[:_CODE_MAX_CHARS])
+        return check._replace(is_new=bool(entered) or values.get(RERENDER_FIELD) == "code")
+
+    async def _look_up_code(self, request: HttpRequest, view: EventView, text: str) -> AccessCodeCheck:
+        spec = view.event.spec
         if not text or not (spec.access_codes or spec.code_batches):
             return AccessCodeCheck()
         entry = await self._event_cache.find(view.event.id)
@@ -361,8 +398,8 @@ class EventPages:
 
     async def _submit_registration(
         self, request: HttpRequest, values: dict[str, str], view: EventView, shown_minor: int, *, asks: bool
-    ) -> str | None:
-        """Submit the registration, and return the path to redirect to.
+    ) -> HttpResponse | None:
+        """Submit the registration, and redirect to what follows.
 
         Returns None if the visitor must confirm first: the event's terms have changed, the caller `asks`
         about a price or the waitlist, or this browser recently registered the same address (then
@@ -400,9 +437,11 @@ class EventPages:
                 values["key"] = next_idempotency_key(values["key"])
                 continue
             if isinstance(outcome, DecidedCommand):
-                return self._pages.registration_path(request, outcome)
-            log_position = outcome.partition, outcome.offset
-            return f"/d/{self._links.receipt(envelope.id, *log_position, envelope.fingerprint)}"
+                return self._pages.redirect_to_order(request, outcome)
+            receipt = self._links.receipt(
+                envelope.id, outcome.partition, outcome.offset, envelope.fingerprint
+            )
+            return self._pages.redirect(request, f"/d/{receipt}")
         raise Problem("key_reused")
 
     def _registered_before(
@@ -433,44 +472,47 @@ class EventPages:
 
     def _render(
         self, request: HttpRequest, view: EventView, values: dict[str, str], problem: Problem | None = None,
-        status: int = 200, notice: str = "", code: AccessCodeCheck = NO_CODE, *, everybody: bool = False,
+        status: int = 200, notice: str = "", code: AccessCodeCheck = NO_CODE, *, step: str = _DETAILS,
+        everybody: bool = False,
     ) -> HttpResponse:  # fmt: skip
-        """Render the page with `values` in the form. `everybody`: render for the cache, with placeholders for
-        the values that differ per request."""
-        event, language = self._pages.translated(request, view.event), self._pages.language(request)
-        now_ms = self._ports.clock.now_ms()
-        page_view = event_view(event, language, now_ms, view.pools, view.waiting, code.applied)
-        page_view = _adjust_view(request, page_view, values, language, event.spec, now_ms)
-        opens, waiting = str(page_view.opens_in_ms), _waiting_text(view, language)
-        if everybody:
-            page_view = _with_placeholders(page_view)
-            waiting = placeholder("waiting")
-            opens = _opens_placeholder(page_view, now_ms)
-        errors = _field_errors(problem, code, language)
-        earlier = _earlier_registration_time(values)
+        """Render a step with `values` in its form; the tickets instead of the details if those cannot be
+        ordered. `everybody`: render for the cache, with placeholders for what differs per request."""
+        event, fmt = self._pages.translated(request, view.event), self._pages.formatter(request)
+        may_wait = event.spec.waitlist is not None and view.waiting < event.spec.waitlist.size
+        page_view = event_view(
+            event, fmt.language, fmt.now_ms, view.pools, view.waiting, code.applied, may_wait=may_wait
+        )
+        page_view = _adjust_view(request, page_view, values, fmt.language, event.spec, fmt.now_ms)
+        errors, earlier = _field_errors(problem, code, fmt.language), _earlier_registration_time(values)
+        checkout = Checkout(view, page_view, values, errors, code.applied, fmt, is_new_code=code.is_new)
+        obstacle = checkout.obstacle if step == _DETAILS and not (page_view.closed or code.is_new) else ""
+        has_form = checkout.is_one_step and not _shows_seats_only(request)
+        is_details = step == _DETAILS and not (page_view.closed or obstacle or code.fault or code.is_new)
+        if has_form and not any(seat.asks for seat in checkout.seats[1:]):
+            is_details = False
         response = self._pages.page(
             request,
-            "event.html",
+            "details.html" if is_details else "event.html",
             event=page_view,
-            **self._summary_context(request, event, page_view),
+            checkout=checkout,
+            has_form=has_form or is_details,
+            **self._event_context(request, event, page_view),
             terms=terms_fingerprint(view.event.spec),
             locale=self._pages.mail_locale(request, view.event),
             key=placeholder("key") if everybody else self._idempotency_key(values),
-            opens=opens,
-            seats_only=_shows_seats_only(request),
-            waiting=waiting if view.waiting else "",
-            **_selection_context(view, page_view, values, errors, code.applied, language, now_ms),
-            redraws=""
-            if page_view.closed or notice == _PREVIEW_NOTICE or is_framed(request)
-            else f"/e/{view.event.id}",
+            opens=_opens_placeholder(page_view, fmt.now_ms) if everybody else page_view.opens_in_ms,
+            waiting=view.waiting,
+            is_posted=request.method == "POST",
+            is_preview=notice == _PREVIEW_NOTICE,
             applied=code.applied,
-            values=values,
+            values=checkout.values,
             errors=errors,
             changes=self._changed_terms(request, values, view.event),
-            notice=notice,
-            earlier=format_time_of_day(int(earlier), event.spec.time_zone, language) if earlier else "",
+            notice=texts(fmt.language, "pages")[notice] if notice else obstacle,
+            waits=checkout.waits or notice == "waits_now",
+            earlier=fmt.time(int(earlier), event.spec.time_zone) if earlier else "",
             again=earlier or values.get("again", ""),
-            problem=None if problem is None else problem.body(language, request.trace_id),
+            problem=None if problem is None else problem.body(fmt.language, request.trace_id),
         )
         response.status = status if problem is None else problem.status
         # Cached by the browser, so that the back button shows the form as it was submitted.
@@ -478,27 +520,25 @@ class EventPages:
         response.headers.append((b"cache-control", b"private, no-cache"))
         return response
 
-    def _summary_context(
-        self, request: HttpRequest, event: Event, page_view: EventPageView
-    ) -> dict[str, Any]:
-        """Template variables for the page's header, its metadata for link previews, and the invoice
-        fields."""
+    def _event_context(self, request: HttpRequest, event: Event, page_view: EventPageView) -> dict[str, Any]:
+        """Template variables that do not depend on the selection."""
         language, branding = self._pages.language(request), request.branding
         series = event.spec.series
         return {
+            "spec": event.spec,
+            "path": f"{EMBED_PATH_PREFIX if is_framed(request) else '/e/'}{event.id}",
+            "seats_only": _shows_seats_only(request),
+            "few_left": limits.FEW_TICKETS_LEFT,
             "caution": ""
             if page_view.closed or (request.caution == NOT_SET_UP and page_view.ways_to_pay)
             else request.caution,
-            "sells_cards": event.spec.sells_cards,
             "few_dates": request.few_dates,
             "of_course": request.course is not None,
             "others": "" if series is None else f"/e/{event.organizer}/{series.id}",
             "facts": event_time_and_venue(event.spec, language),
-            "programme": programme(event.spec, language),
+            "programme": programme(event.spec, self._pages.formatter(request)),
             "head": event_head(event, page_view, language, branding, self._links),
             "invoices": request.invoices,
-            "address_above": limits.INVOICE_ADDRESS_ABOVE_MINOR,
-            "words": texts(language, "invoices")["page"],
             "cover": Markup(cover_svg(event.id, branding.colour)),  # noqa: S704 - contains no user input
         }
 
@@ -516,42 +556,6 @@ class EventPages:
         return describe_changes(seen, terms, translated_spec, chosen, self._pages.formatter(request))
 
 
-def _selection_context(
-    view: EventView, page_view: EventPageView, values: dict[str, str], errors: dict[str, str],
-    applied: AppliedCode | None, language: str, now_ms: int,
-) -> dict[str, Any]:  # fmt: skip
-    """Template variables for the chosen tickets: their seats at the price steps of now, and their total."""
-    spec, free, currency = view.event.spec, free_by_pool(view), _currency(page_view)
-    seat_count = requested_seat_count(values, page_view.seats_most)
-    tickets = _seat_categories(values, page_view, seat_count, applied, spec)
-    steps = seats_across_steps(spec, tickets, now_ms, free, None if applied is None else applied.code)
-    seats = [seat_form(values, index, errors, category, page_view) for index, category in enumerate(steps)]
-    total_minor = _quote_form(view, values, steps, now_ms, applied, language).total_minor
-    return {
-        "seats": seats,
-        "counts": Counter(tickets),
-        "free": {pool: min(count, limits.SEATS_PER_REGISTRATION_MAX) for pool, count in free.items()},
-        "another": seat_form({}, 0, {}, next((ticket.key for ticket in page_view.on_sale), ""), page_view),
-        "total": amount(total_minor, currency, language) if currency else "",
-        "owes": total_minor > 0,
-        "order": _order_summary([seat.chosen for seat in seats], [*page_view.orderable, *page_view.addons]),
-        "currency": currency,
-        "decimals": MINOR_DIGITS.get(currency, 2),
-    }
-
-
-def _quote_form(
-    view: EventView,
-    values: dict[str, str],
-    tickets: Sequence[str],
-    now_ms: int,
-    applied: AppliedCode | None,
-    language: str,
-) -> Quote:
-    spec = view.event.spec
-    return quote(spec, ticket_choices(values, tickets, spec, language), now_ms, free_by_pool(view), applied)
-
-
 def _has_other_steps(current: Quote, tickets: Sequence[str]) -> bool:
     """Whether a price step has run out for one of these tickets."""
     return any(
@@ -563,17 +567,16 @@ def _shown_total_minor(
     view: EventView,
     values: dict[str, str],
     tickets: Sequence[str],
-    now_ms: int,
     applied: AppliedCode | None,
-    language: str,
+    fmt: Formatter,
 ) -> int:
-    """The total that the page's script showed. Without it, what the selection costs with as many uses of the
-    code as the page showed."""
+    """The total that the page showed. For forms of earlier releases, what the selection costs with as many
+    uses of the code as they showed."""
     if (total_minor := whole_number(values.get("total", ""))) is not None:
         return total_minor
     if applied is not None and applied.left is not None:
         applied = applied._replace(left=max(applied.left, whole_number(values.get("code_left", "")) or 0))
-    return _quote_form(view, values, tickets, now_ms, applied, language).total_minor
+    return quote_form(view, values, tickets, applied, fmt).total_minor
 
 
 def _adjust_view(
@@ -616,21 +619,6 @@ def _shows_seats_only(request: HttpRequest) -> bool:
     return is_framed(request) and request.scope["path"].endswith("/seats")
 
 
-def _waiting_text(view: EventView, language: str) -> str:
-    return str(texts(language, "pages")["waiting"].format(count=format_count(view.waiting, language)))
-
-
-def _with_placeholders(page_view: EventPageView) -> EventPageView:
-    """The page's content without the texts about free seats, whose wording can depend on the number."""
-    tickets = [
-        ticket._replace(note=placeholder(_FREE_PLACEHOLDER + ticket.key))
-        if ticket.note and ticket.offer is CategoryAvailability.FREE
-        else ticket
-        for ticket in page_view.tickets
-    ]
-    return page_view._replace(tickets=tickets)
-
-
 def _lacks_seats(values: dict[str, str], spec: EventSpec) -> bool:
     """Whether the form must be shown again, because it requests more seats than it had fields for.
 
@@ -671,75 +659,6 @@ def next_idempotency_key(key: str) -> str:
     return f"{base}~{int(number) + 1 if re.fullmatch('[0-9]{1,6}', number) else 2}"
 
 
-def _seat_categories(
-    values: dict[str, str],
-    page_view: EventPageView,
-    seat_count: int,
-    applied: AppliedCode | None,
-    spec: EventSpec,
-) -> list[str]:
-    """The ticket on sale for each seat, whichever of its price steps the form had. A new seat defaults to the
-    previous seat's ticket, and the first seat to the access code's. A newly entered code switches as many
-    seats as it covers to its category."""
-    if values.get("s0.category") == "":
-        return [""]
-    on_sale_keys, seats_to_switch = [category.key for category in page_view.on_sale], 0
-    if applied is not None:
-        code_categories = applied.code.categories
-        on_sale_keys.sort(key=lambda key: key not in code_categories)
-        if values.get(RERENDER_FIELD) == "code" and any(key in code_categories for key in on_sale_keys):
-            seats_to_switch = seat_count if applied.left is None else applied.left
-    chosen: list[str] = []
-    for index in range(seat_count):
-        requested = values.get(f"s{index}.category", "")
-        steps = [requested, *(step.key for step in price_steps(spec, first_step(spec, requested)))]
-        requested = next(filter(None, map(page_view.ticket_of, steps)), "")
-        if index < seats_to_switch and applied is not None and requested not in applied.code.categories:
-            requested = on_sale_keys[0]
-        default = chosen[-1] if chosen else next(iter(on_sale_keys), "")
-        chosen.append(requested if requested in on_sale_keys else default)
-    return chosen
-
-
-def seat_form(
-    values: dict[str, str], index: int, errors: dict[str, str], category: str, page_view: EventPageView
-) -> SeatForm:
-    """The fields of one ticket of this category."""
-    ticket = next((candidate for candidate in page_view.orderable if candidate.key == category), None)
-    if ticket is None:
-        return SeatForm("", "", (), frozenset(), asks=False)
-    offered = frozenset(addon.key for addon in page_view.addons if addon.fits(category))
-    chosen = (category, *(key for key in addons_chosen(values, index, page_view.addons) if key in offered))
-    prefix, selection_fields = f"s{index}.", ("category", "drawn", "a.", "g.", "price.")
-    used_fields = {name.removeprefix(prefix) for name in (*values, *errors) if name.startswith(prefix)}
-    used_fields = {name for name in used_fields if (values.get(prefix + name) or prefix + name in errors)}
-    return SeatForm(
-        category,
-        ticket.title,
-        chosen,
-        offered,
-        asks=bool(ticket.choice or offered or page_view.names)
-        or any(question.is_asked(chosen) for question in page_view.seat_questions),
-        named=not used_fields.isdisjoint(("attendee", "email")),
-        filled=any(not name.startswith(selection_fields) for name in used_fields),
-        later=bool(values.get(f"{prefix}later")),
-    )
-
-
-def _order_summary(seats: Sequence[Collection[str]], offered: Sequence[CategoryView]) -> str:
-    """The order summary in one line, such as `2 x Regular, 1 x Dinner`."""
-    titles = {category.key: category.title for category in offered}
-    counts = Counter(titles[key] for keys in seats for key in keys if key in titles)
-    return ", ".join(f"{count} {_TIMES} {title}" for title, count in counts.items())
-
-
-def _currency(page_view: EventPageView) -> str:
-    """The currency of the total; empty if everything is free, or with several currencies."""
-    on_sale = [*page_view.orderable, *page_view.addons]
-    currencies = {category.currency for category in on_sale if category.full_minor or category.choice}
-    return currencies.pop() if len(currencies) == 1 else ""
-
-
 def _opens_placeholder(page_view: EventPageView, now_ms: int) -> str:
     """What a cached page holds instead of the milliseconds until registration opens."""
     if not page_view.opens_in_ms:
@@ -751,7 +670,7 @@ def _field_errors(problem: Problem | None, code: AccessCodeCheck, language: str)
     """The error messages by form field, including that of the access code."""
     errors = {} if problem is None else faults_by_field(translate_faults(problem.errors, language), language)
     if code.fault:
-        errors["code"] = problem_text(code.fault, language).title
+        errors["new_code"] = problem_text(code.fault, language).title
     return errors
 
 

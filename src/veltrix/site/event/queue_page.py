@@ -20,6 +20,7 @@ from veltrix.commands.intake import DemandEstimator, QueueEntry
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain.identifiers import EVENT, is_id, partition_of
+from veltrix.formatting.formats import language_of
 from veltrix.messaging.deliverability import DeliverabilityChecker
 from veltrix.ports.errors import PortError
 from veltrix.ports.queries import Queries
@@ -27,7 +28,8 @@ from veltrix.registrations.live.queue_position import PartitionWatchers, QueuePo
 from veltrix.registrations.register import RegisterHandler
 from veltrix.schemas.events import Seats, seats_out
 from veltrix.schemas.registration_requests import RegisterBody
-from veltrix.site.common.forms import whole_number
+from veltrix.site.common.forms import apply_quantities, read_form, register_body_from_form, whole_number
+from veltrix.site.common.pages import FORM_MEDIA_TYPES
 from veltrix.site.common.ticket_types import would_be_waitlisted
 from veltrix.web.authorization import Audience
 from veltrix.web.event_streams import EventStreamResponse, StreamClient, StreamHub, event_of
@@ -35,7 +37,7 @@ from veltrix.web.links import Links
 from veltrix.web.operations import Idempotency, Operation
 from veltrix.web.problem_responses import problem_response
 from veltrix.web.problems import Problem
-from veltrix.web.requests import HttpRequest, HttpResponse, json_response
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response, media_type
 
 _encoder = msgspec.json.Encoder()
 
@@ -188,10 +190,7 @@ class QueuedRegistrationOperations:
         """
         if not is_id(EVENT, request.params["event"]):
             raise Problem("unknown_event")
-        body, standing = (
-            await self._register.parse_body(request),
-            QueueEntry(),
-        )  # a stream discards an unread body
+        body, standing = await self._read_order(request), QueueEntry()  # a stream discards an unread body
         begin = cache(partial(self._start_registration, request, body, standing))
         if self._held is not None:  # start the earlier registration first, and ignore its seat check
             self._held()
@@ -225,6 +224,16 @@ class QueuedRegistrationOperations:
             task,
         )
         return self._hub.admit(source, "")
+
+    async def _read_order(self, request: HttpRequest) -> RegisterBody:
+        """The order form, with the page's `language` and the `locale` of mails. Earlier pages send JSON."""
+        if media_type(request.headers.get(b"content-type")) not in FORM_MEDIA_TYPES:
+            return await self._register.parse_body(request)
+        values = read_form(await request.body(self._settings.current.body_max_bytes))
+        spec = (await self._event_cache.find(request.params["event"])).event.spec
+        apply_quantities(values, spec)
+        language = language_of(values.get("language", ""))
+        return register_body_from_form(values, spec, language, values.get("locale", language))
 
     def _start_registration(
         self, request: HttpRequest, body: RegisterBody, standing: QueueEntry

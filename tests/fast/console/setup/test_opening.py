@@ -143,7 +143,7 @@ async def test_tickets_are_not_given_away_by_mistake():
         await ada.send(answers, path)
         assert ada.asked.startswith("Give tickets away for a test?")
         assert (await house.organizer.get(f"/v1/events/{event}")).json()["status"] == "open"
-        assert "Online payment is being tested here" in (await house.public.get(f"/e/{event}")).text
+        assert "Test mode: no money moves." in (await house.public.get(f"/e/{event}")).text
 
 
 async def test_a_price_that_the_provider_refuses_is_known_before_somebody_pays():

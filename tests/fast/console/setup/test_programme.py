@@ -75,7 +75,7 @@ async def test_visitors_read_the_programme():
         second = {"time": "10:00", "title": "<b>Tide</b>", "day": 2}
         event = await house.open_event(programme=[TALK, second], ends_at="2031-05-02T18:00")
         text = (await house.public.get(f"/e/{event}?lang=de")).text.replace("\u00a0", " ")
-        assert "<b>Eröffnung</b><br>" in text
+        assert "<b>Eröffnung</b>" in text
         assert "&lt;b&gt;Tide&lt;/b&gt;" in text
         assert re.findall("<h3>([^<]+)</h3>", text) == ["Donnerstag, 1. Mai 2031", "Freitag, 2. Mai 2031"]
         refused = await house.organizer.patch(

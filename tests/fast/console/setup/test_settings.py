@@ -167,7 +167,7 @@ async def test_everybody_reads_that_the_only_way_to_pay_has_ended():
             payment = {"transfer": FULL["payment"]["transfer"] | {"ends_days": days}, "at_door": at_door}
             event = await house.open_event(payment=payment, **times)
             text = (await house.public.get(f"/e/{event}")).text
-            assert ("too late for a bank transfer" in text, "Buy now" not in text) == (ended, ended)
+            assert ("too late for a bank transfer" in text, "Continue" not in text) == (ended, ended)
             assert ("transfers have ended" in await ada.open(f"/console/events/{event}")) == ended
 
 

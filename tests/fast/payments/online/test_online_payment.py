@@ -416,7 +416,7 @@ async def test_an_event_says_that_payment_is_only_for_practice(provider, practis
     async with a_house(payment_providers={"stripe": SimulatedProvider()}) as house:
         await house.adopted()
         event = await house.open_event(payment={"online": {}, "at_door": True})
-        words = "Online payment is only for practice"
+        words = "Practice mode: no money moves"
         assert words not in (await house.public.get(f"/e/{event}")).text
         account = {"provider": provider, "secret": "rk_test_1"}
         assert (await house.organizer.put("/v1/payment-account", json=account)).is_success
@@ -519,15 +519,15 @@ async def test_nobody_orders_what_they_cannot_pay():
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
         only = await house.open_event(payment={"online": {}})
         also = await house.open_event(payment={"online": {}, "at_door": True})
-        assert "Buy now" in (await house.public.get(f"/e/{only}")).text
+        assert "Buy now" in (await house.public.get(f"/e/{only}?step=details")).text
         await house.organizer.delete("/v1/payment-account")
-        text = (await house.public.get(f"/e/{only}")).text
+        text = (await house.public.get(f"/e/{only}?step=details")).text
         assert "Buy now" not in text
-        assert "Tickets cannot be bought at the moment" in text
+        assert "because online payment isn’t set up" in text
         assert why(await house.register(only, person("Ada"))) == "no_payment_account"
-        text = (await house.public.get(f"/e/{also}")).text
+        text = (await house.public.get(f"/e/{also}?step=details")).text
         assert "Buy now" in text
-        assert "Pay online" not in text
+        assert "Card or online" not in text
         online = person("Ada") | {"payment": "online"}
         assert why(await house.register(also, online)) == "no_payment_account"
         made = (await house.register(also, person("Ada"))).json()["registration"]

@@ -539,5 +539,5 @@ async def test_no_transfer_is_too_late_for_a_card():
         payment = {"transfer": TERMS["payment"]["transfer"] | {"ends_days": 5}}
         _, sale = await a_sale(house, payment=payment)
         assert await a_card(house, sale)
-        page = (await house.public.get(f"/e/{sale}")).text
+        page = (await house.public.get(f"/e/{sale}?step=details")).text
         assert ("bank transfer" in page, "before the event" in page) == (True, False)

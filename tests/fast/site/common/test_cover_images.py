@@ -13,8 +13,11 @@ def test_each_event_has_a_picture_of_its_own():
     """The same one each time, small, and in the organizer's colour."""
     assert cover_svg("evt_1", "#0a7d5a") == cover_svg("evt_1", "#0a7d5a") != cover_svg("evt_2", "#0a7d5a")
     assert "#0a7d5a" in cover_svg("evt_1", "#0a7d5a")
-    assert len(cover_svg("evt_1")) < 1_200
-    assert ElementTree.fromstring(cover_svg("evt_1")).tag.endswith("svg")
+    covers = [cover_svg(f"evt_{number}") for number in range(100)]
+    assert max(map(len, covers)) < 1_300
+    pictures = [ElementTree.fromstring(cover) for cover in covers]
+    assert len({tuple(part.tag for part in picture.iter()) for picture in pictures}) >= 4, "motifs"
+    assert len({picture[0][0].get("stop-color") for picture in pictures}) > 5
 
 
 async def test_members_see_the_picture_of_a_draft():

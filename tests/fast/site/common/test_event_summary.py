@@ -7,19 +7,15 @@ import re
 import pytest
 
 from tests.support.house import EVENT, a_house
+from tests.support.site.ticket_form import words
 
 
 @pytest.mark.parametrize(
     ("starts", "ends", "date", "hours"),
     [
-        ("2031-05-01T19:00", "2031-05-01T22:00", "Thursday, 1 May 2031", "19:00–22:00"),
-        ("2031-05-01T19:00", "2031-05-02T01:30", "Thursday, 1 May 2031", "19:00–01:30"),
-        (
-            "2031-05-01T09:00",
-            "2031-05-02T17:00",
-            "Thursday, 1 May 2031, 09:00",
-            "– Friday, 2 May 2031, 17:00",
-        ),
+        ("2031-05-01T19:00", "2031-05-01T22:00", "Thursday 1 May 2031", "19:00 to 22:00"),
+        ("2031-05-01T19:00", "2031-05-02T01:30", "Thursday 1 May 2031", "19:00 to 01:30"),
+        ("2031-05-01T09:00", "2031-05-02T17:00", "Thursday 1 to Friday 2 May 2031", "09:00 to 17:00"),
     ],
 )
 async def test_the_time_stands_in_two_lines(starts, ends, date, hours):
@@ -27,7 +23,7 @@ async def test_the_time_stands_in_two_lines(starts, ends, date, hours):
     async with a_house() as house:
         event = await house.open_event(starts_at=starts, ends_at=ends)
         text = (await house.public.get(f"/e/{event}?lang=en")).text.replace("\u00a0", " ")
-        assert f"<b>{date}</b><br>{hours}" in text
+        assert f"{date} {hours}" in words(text)
 
 
 @pytest.mark.parametrize(
@@ -35,11 +31,11 @@ async def test_the_time_stands_in_two_lines(starts, ends, date, hours):
     [
         (
             "Town Hall, Main Street 1, Bern",
-            "<b>Town Hall</b><br>Main Street 1, Bern · ",
+            "Town Hall Main Street 1, Bern · Map",
             "Town+Hall%2C+Main+Street+1%2C+Bern",
         ),
-        ("Café Ü&B", "<b>Café Ü&amp;B</b><br>", "Caf%C3%A9+%C3%9C%26B"),
-        ("Online, we send you the link", "<b>Online</b><br>we send you the link", ""),
+        ("Café Ü&B", "Café Ü&B Map", "Caf%C3%A9+%C3%9C%26B"),
+        ("Online, we send you the link", "Online we send you the link", ""),
     ],
 )
 async def test_a_map_shows_the_place(venue, place, found):
@@ -47,9 +43,9 @@ async def test_a_map_shows_the_place(venue, place, found):
     async with a_house() as house:
         event = await house.open_event(venue=venue)
         text = (await house.public.get(f"/e/{event}?lang=en")).text
-        assert place in text
+        assert place in words(text)
         assert re.findall(r'maps/search/\?api=1&amp;query=([^"]+)', text) == ([found] if found else [])
-        assert ("(Europe/Berlin, UTC+02:00) ·" in text) is not bool(found)
+        assert ("Berlin time (UTC+2)" in words(text)) is not bool(found)
 
 
 async def test_visitors_add_an_event_to_their_calendar():

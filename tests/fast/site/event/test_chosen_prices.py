@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from tests.support.house import EVENT, a_house, person
-from tests.support.site.ticket_form import registrations, shown, submitted
+from tests.support.site.ticket_form import details, registrations, shown, submitted, total
 
 CHOSEN = {"key": "conf", "title": "Evening", "price": {"amount_minor": 2500}, "minimum_minor": 1000}
 FIXED = {"key": "fix", "title": "Gala", "price": {"amount_minor": 9000}}
@@ -21,12 +23,16 @@ async def test_the_page_says_how_people_choose():
     async with a_house() as house:
         event = await house.open_event(**EVENING)
         page = await shown(house, f"/e/{event}")
-        assert "from €10.00" in page
-        assert "€10.00 or more. The usual price is €25.00." in page
-        assert 'name="s0.price.conf" inputmode="decimal" autocomplete="off" value="25.00"' in page
-        assert "instead of" not in (await shown(house, f"/e/{event}?code=half")).partition("Gala")[0]
+        assert "from €10" in page
+        form = await details(house, event)
+        assert "At least €10. Suggested: €25." in form
+        assert re.search(
+            r'name="s0.price.conf"[^>]* type="text" value="25.00"[^>]* inputmode="decimal"', form
+        )
+        assert "<s>" not in (await shown(house, f"/e/{event}?code=half")).partition("Gala</b>")[0]
         free = await house.open_event(categories=[CHOSEN | {"minimum_minor": 0}])
-        assert "As much as you like. The usual price is €25.00." in await shown(house, f"/e/{free}")
+        assert "Pay what you like" in await shown(house, f"/e/{free}")
+        assert ">Suggested: €25." in await details(house, free)
 
 
 @pytest.mark.parametrize(
@@ -38,8 +44,7 @@ async def test_people_pay_what_they_typed(typed, code, paid):
     async with a_house() as house:
         event = await house.open_event(**EVENING)
         fields = {"s0.price.conf": typed, "code": code}
-        total = (await submitted(house, event, redraw="total", **fields)).text
-        assert f'data-decimals="2">€{paid / 100:.2f}<' in total.replace(' data-left=""', "")
+        assert total((await submitted(house, event, redraw="total", **fields)).text) == f"€{paid / 100:.2f}"
         assert (await submitted(house, event, **fields)).status_code == 303
         (made,) = await registrations(house, event)
         assert [seat["price"]["amount_minor"] for seat in made["seats"]] == [paid]

@@ -10,6 +10,7 @@ import pytest
 
 from tests.support.house import House, a_house, person
 from tests.support.site.outline import Outline
+from tests.support.site.ticket_form import blank_form, details, notes, order_button
 from veltrix.texts import texts
 
 RULES = {"key": "rules", "label": "I accept the house rules", "kind": "boolean", "required": True}
@@ -21,7 +22,7 @@ GERMAN = "?lang=de"
 
 async def filled_in(house: House, event: str, **more: str) -> dict[str, str]:
     """The fields of the event's form, filled in by Ada."""
-    return Outline((await house.public.get(f"/e/{event}")).text).hidden | ADA | more
+    return await blank_form(house, event) | ADA | more
 
 
 async def registered(house: House, event: str) -> int:
@@ -37,7 +38,7 @@ async def test_a_required_box_must_be_ticked(scope):
         event = await house.open_event(form=form)
         field = "q.rules" if scope == "registration" else "s0.q.rules"
         sent = await filled_in(house, event)
-        assert re.search(f'name="{field}"[^>]* required', (await house.public.get(f"/e/{event}")).text)
+        assert re.search(f'name="{field}"[^>]* required', await details(house, event))
         page = await house.public.post(f"/e/{event}", data=sent)
         assert page.status_code == 422
         assert f'id="{field}-error">needs a yes' in page.text
@@ -61,12 +62,12 @@ async def test_a_box_that_is_not_required_may_stay_empty():
     ("change", "said"),
     [
         ({"title": "Gala"}, "New title: Gala"),
-        ({"starts_at": "2031-05-02T10:00", "ends_at": "2031-05-02T18:00"}, "New time: Friday, 2 May 2031"),
+        ({"starts_at": "2031-05-02T10:00", "ends_at": "2031-05-02T18:00"}, "New time: Friday 2 May 2031"),
         ({"venue": "Old Town Hall"}, "New place: Old Town Hall"),
-        ({"description": "No food."}, "The description is different."),
+        ({"description": "No food."}, "The description has changed."),
         (
             {"categories": [TICKET | {"price": {"amount_minor": 4000, "currency": "EUR"}}]},
-            "Standard: the price is now €40.00. It was €25.00.",
+            "Standard now costs €40 instead of €25.",
         ),
         ({"categories": [TICKET | {"title": "Standing"}]}, "new name: Standing"),
     ],
@@ -137,27 +138,25 @@ async def test_all_seats_that_are_allowed_are_offered(allowed, capacity, offered
         event = await house.open_event(
             pools=[{"key": "main", "capacity": capacity}], seats_per_registration=allowed, waitlist=None
         )
-        page = (await house.public.get(f"/e/{event}?seats=50")).text.partition("</form>")[0]
-        assert page.count('<fieldset class="seat"') == offered
-        (field,) = re.findall(r'<input type="\w+" id="n\.std"[^>]*>', page)
+        assert Outline(await details(house, event, "seats=50")).hidden["seats"] == str(offered)
+        page = (await house.public.get(f"/e/{event}")).text
+        (field,) = re.findall(r'<input [^>]*(?:name="n\.std"|id="ticket\.std")[^>]*>', page)
         assert (f'max="{offered}"' if offered > 1 else 'type="radio"') in field
 
 
 async def test_nothing_is_asked_about_friends_unless_it_must_be():
-    """Two tickets need a name and an address. What is optional about the second one is folded."""
+    """Two tickets need a name and an address."""
     async with a_house() as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
-        page = (await house.public.get(f"/e/{event}?seats=2")).text
-        assert page.count('<fieldset class="seat" hidden>') == 2
-        assert 'name="s1.attendee"' not in page
+        assert Outline(await details(house, event, "n.std=2")).fields == ["name", "email"]
         form = {"version": 1, "questions": [{"key": "size", "label": "Size?", "scope": "seat"}]}
-        optional = (await house.public.get(f"/e/{await house.open_event(form=form)}?seats=2")).text
-        assert '<details id="others">' in optional
+        optional = await details(house, await house.open_event(form=form), "n.std=2")
+        assert Outline(optional).fields == ["name", "email", "s0.q.size", "s1.q.size"]
         event = await house.open_event(attendee_names=True, pools=[{"key": "main", "capacity": 9}])
-        assert 'name="s1.attendee"' in (await house.public.get(f"/e/{event}?seats=2")).text
+        assert 'name="s1.attendee"' in await details(house, event, "n.std=2")
         sent = await filled_in(house, event, **{"n.std": "2"})
         unnamed = await house.public.post(f"/e/{event}", data=sent)
-        assert "Please fill in what is asked about the tickets that you added" in unnamed.text
+        assert "please add the details for the other tickets" in unnamed.text
         sent |= Outline(unnamed.text).hidden
         assert 's1.attendee-error">is missing' in (await house.public.post(f"/e/{event}", data=sent)).text
         for more in ({"s1.later": "true"}, {"s1.attendee": "Byron", "key": "k" * 32}):
@@ -179,10 +178,9 @@ async def test_tickets_that_are_added_or_taken_away_leave_the_others_as_they_are
             (("0", "1"), ["vip S"]),
             (("1", "2"), ["std S", "vip M", "vip L"]),
             (("3", "1"), ["std S", "vip M", "std L", "std "]),
-            (("0", "0"), [" S"]),
         ):
             sent = typed | {"redraw": "total", "n.std": counts[0], "n.vip": counts[1]}
-            page = (await house.public.post(f"/e/{event}", data=sent)).text.partition("<template")[0]
+            page = (await house.public.post(f"/e/{event}", data=sent)).text
             categories = re.findall(r'name="s\d\.category" value="(\w*)"', page)
             sizes = re.findall(r'name="s\d\.q\.size"[^>]* value="(\w*)"', page)
             assert [" ".join(each) for each in zip(categories, sizes, strict=True)] == expected
@@ -215,7 +213,7 @@ async def test_nothing_that_costs_money_is_copied_to_a_friend():
         typed = {"n.std": "2", "s0.category": "std", "s1.category": "std", "s1.a.rust": "rust"}
         typed |= {"s0.a.dinner": "dinner", "s0.a.tour": "tour"}
         page = await house.public.post(f"/e/{event}", data=typed | {"redraw": "s1.same"})
-        chosen = re.findall(r'name="(s\d\.a\.\w+)" value="\w+" checked', page.text)
+        chosen = [name for name in Outline(page.text).values if ".a." in name]
         assert chosen == ["s0.a.dinner", "s0.a.tour", "s1.a.tour", "s1.a.rust"]
 
 
@@ -225,13 +223,12 @@ async def test_more_seats_and_another_language_keep_what_was_typed():
         event = await house.open_event(form={"version": 1, "questions": [{"key": "q", "label": "Q?"}]})
         sent = await filled_in(house, event, **{"n.vip": "3", "q.q": "naïve 🎉", "s0.attendee": "بايرون"})
         for path, button, says in (
-            (f"/e/{event}?lang=en", "total", "One more: VIP"),
-            (f"/e/{event}{GERMAN}", "de", "Eines mehr: VIP"),
+            (f"/e/{event}?lang=en", "total", "Ticket 3 of 3 · VIP"),
+            (f"/e/{event}{GERMAN}", "de", "Ticket 3 von 3 · VIP"),
         ):
             page = await house.public.post(path, data=sent | {"redraw": button})
             assert page.status_code == 200
-            assert page.text.count('class="seat"') == 3
-            assert re.findall(r'name="n.(\w+)"[^>]* value="(\d)"', page.text) == [("std", "0"), ("vip", "3")]
+            assert re.findall(r'name="s\d.category" value="(\w+)"', page.text) == ["vip"] * 3
             assert 'value="naïve 🎉"' in page.text
             assert 'value="بايرون"' in page.text
             assert Outline(page.text).hidden["key"] == sent["key"]
@@ -249,11 +246,12 @@ async def test_seats_that_were_never_shown_are_shown_first():
         two = {"n.std": "1", "n.vip": "1", "s0.q.diet": "vegan"}
         page = await house.public.post(f"/e/{event}", data=await filled_in(house, event, **two))
         assert page.status_code == 200
-        assert "Please fill in what is asked about the tickets that you added" in page.text
-        assert page.text.count('class="seat"') == 2
+        assert "please add the details for the other tickets" in page.text
+        assert page.text.count('class="card stack seat"') == 2
         simple = await house.open_event(categories=[{"key": "std"}])
         done = await house.public.post(f"/e/{simple}", data=await filled_in(house, simple, **{"n.std": "2"}))
-        assert (await house.public.get(done.headers["location"])).text.count("<svg") == 3
+        (row,) = (await house.organizer.get(f"/v1/events/{simple}/registrations")).json()["items"]
+        assert (done.status_code, len(row["seats"])) == (303, 2)
 
 
 async def test_a_form_sent_again_with_changes_says_so():
@@ -264,7 +262,7 @@ async def test_a_form_sent_again_with_changes_says_so():
         assert (await house.public.post(f"/e/{event}", data=sent)).status_code == 303
         page = await house.public.post(f"/e/{event}", data=sent | {"name": "Eve"})
         assert page.status_code == 409
-        assert "You have already registered with this form" in page.text
+        assert "You have already ordered with this form" in page.text
         assert await registered(house, event) == 1
         again = sent | {"name": "Eve"} | Outline(page.text).hidden
         for _ in range(2):
@@ -291,8 +289,8 @@ ONE: dict[str, Any] = {"pools": [{"key": "main", "capacity": 1}]}
 @pytest.mark.parametrize(
     ("changes", "said", "button"),
     [
-        ({"waitlist": None}, "Sold out. All tickets are taken.", None),
-        ({"waitlist": {"size": 5}}, "Use this form to join the waitlist.", "Join the waitlist"),
+        ({"waitlist": None}, "<b>Sold out.</b>", None),
+        ({"waitlist": {"size": 5}}, "Join the waitlist</button>", "Join the waitlist"),
         ({"waitlist": {"size": 1}}, "Sold out, and the waitlist is full.", None),
     ],
 )
@@ -304,16 +302,16 @@ async def test_a_page_says_what_is_left_before_anybody_types(changes, said, butt
             await house.register(event, person(name))
         page = (await house.public.get(f"/e/{event}")).text
         assert said in page
-        buttons = re.findall(r'<button type="submit"[^>]*>(.*?)<', page)
-        assert buttons == ([button] if button else [])
+        assert order_button(await details(house, event)) == (button or "")
 
 
 async def test_large_numbers_are_written_as_people_write_them():
-    """How many tickets are left, in the reader's language, also for the second visitor."""
+    """The embedded list of free seats has them in the reader's language. The event's page names only few."""
     async with a_house() as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": 3206}])
         for language, said in (("en", "3,206 left"), ("de", "noch 3.206 frei")) * 2:
-            assert said in (await house.public.get(f"/e/{event}?lang={language}")).text
+            assert said in (await house.public.get(f"/embed/{event}/seats?lang={language}")).text
+        assert notes((await house.public.get(f"/e/{event}")).text) == ["", ""]
 
 
 async def test_only_the_full_ticket_waits():
@@ -327,12 +325,13 @@ async def test_only_the_full_ticket_waits():
         await house.register(event, person("Eve", category="vip"))
         page = (await house.public.get(f"/e/{event}")).text
         assert "9 left" in page
-        assert re.findall(r'class="left quiet">(.*?)<', page) == ["9 left", "Waitlist"]
-        assert re.search(r'<button type="submit"[^>]*>Register<', page)
+        assert notes(page) == ["9 left", "Waitlist"]
+        assert order_button(await details(house, event, "n.std=1")) == "Register for free"
+        assert order_button(await details(house, event, "n.std=1&n.vip=1")) == "Join the waitlist"
 
 
 async def test_tickets_say_when_they_are_sold():
-    """A ticket whose sale is over, or not yet on, has the date instead of a number, and cannot be chosen."""
+    """A ticket that is not yet on sale has the date and cannot be chosen. One that is over is left out."""
     async with a_house() as house:
         event = await house.open_event(
             categories=[
@@ -342,13 +341,8 @@ async def test_tickets_say_when_they_are_sold():
             ]
         )
         page = (await house.public.get(f"/e/{event}")).text.replace("\u00a0", " ")
-        notes = re.findall(r'class="left quiet">(.*?)<', page)
-        assert notes == [
-            "No longer on sale",
-            "3 left",
-            "On sale from 1 March 2030, 10:00",
-        ]
-        assert Outline(page).hidden["s0.category"] == "std"
+        assert notes(page) == ["3 left", "On sale from Friday 1 March 2030, 10:00 Berlin time (UTC+1)"]
+        assert Outline(page).values == {"n.std": "1", "lang": "en"}
 
 
 async def test_an_access_code_can_be_in_the_link():
@@ -365,7 +359,7 @@ async def test_what_was_done_is_said_only_while_it_is_so():
         made = (await house.register(await house.open_event(), person("Ada", 2))).json()
         for query in ("done=cancel", "done=cancel&seat=1", "done=cancel&seat=99", "done=x"):
             page = await house.public.get(f"/r/{made['link']}?{query}")
-            assert 'role="status">' not in page.text.replace('role="status" data-zone', ""), query
+            assert 'class="toast"' not in page.text, query
 
 
 def contrast(one: str, other: str) -> float:
@@ -383,14 +377,16 @@ def contrast(one: str, other: str) -> float:
 async def test_all_text_can_be_read():
     """Each pair of colours has a contrast of at least 4.5, by day and by night; no text is see-through."""
     async with a_house() as house:
-        style = (await house.public.get("/assets/app.css")).text
-    assert re.findall(r"([^{}]*)\{[^}]*opacity:", style) == ["\n.button[disabled] "]
-    day, night = re.findall(r":root[^{]* \{(.*?)\}", style, re.DOTALL)
-    for part in (day, night):
-        colours = dict(re.findall(r"--([\w-]+): (#[0-9a-f]{6})", part))
+        style = (await house.public.get("/assets/kit.css")).text
+    faded = re.findall(r"([^{}]*)\{[^{}]*opacity: 0\.", style)
+    see_through = [selector.strip() for selector in faded if '[role="img"]' not in selector]
+    assert see_through == ["to", '.stepper button[aria-disabled="true"]']
+    accent, day, night = re.findall(r":root[^{]* \{([^{}]*--(?:accent|ink): #[^{}]*)\}", style)
+    for part in (accent + day, night):
+        colours = dict(re.findall(r"--([\w-]+): (#[0-9a-f]{6})", part.replace("#fff;", "#ffffff;")))
         pairs = [(name, "paper") for name in ("ink", "quiet", "accent", "bad")]
         pairs += [(name, "card") for name in ("ink", "quiet", "accent", "bad")]
-        pairs += [(name, f"{name}-paper") for name in ("good", "bad", "warn")]
+        pairs += [(name, f"{name}-soft") for name in ("good", "bad", "warn")]
         assert [pair for pair in pairs if contrast(colours[pair[0]], colours[pair[1]]) < 4.5] == []
 
 
@@ -403,9 +399,9 @@ async def test_everybody_gets_a_page_of_their_own():
         for name in ("Eve", "Bob"):
             pages.append((await house.public.get(f"/e/{event}")).text)
             await house.register(event, person(name))
-        assert [re.findall(r'class="left quiet">(.*?)<', page)[0] for page in pages] == ["3 left", "2 left"]
-        assert len({Outline(page).hidden["key"] for page in pages}) == 2
-        texts = [(await house.public.get(f"/e/{later}")).text for _ in range(2)]
+        assert [notes(page)[0] for page in pages] == ["3 left", "2 left"]
+        texts = [await details(house, later) for _ in range(2)]
+        assert len({Outline(page).hidden["key"] for page in texts}) == 2
         first, second = (int(re.findall(r'data-opens="(\d+)"', text)[0]) for text in texts)
         assert first >= second > 0
         assert "\0" not in "".join(pages + texts)
@@ -421,13 +417,13 @@ async def test_nobody_joins_the_waitlist_by_surprise(wanted):
         assert (await house.register(event, person("Eve"))).status_code == 201
         page = await house.public.post(f"/e/{event}", data=sent)
         assert page.status_code == 409
-        assert "There are not enough tickets left for your choice." in page.text
+        assert "Someone was faster." in page.text
         assert ">Join the waitlist</button>" in page.text
         assert await registered(house, event) == 1
         again = await house.public.post(f"/e/{event}", data=sent | Outline(page.text).hidden)
         assert again.status_code == 303
         theirs = (await house.public.get(again.headers["location"])).text
-        assert "On the waitlist" in theirs and "All tickets are taken" not in theirs
+        assert "on the waitlist" in theirs and "All tickets are taken" not in theirs
 
 
 async def test_who_joins_the_waitlist_is_not_told_to_pay_now():
@@ -439,11 +435,16 @@ async def test_who_joins_the_waitlist_is_not_told_to_pay_now():
             returning=True, refund_steps=[{"hours": 0, "percent": 50}],
         )  # fmt: skip
         text = texts("en", "pages")
-        page = (await house.public.get(f"/e/{event}")).text
+        page = await details(house, event)
         assert text["pay_online_only"] in page
-        order = page.index('id="order"')
-        assert page.rindex("50%") < order < page.index(text["buy"], order)
+        assert (
+            page.index("50% refund")
+            < page.index("1 \N{MULTIPLICATION SIGN}")
+            < page.index('id="total"')
+            < page.index('id="order"')
+        )
+        assert order_button(page) == text["buy"]
         assert (await house.register(event, person("Ada"))).is_success
-        page = (await house.public.get(f"/e/{event}")).text
+        page = await details(house, event)
         assert text["pay_waits"] in page
         assert text["pay_online_only"] not in page

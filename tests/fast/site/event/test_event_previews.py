@@ -12,8 +12,8 @@ async def test_a_link_shows_a_draft_until_it_opens():
         url = (await house.organizer.post(path)).json()["url"]
         assert (await house.organizer.post(path)).json()["url"] == url
         page = await house.public.get(url)
-        assert (page.status_code, "This is a preview" in page.text) == (200, True)
-        assert 'class="button" disabled' in page.text
+        assert (page.status_code, "Preview. Nobody can register" in page.text) == (200, True)
+        assert "disabled>Continue<" in page.text
         assert (await house.public.get(f"/e/{event}")).status_code == 404
         await house.organizer.post(f"/v1/events/{event}/open")
         assert (await house.public.get(url)).headers["location"].startswith(f"/e/{event}")

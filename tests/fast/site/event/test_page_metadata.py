@@ -92,7 +92,7 @@ async def test_organizers_upload_a_picture():
         )
         assert answer.status_code == 303
         page = (await house.public.get(f"/e/{event}")).text
-        (shown,) = re.findall(r'<img class="cover" src="([^"]+)" alt="" width="1200" height="750">', page)
+        (shown,) = re.findall(r'class="cover"\s+src="([^"]+)"\s+alt=""\s+width="1200"\s+height="750"', page)
         picture = await house.public.get(shown)
         assert Image.open(io.BytesIO(picture.content)).format == "JPEG"
         assert len(picture.content) <= limits.PICTURE_MAX_BYTES

@@ -7,7 +7,7 @@ import pytest
 from tests.support.house import a_house, person
 from tests.support.series.date_changes import a_course, registration
 from tests.support.site.outline import Outline
-from tests.support.site.ticket_form import registrations, shown
+from tests.support.site.ticket_form import blank_form, details, registrations, shown
 from veltrix.domain.decider import NEWEST_RULES
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -48,7 +48,7 @@ async def test_a_family_gets_the_last_early_ticket_and_two_regular_ones(rules, w
         event = await house.open_event(**STEPS | waitlist)
         path = f"/e/{event}"
         assert "€55.00" in await shown(house, f"{path}?seats=3")
-        asked = await send(house, path, (await house.public.get(path)).text, **{"n.early": "3"})
+        asked = await house.public.post(path, data=await blank_form(house, event) | ADA | {"n.early": "3"})
         assert (asked.status_code, await registrations(house, event)) == (409, [])
         assert "€55.00" in asked.text
         for _ in range(2):
@@ -62,11 +62,11 @@ async def test_a_buyer_is_asked_again_if_the_step_runs_out(rules):
     """What they typed is still there."""
     async with a_house(rules_version=rules) as house:
         event = await house.open_event(**STEPS, waitlist={"size": 5})
-        page = (await house.public.get(f"/e/{event}?seats=2")).text
+        page = await details(house, event, "n.early=2")
         await house.register(event, person("Eve", category="early"))
         asked = await send(house, f"/e/{event}", page, **{"n.early": "2"})
         assert asked.status_code == 409
-        assert all(text in asked.text for text in ("€40.00", "at the lower price", ADA["email"]))
+        assert all(text in asked.text for text in ("€40.00", "The total has changed", ADA["email"]))
         assert (await send(house, f"/e/{event}", asked.text, **{"n.std": "2"})).status_code == 303
         assert await prices(house, event) == [2000, 2000]
 
@@ -76,7 +76,7 @@ async def test_a_buyer_is_asked_again_if_the_code_runs_low():
     async with a_house() as house:
         code = {"code": "half", "uses": 2, "discount": {"percent": 50}}
         event = await house.open_event(**CHOSEN | {"categories": [REGULAR]}, access_codes=[code])
-        page = (await house.public.get(f"/e/{event}?seats=2&code=half")).text
+        page = await details(house, event, "n.std=2&code=half")
         await house.register(event, person("Eve") | {"access_code": "half"})
         by_script = await house.public.post(
             f"/line/{event}?gets=seat&total=2000",

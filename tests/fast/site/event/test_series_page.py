@@ -88,7 +88,7 @@ async def test_the_next_event_is_first_in_the_list():
         ]
         slug = (await house.organizer.get(f"/v1/series/{series}")).json()["slug"]
         listed = (await house.public.get("/e/acme")).text
-        assert re.findall(r'<h2 dir="auto"><a href="/\w+/(?:acme/)?([\w-]+)', listed) == [soon, slug, late]
+        assert re.findall(r'<a class="row-link" href="/\w+/(?:acme/)?([\w-]+)', listed) == [soon, slug, late]
 
 
 async def test_nobody_sees_drafts():

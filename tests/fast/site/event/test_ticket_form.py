@@ -10,7 +10,17 @@ import pytest
 
 from tests.support.house import a_house, person
 from tests.support.site.outline import Outline
-from tests.support.site.ticket_form import ADA, CONFERENCE, KINDS, registrations, shown, submitted
+from tests.support.site.ticket_form import (
+    ADA,
+    CONFERENCE,
+    KINDS,
+    details,
+    notes,
+    registrations,
+    shown,
+    submitted,
+    total,
+)
 from veltrix.site.event.recent_registrations import cookie_name
 
 
@@ -18,16 +28,13 @@ async def test_add_ons_are_chosen_with_their_ticket():
     """Of a group one can be chosen; a ticket shows only the add-ons that go with it."""
     async with a_house() as house:
         event = await house.open_event(**CONFERENCE)
-        page = (await house.public.get(f"/e/{event}")).text
-        assert re.findall(r'type="radio"[^>]* name="s0.g.slot" value="(\w*)"', page) == ["", "rust", "go"]
+        page = await details(house, event, "n.conf=1&n.day=1&n.go=1")
+        assert re.findall(r'type="radio"[^>]* name="s0.g.slot" value="(\w*)"', page) == ["rust", "go", ""]
+        assert [name for name in Outline(page).fields if name.startswith("s1.")] == ["s1.a.eat"]
         done = await submitted(house, event, **{"s0.g.slot": "rust", "s0.a.eat": "eat"})
         assert done.status_code == 303
         (row,) = await registrations(house, event)
         assert [seat["category"] for seat in row["seats"]] == ["conf", "eat", "rust"]
-        page = (
-            await house.public.post(f"/e/{event}", data=ADA | {"s0.category": "day", "redraw": "total"})
-        ).text
-        assert re.findall(r'value="(\w+)"[^>]* disabled', page) == ["rust", "go"]
 
 
 async def test_a_full_add_on_has_a_waitlist_and_costs_nothing_yet():
@@ -37,11 +44,11 @@ async def test_a_full_add_on_has_a_waitlist_and_costs_nothing_yet():
         body = person("Eve", category="conf")
         body["seats"] = [{"category": "conf", "addons": ["rust"]}]
         assert (await house.register(event, body)).status_code == 201
-        text = await shown(house, f"/e/{event}")
-        assert re.search(r'for="s0.rust">.*<strong>Waitlist</strong>', text)
-        assert "Your ticket does not wait for it" in text
+        assert notes(await shown(house, f"/e/{event}"))[2] == "Waitlist"
+        assert "You pay for a waitlisted extra only if" in await details(house, event, "n.conf=1&n.rust=1")
         done = await submitted(house, event, **{"s0.g.slot": "rust"})
-        assert "Confirmed" in await shown(house, done.headers["location"])
+        assert done.status_code == 303
+        assert (await registrations(house, event))[-1]["status"] == "confirmed"
 
 
 async def test_another_ticket_shows_its_own_questions_first():
@@ -51,8 +58,8 @@ async def test_another_ticket_shows_its_own_questions_first():
         event = await house.open_event(**CONFERENCE, form={"version": 1, "questions": [question]})
         answer = await submitted(house, event, **{"s0.category": "day"})
         assert answer.status_code == 200
-        assert "Another ticket has other extras and questions." in answer.text
-        assert re.search(r'name="s0.q.school"[^>]*error">', answer.text)
+        assert "Your choice comes with more questions." in answer.text
+        assert "s0.q.school" in Outline(answer.text).fields
         again = Outline(answer.text).hidden | ADA | {"s0.category": "day", "s0.q.school": "MIT"}
         assert (await house.public.post(f"/e/{event}", data=again)).status_code == 303
         (row,) = await registrations(house, event)
@@ -60,17 +67,17 @@ async def test_another_ticket_shows_its_own_questions_first():
 
 
 async def test_the_total_is_shown_before_anybody_registers():
-    """Tickets and add-ons of all seats, less what a code takes off; a button shows it without JavaScript."""
+    """Tickets and add-ons of all seats, less what a code takes off."""
     async with a_house() as house:
         half = {"code": "HALF", "categories": ["conf"], "discount": {"percent": 50}, "uses": 1}
         event = await house.open_event(**CONFERENCE, access_codes=[half], payment={"at_door": True})
         chosen = {"seats": "2", "s1.category": "conf", "s1.a.eat": "eat", "redraw": "total"}
-        for code, total in (("", "€225.00"), ("half", "€175.00")):
+        for code, expected in (("", "€225.00"), ("half", "€175.00")):
             page = (await house.public.post(f"/e/{event}", data=ADA | chosen | {"code": code})).text
-            assert re.findall(r'id="total"[^>]*>(.*?)<', page) == [total]
+            assert total(page) == expected
         assert "You pay at the door." in page
-        assert "<s>€100.00</s>" in page
-        assert "incl. 19% tax" in page
+        assert ">€100.00</s>" in page
+        assert "incl. VAT" in page
 
 
 async def test_a_code_in_the_link_reveals_its_tickets():
@@ -82,7 +89,7 @@ async def test_a_code_in_the_link_reveals_its_tickets():
         event = await house.open_event(**CONFERENCE | {"categories": categories}, access_codes=codes)
         assert "peaker" not in (await house.public.get(f"/e/{event}")).text
         assert "peaker" not in (await house.public.get(f"/e/{event}?code=sale")).text
-        theirs = 'name="s0.category" value="speaker"'
+        theirs = 'name="n.speaker" value="1"'
         for code, categories in (("sale", ["conf", "day", "rust", "go", "eat"]), ("talk", ["speaker"])):
             found = (await house.public.post(f"/v1/events/{event}/codes", json={"code": code})).json()
             assert [each["category"] for each in found["categories"]] == categories
@@ -90,10 +97,10 @@ async def test_a_code_in_the_link_reveals_its_tickets():
         typed = ADA | {"n.conf": "1", "code": "talk", "redraw": "code"}
         assert theirs in (await house.public.post(f"/e/{event}", data=typed)).text
         wrong = "Invalid access code"
-        assert f'id="code-error">{wrong}' in (await house.public.get(f"/e/{event}?code=x")).text
+        assert f'id="new_code-error">{wrong}' in (await house.public.get(f"/e/{event}?code=x")).text
         assert (await submitted(house, event, code="x")).status_code == 403
         pages = [(await house.public.get(f"/e/{event}?code=x{n}")).text for n in range(50)]
-        assert 'id="code-error">Too many wrong codes' in pages[-1]
+        assert 'id="new_code-error">Too many wrong codes' in pages[-1]
         assert "<form" in pages[-1]
 
 
@@ -111,13 +118,15 @@ async def test_a_code_that_was_just_entered_chooses_its_ticket():
         async def chosen(**typed: str) -> list[str]:
             sent = ADA | {"seats": "2", "s1.category": "conf"} | typed
             page = (await house.public.post(f"/e/{event}", data=sent)).text
-            return re.findall(r'name="s\d\.category" value="(\w+)"', page)
+            chosen = Outline(page).values | {"step": "details"} | {"redraw": "tickets"}
+            page = (await house.public.post(f"/e/{event}", data=chosen)).text
+            return sorted(re.findall(r'name="s\d\.category" value="(\w+)"', page), reverse=True)
 
         assert await chosen(code="talk", redraw="code") == ["speaker", "conf"]
         assert await chosen(code="talk", redraw="total") == ["conf", "conf"]
         assert await chosen(code="sale", redraw="code") == ["conf", "conf"]
         page = (await house.public.get(f"/e/{event}?code=talk")).text
-        assert "It is good for one more ticket." in page
+        assert "valid for 1 ticket<" in page
 
 
 async def test_a_code_for_fewer_tickets_is_not_used_up():
@@ -132,9 +141,9 @@ async def test_a_code_for_fewer_tickets_is_not_used_up():
             answer = await house.public.post(f"/e/{event}", data=sent)
             return answer.status_code, answer.text
 
-        status, page = await send((await house.public.get(f"/e/{event}?code=vip")).text, 2)
+        status, page = await send(await details(house, event, "code=vip"), 2)
         assert (status, "used up" in page) == (403, False)
-        assert "Your code is not good for so many tickets." in page
+        assert "cover that many tickets." in page
         status, _ = await send(page, 1)
         assert status == 303
 
@@ -145,10 +154,10 @@ async def test_tickets_with_a_code_only_are_not_sold_out():
         codes = [{"code": "VIP", "categories": ["conf", "day"]}]
         event = await house.open_event(**CONFERENCE, access_codes=codes)
         text = await shown(house, f"/e/{event}")
-        assert "These tickets are for people with a code." in text
-        assert "Sold out" not in text.replace('data-none="Sold out"', "")
-        assert '<form method="get">' in text
-        assert '<form id="form"' in await shown(house, f"/e/{event}?code=VIP&lang=en")
+        assert "You need a code to register." in text
+        assert "Sold out" not in text.replace('"full": "Sold out"', "")
+        assert Outline(text).fields == ["new_code"]
+        assert "n.conf" in Outline(await shown(house, f"/e/{event}?new_code=VIP&lang=en")).fields
 
 
 async def test_the_next_price_follows_by_itself():
@@ -159,17 +168,22 @@ async def test_the_next_price_follows_by_itself():
             pools=[{"key": "hall", "capacity": 9}, {"key": "first", "capacity": 1}],
             categories=[
                 {"key": "early", "title": "Early", "pools": ["hall", "first"], "closes_at": closes},
-                {"key": "std", "title": "Standard", "pools": ["hall"], "after": "early"},
+                {
+                    "key": "std",
+                    "title": "Standard",
+                    "pools": ["hall"],
+                    "after": "early",
+                    "price": {"amount_minor": 900},
+                },
             ],
         )
         text = await shown(house, f"/e/{event}")
-        assert "On sale when “Early” is sold out or over" in text
-        assert re.search(r"until \d+ \w+( \d{4})?(, [\d:]+)? or until 1 is sold", text)
-        assert Outline(text).hidden["s0.category"] == "early"
+        assert "Free, then €9" in text and "Standard</b>" not in text
+        assert re.search(r">until \d+ \w+( \d{4})?(, [\d:]+)?<", text)
+        assert Outline(text).fields == ["n.early"]
         await house.register(event, person("Eve", category="early"))
         text = await shown(house, f"/e/{event}")
-        assert Outline(text).hidden["s0.category"] == "std"
-        assert re.findall(r'class="left quiet">(.*?)<', text) == ["Sold out", "8 left"]
+        assert (Outline(text).fields, notes(text)) == (["n.std"], ["8 left"])
 
 
 async def test_attendees_with_an_address_get_their_own_ticket():
@@ -211,7 +225,7 @@ async def test_the_same_address_is_not_registered_twice_by_mistake():
         assert re.fullmatch(r"\d+\.[0-9a-f]{24}", cookie), "only a time and a hash, no address"
         again = await submitted(house, event)
         assert again.status_code == 409
-        assert "You have already registered with this address" in again.text
+        assert "You already ordered with this address" in again.text
         assert len(await registrations(house, event)) == 1
         meant = Outline(again.text).hidden | ADA
         assert (await house.public.post(f"/e/{event}", data=meant)).status_code == 303
@@ -231,7 +245,7 @@ async def test_people_choose_how_to_pay(method):
         (row,) = await registrations(house, event)
         assert row["payment"]["method"] == method
         free = await house.public.post(f"/e/{event}", data=ADA | {"s0.category": "day", "redraw": "total"})
-        assert '<fieldset class="several" id="payment" hidden>' in free.text
+        assert re.search('<fieldset id="paying"[^>]* hidden disabled>', free.text)
 
 
 async def test_a_transfer_is_reserved_no_longer_than_the_event():
@@ -245,9 +259,9 @@ async def test_a_transfer_is_reserved_no_longer_than_the_event():
         }
         payment = {"at_door": True, "transfer": account}
         event = await house.open_event(**CONFERENCE | times, payment=payment, time_zone="UTC")
-        text = (await house.public.get(f"/e/{event}")).text
+        text = await details(house, event)
         ends = f"{begins + timedelta(hours=2):%H:%M}"
-        assert "for 10 days" not in text and re.search(f"reserved until [^.]*{ends}", text)
+        assert "10 days" not in text and re.search(f"Pay by [^.]*{ends}", text)
         assert "It may not arrive before the event." in text
         assert text.index('value="at_door" checked') < text.index('value="transfer"')
         done = await submitted(house, event, payment="transfer")

@@ -71,8 +71,8 @@ async def test_no_page_promises_mail_that_nobody_sends():
             page = (await house.public.get(answer.headers["location"])).text
             assert "We can’t send e-mails at the moment." in page, path
             assert "on its way" not in page, path
-        page = (await house.public.get(f"/e/{event}")).text
-        assert "your tickets go there" not in page
+        page = (await house.public.get(f"/e/{event}?step=details")).text
+        assert "This server sends no e-mails" in page
 
 
 async def test_a_new_address_counts_once_it_is_confirmed():

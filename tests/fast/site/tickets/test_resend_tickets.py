@@ -17,7 +17,7 @@ async def test_the_answer_is_the_same_for_everybody():
     async with a_house() as house:
         event = await house.open_event()
         made = (await house.register(event, person("Ada"))).json()
-        assert f'action="/tickets/{event}' in (await house.public.get(f"/e/{event}")).text
+        assert f'href="/tickets/{event}' in (await house.public.get(f"/e/{event}")).text
         answers = [
             await house.public.post(f"/tickets/{event}", data={"email": email})
             for email in ("ada@example.org", "nobody@example.org", "ADA@example.org")

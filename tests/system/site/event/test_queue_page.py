@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import json
 import re
 import time
 
@@ -16,8 +15,10 @@ SOON = quick(line_shown_after_s=0.01, stream_coalesce_s=0.01)
 
 
 LINE = "document.getElementById('line').innerText"
-BUTTON = "document.querySelector('#form [data-paid]').textContent"
+BUTTON = "document.querySelector('#order').textContent"
 SAID = "document.getElementById('said').textContent"
+ORDERS = "document.getElementById('order').click()"
+"""It does nothing for a moment after the button has changed, and while the order is on its way."""
 LONGEST = f"{'w' * 64}@{'.'.join(['w' * 60] * 3)}.org"
 
 
@@ -39,35 +40,35 @@ async def test_people_in_line_see_their_place_and_are_offered_what_is_free_again
         waits = await house.open_event(pools=[{"key": "main", "capacity": 1}])
         with browser(tmp_path) as tab:
             await tab.look(width=320, dark=False, language="en")
-            await tab.open(f"{url}/e/{event}")
-            await tab.fill({"Your name (required)": "W" * limits.NAME_MAX_CHARS})
-            await tab.fill({"Your e-mail address (required)": LONGEST})
+            await tab.open(f"{url}/e/{event}?step=details")
+            await tab.fill({"Name": "W" * limits.NAME_MAX_CHARS})
+            await tab.fill({"E-mail": LONGEST})
             await house.pause()
             first = asyncio.create_task(house.register(event))
             await until(lambda: house.service.base.submitter.gateway.progress[0].undecided == 1)
-            await tab.click("Buy now", "Register")
-            await shown(tab, LINE, "You may close this page")
-            text = await shown(tab, LINE, "Those before you will probably take them")
-            assert "1\nperson before you" in re.sub("\n+", "\n", text)
+            await tab.click("Buy now")
+            await shown(tab, LINE, "you can close this page")
+            text = await shown(tab, LINE, "1 ticket is left, probably not enough")
+            assert "1\nperson ahead of you" in re.sub("\n+", "\n", text)
             assert await tab.off_screen() == []
             await tab.leave("location.reload()")
-            await shown(tab, LINE, "person before you")
+            await shown(tab, LINE, "person ahead of you")
             await house.decide()
             await shown(tab, SAID, "not enough tickets left")
             link = (await first).json()["link"]
             gone = await house.public.post(f"/v1/registrations/{link}/cancel")
             assert gone.status_code == 200, gone.text
-            await shown(tab, SAID, "There are tickets again")
-            await tab.leave("document.querySelector('#form [data-paid]').click()")
+            await shown(tab, SAID, "Tickets are available again")
+            await tab.leave("document.querySelector('#order').click()")
             assert "/r/" in await tab.run("location.pathname")
 
-            await tab.open(f"{url}/e/{waits}")
+            await tab.open(f"{url}/e/{waits}?step=details")
             await shown(tab, BUTTON, "Buy now")
             await house.register(waits, person("Bob"))
             await shown(tab, BUTTON, "Join the waitlist")
             assert await tab.run("document.querySelector('[name=gets]').value") == "waitlist", "they know"
-            left = {"free": 0, "enough": False, "waitlist": True}
-            event = f"new CustomEvent('seats', {{ detail: {json.dumps(left)} }})"
-            await tab.run(f"document.getElementById('line').dispatchEvent({event})")
-            text = await tab.run("document.querySelector('#line .left').textContent")
-            assert text == "All tickets are taken. You will probably be on the waitlist."
+            await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
+            await house.pause()
+            await tab.until(f"({ORDERS}, !document.getElementById('line').hidden)")
+            await shown(tab, LINE, "All tickets are taken. You’ll probably join the waitlist.")
+            assert await tab.violations() == []

@@ -9,7 +9,8 @@ function isSlip(typed, known) {
   let at = 0;
   while (at < shorter.length && shorter[at] === longer[at]) at += 1;
   if (typed.length === known.length) {
-    const swapped = typed[at] === known[at + 1] && typed[at + 1] === known[at] && typed.slice(at + 2) === known.slice(at + 2);
+    const swapped = typed[at] === known[at + 1] && typed[at + 1] === known[at] &&
+      typed.slice(at + 2) === known.slice(at + 2);
     return swapped || (known.length > SHORT && typed.slice(at + 1) === known.slice(at + 1));
   }
   return known.length > SHORT && shorter.slice(at) === longer.slice(at + 1);
@@ -19,7 +20,9 @@ function meant(email, typing) {
   const at = email.trim().lastIndexOf("@");
   const domain = email.trim().slice(at + 1).toLowerCase();
   // Who is still typing "gmail.co" has not made an error yet.
-  if (at < 1 || !domain || KNOWN.some((known) => (typing ? known.startsWith(domain) : known === domain))) return "";
+  if (at < 1 || !domain || KNOWN.some((known) => (typing ? known.startsWith(domain) : known === domain))) {
+    return "";
+  }
   const found = KNOWN.find((known) => isSlip(domain, known));
   return found ? `${email.trim().slice(0, at)}@${found}` : "";
 }
@@ -37,7 +40,11 @@ function offer(input, typing) {
   place.dataset.shown = better;
   place.replaceChildren();
   if (!better) return;
-  const button = Object.assign(document.createElement("button"), { type: "button", className: "language", textContent: better });
+  const button = Object.assign(document.createElement("button"), {
+    type: "button",
+    className: "link",
+    textContent: better,
+  });
   button.addEventListener("click", () => {
     input.value = better;
     input.dispatchEvent(new Event("input", { bubbles: true }));

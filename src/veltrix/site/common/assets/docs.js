@@ -1,13 +1,15 @@
-// The page to try the API: sends what its forms say, and shows what comes back.
-const key = document.getElementById("key");
-key.form.addEventListener("submit", (event) => event.preventDefault());
+// The dialog to try an operation of the API: sends what its form says, and shows what comes back.
+const form = document.getElementById("request");
+const shown = document.getElementById("answer");
+const { key } = form.elements;
+let running = null;
 
 function requestOf(form) {
   let path = form.dataset.path;
   const query = new URLSearchParams();
   const headers = {};
   for (const input of form.elements) {
-    const [where, name] = [input.name.slice(0, input.name.indexOf(":")), input.name.slice(input.name.indexOf(":") + 1)];
+    const [where, name] = input.name.split(":");
     if (where === "path") path = path.replace(`{${name}}`, encodeURIComponent(input.value.trim()));
     else if (where === "query" && input.value !== "") query.append(name, input.value);
     else if (where === "header" && input.value !== "") headers[name] = input.value;
@@ -41,31 +43,29 @@ async function follow(answer, show) {
   }
 }
 
-for (const form of document.querySelectorAll(".operation form")) {
-  const shown = form.parentElement.querySelector(".answer");
-  const text = shown.querySelector("pre");
-  let running = null;
-  form.addEventListener("submit", async (event) => {
-    event.preventDefault();
-    if (running) running.abort();
-    running = new AbortController();
-    const [path, options] = requestOf(form);
-    shown.hidden = false;
-    text.textContent = `${options.method} ${path} …`;
-    try {
-      const answer = await fetch(path, { ...options, signal: running.signal });
-      const head = [`${answer.status} ${answer.statusText}`];
-      for (const [name, value] of answer.headers) head.push(`${name}: ${value}`);
-      const show = (body) => { text.textContent = `${head.join("\n")}\n\n${body}`; };
-      if (form.dataset.stream && answer.ok) await follow(answer, show);
-      else show(pretty(await answer.text(), answer.headers.get("Content-Type")));
-    } catch (error) {
-      if (error.name !== "AbortError") text.textContent = String(error);
-    }
-  });
-  if (form.elements.type) {
-    form.elements.type.addEventListener("change", () => {
-      form.elements.body.value = form.elements.type.selectedOptions[0].dataset.example;
-    });
+form.addEventListener("submit", async (event) => {
+  event.preventDefault();
+  running?.abort();
+  running = new AbortController();
+  const [path, options] = requestOf(form);
+  shown.hidden = false;
+  shown.textContent = `${options.method} ${path} …`;
+  try {
+    const answer = await fetch(path, { ...options, signal: running.signal });
+    const head = [`${answer.status} ${answer.statusText}`];
+    for (const [name, value] of answer.headers) head.push(`${name}: ${value}`);
+    const show = (body) => shown.textContent = `${head.join("\n")}\n\n${body}`;
+    if ("streams" in form.dataset && answer.ok) await follow(answer, show);
+    else show(pretty(await answer.text(), answer.headers.get("Content-Type")));
+  } catch (error) {
+    if (error.name !== "AbortError") shown.textContent = String(error);
   }
-}
+});
+form.closest("dialog")?.addEventListener("close", () => running?.abort(), { once: true });
+form.elements.type?.addEventListener("change", ({ target }) => {
+  form.elements.body.value = target.selectedOptions[0].dataset.example;
+});
+
+// The next dialog of this page gets the same key.
+key.value = globalThis.apiKey ?? "";
+key.addEventListener("input", () => globalThis.apiKey = key.value);

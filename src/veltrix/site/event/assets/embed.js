@@ -10,14 +10,16 @@
   const address = new URL(`embed/${encodeURIComponent(event)}${show === "seats" ? "/seats" : ""}`, home);
   if (language) address.searchParams.set("lang", language);
   // A dark form would stick out of a page that is always light.
-  if (getComputedStyle(document.documentElement).colorScheme.includes("dark")) address.searchParams.set("theme", "auto");
+  if (getComputedStyle(document.documentElement).colorScheme.includes("dark")) {
+    address.searchParams.set("theme", "auto");
+  }
   const frame = document.createElement("iframe");
   frame.src = address.href;
   frame.title = script.title || "Registration";
   frame.loading = "lazy";
   Object.assign(frame.style, { display: "block", width: "100%", height: "20rem", border: "0" });
   // The page in the frame says how tall it is.
-  window.addEventListener("message", (message) => {
+  addEventListener("message", (message) => {
     if (message.source !== frame.contentWindow || message.origin !== address.origin) return;
     const height = Number(message.data?.veltrixHeight);
     if (height > 0) frame.style.height = `${Math.ceil(height)}px`;

@@ -1,0 +1,291 @@
+// Sends the order and waits in line for its decision. Whatever needs explaining is left to the server's page.
+const RETRIES = 8;
+const language = document.documentElement.lang;
+const [said, orderButton] = [byId("said"), byId("order")];
+let seats = null; // the latest numbers of free seats
+let lastPlace = null; // in line
+let turnedAwayAt = 0; // the log position of a refusal for lack of seats
+let waitsSince = -Infinity; // when the button began to lead to the waitlist
+let retries = 0;
+let query = ""; // what the button and the total promised when the order was sent
+
+// Free seats
+
+// The seats that so many tickets of each category take, by pool.
+function seatsOf(counts) {
+  const taken = {};
+  for (const [ticket, count] of counts) {
+    for (const pool of settings.pools[ticket] ?? []) taken[pool] = (taken[pool] ?? 0) + count;
+  }
+  return taken;
+}
+
+function ownSeats() {
+  const values = [...new FormData(form)];
+  const counts = values.filter(([name]) => name.startsWith("n.")).map((
+    [name, count],
+  ) => [name.slice(2), Number(count)]);
+  return seatsOf(
+    counts.length ? counts : values.filter(([name]) => name.endsWith(".category")).map(([, key]) => [key, 1]),
+  );
+}
+
+// What an order would get now: "seat", "waitlist", "none", or a later price "step". Empty if that is unknown.
+function offer() {
+  if (!seats) return "";
+  const own = ownSeats();
+  const short = seats.pools.filter(({ key, free }) => free < (own[key] ?? 0));
+  if (short.some(({ key }) => settings.stepPools.includes(key))) return "step";
+  if (!short.length && !(settings.strict && seats.waiting)) return "seat";
+  return seats.waiting < settings.waitlist ? "waitlist" : "none";
+}
+
+// The button says what it does: it may lead to the waitlist by now.
+export function nameButton() {
+  const waited = field("gets").value === "waitlist";
+  const waits = seats ? offer() === "waitlist" : waited;
+  if (waits && !waited) waitsSince = performance.now();
+  field("gets").value = waits ? "waitlist" : "seat";
+  byId("waits")?.toggleAttribute("hidden", !waits);
+  orderButton.textContent =
+    settings.texts[waits ? "wait" : Number(field("total").value) ? "buy" : "register"];
+}
+
+function updateOutlook() {
+  const [own, ahead] = [ownSeats(), seatsOf(Object.entries(lastPlace?.wanted ?? {}))];
+  const pools = seats?.pools.filter(({ key }) => key in own) ?? [];
+  const free = Math.min(...pools.map((pool) => pool.free));
+  if (!lastPlace || !pools.length || (!lastPlace.wanted && free > 0)) return;
+  const enough = pools.every((pool) => pool.free >= own[pool.key] + (ahead[pool.key] ?? 0));
+  showOutlook({ free, enough, waitlist: seats.waiting < settings.waitlist });
+}
+
+function takeSeats(latest) {
+  seats = latest;
+  nameButton();
+  updateOutlook();
+  // Whoever got nothing is told as soon as there is something again.
+  if (!turnedAwayAt || seats.as_of.next_offset <= turnedAwayAt || !["seat", "waitlist"].includes(offer())) {
+    return;
+  }
+  turnedAwayAt = 0;
+  say("good", settings.texts[offer()]);
+}
+
+// The stream tells only changes: what was taken and given back at once may have passed unseen.
+async function lookAgain() {
+  if (!turnedAwayAt || seats?.as_of.next_offset > turnedAwayAt) return;
+  const answer = await fetch(`${root}v1/events/${settings.event}/seats`);
+  if (answer.ok) takeSeats(await answer.json());
+}
+
+// Decisions
+
+function say(tone, text) {
+  Object.assign(said, { className: `notice ${tone}`, textContent: text, hidden: !text });
+}
+
+function setSending(isSending) {
+  orderButton.ariaBusy = isSending ? "true" : null;
+}
+
+function leaveLine() {
+  lastPlace = null;
+  stored("sent", null);
+  hideLine();
+}
+
+// The server shows the form again with the reason, or orders if there is none any more.
+function submitAsPage() {
+  if (form.dataset.frame) Object.assign(form, { action: form.dataset.frame, target: "_self" });
+  form.submit();
+}
+
+function refused(problem) {
+  leaveLine();
+  const kind = problem.type.split(":").at(-1);
+  if (problem.errors?.length || ["precondition_failed", "key_reused"].includes(kind)) return submitAsPage();
+  // A decision is bound to its key. The next key is the server's, so that going back still orders once.
+  if (problem.decision) {
+    const [first, number = 1] = field("key").value.split("~");
+    field("key").value = `${first}~${Number(number) + 1}`;
+  }
+  keepDetails();
+  const isFull = ["full", "waitlist_full"].includes(kind);
+  if (/^(form_version_outdated|price_refused|category_not_on_sale|access_code_.*)$/.test(kind)) {
+    return submitAsPage();
+  }
+  if (isFull && settings.stepPools.some((pool) => pool in ownSeats())) return submitAsPage();
+  if (isFull) {
+    turnedAwayAt = problem.decision.offset;
+    setTimeout(lookAgain, pause(3, 0));
+  }
+  setSending(false);
+  say("bad", `${problem.title}. ${problem.detail}`);
+  said.focus();
+}
+
+// In a frame, what follows opens in a new tab. If the browser does not allow that, there is a link.
+function arrived({ link, registration }) {
+  stored("sent", null);
+  const paysOnline = registration.status === "held" && registration.payment?.method === "online";
+  const url = paysOnline
+    ? `${root}r/${link}/checkout?lang=${language}`
+    : `${root}r/${link}?lang=${language}&done=register`;
+  if (!form.dataset.frame) return location.assign(url);
+  leaveLine();
+  [byId("page").hidden, byId("arrived").hidden] = [true, false];
+  byId("arrived").querySelector("a").href = url;
+  byId("arrived").focus();
+  open(url, "_blank", "noopener");
+}
+
+function decided(decision, retryAfter = 0) {
+  if (decision.registration) arrived(decision);
+  else if (decision.status === 429 || decision.status >= 500) sendAgain(retryAfter);
+  else refused(decision);
+}
+
+// The line
+
+function tell(place) {
+  lastPlace = place;
+  showPlace(place);
+  updateOutlook();
+  if (place.location) stored("sent", { location: place.location, writes_to: place.writes_to }); // for a reload
+}
+
+// Asks without a stream until there is a decision.
+async function pollDecision(known) {
+  for (let errors = 0;; errors += 1) {
+    let seconds = 0;
+    try {
+      const answer = await fetch(known.location, {
+        headers: { "Accept-Language": language, Prefer: "wait=10" },
+      });
+      seconds = Number(answer.headers.get("Retry-After"));
+      const body = await answer.json();
+      if (answer.status === 202) {
+        errors = 0;
+        tell({ ...known, ...body });
+      } else if (body.registration || body.decision || body.type.endsWith(":unknown_decision")) {
+        return decided(body);
+      }
+    } catch {
+      // No connection, or a proxy's own page.
+    }
+    await new Promise((resolve) => setTimeout(resolve, pause(seconds, errors)));
+  }
+}
+
+// After a minute in line, a reload or a lost connection: by the address of the decision.
+function standInLine(known) {
+  tell(known);
+  const source = listen(`${known.location}/stream`, () => pollDecision(known));
+  source.addEventListener("place", (event) => tell({ ...known, ...JSON.parse(event.data) }));
+  source.addEventListener("decision", (event) => {
+    source.close();
+    decided(JSON.parse(event.data));
+  });
+}
+
+// The answer to somebody who waits is a stream: where they stand, and at last the decision.
+async function watchLine(answer) {
+  const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
+  for (let text = "";;) {
+    const { done, value } = await reader.read();
+    if (done) throw new Error("The connection ended.");
+    const events = (text + value).split("\n\n");
+    text = events.pop();
+    for (const event of events) {
+      const { name, data } = /^event: (?<name>\w+)$[^]*^data: (?<data>.*)$/m.exec(event)?.groups ?? {};
+      if (name === "place") tell(JSON.parse(data));
+      else if (name === "undecided") return standInLine(JSON.parse(data));
+      else if (name === "decision") return decided(JSON.parse(data));
+    }
+  }
+}
+
+// With the same key: whatever became of the first attempt, it counts once.
+function sendAgain(seconds) {
+  leaveLine();
+  retries += 1;
+  if (retries > RETRIES) {
+    setSending(false);
+    return say("bad", settings.texts.gaveUp);
+  }
+  say("plain", settings.texts.retrying);
+  setTimeout(send, pause(seconds, retries));
+}
+
+async function send() {
+  try {
+    const answer = await fetch(`${root}line/${settings.event}?${query}`, {
+      method: "POST",
+      headers: {
+        "Idempotency-Key": field("key").value,
+        "If-Match": `"${settings.version}"`,
+        "Accept-Language": language,
+        Prefer: "wait=60",
+      },
+      body: formBody({ language, locale: settings.locale }),
+    });
+    if (answer.headers.get("Content-Type").startsWith("text/event-stream")) return await watchLine(answer);
+    const body = await answer.json();
+    if (answer.status === 200) submitAsPage(); // it would join the waitlist, so the server asks first
+    else if (answer.status === 202) standInLine(body);
+    else decided(body, Number(answer.headers.get("Retry-After")));
+  } catch {
+    if (lastPlace?.location) standInLine(lastPlace);
+    else sendAgain(0);
+  }
+}
+
+// Start
+
+form.addEventListener("submit", (event) => {
+  if (event.submitter?.name === "redraw") return;
+  event.preventDefault();
+  if (field("new_code")?.value.trim()) return submitAsPage();
+  if (orderButton.disabled || orderButton.ariaBusy) return;
+  // They may have meant the button that was there a moment ago.
+  if (performance.now() - waitsSince < 1_500) return byId("waits").focus();
+  keepDetails(true);
+  setSending(true);
+  say("", "");
+  // The server knows whether this address was registered here a moment ago, and asks before it does so again.
+  const mayRepeat = document.cookie.includes(`registered_${settings.event}=`) && !field("again");
+  if (mayRepeat || offer() === "step") return submitAsPage();
+  [turnedAwayAt, retries] = [0, 0];
+  query = new URLSearchParams({ gets: field("gets").value, total: field("total").value });
+  send();
+});
+form.addEventListener("input", nameButton);
+
+// Back from the payment: the form is as it was sent, and leads to the same order.
+addEventListener("pageshow", ({ persisted }) => {
+  if (!persisted) return;
+  setSending(false);
+  leaveLine();
+});
+
+// Whoever is early fills in the form, and sends it once registration is open.
+function waitForOpening(until) {
+  const left = until - Date.now();
+  orderButton.disabled = left > 0;
+  if (left > 0) setTimeout(waitForOpening, Math.min(left, 1000), until);
+  else byId("opens")?.remove();
+}
+
+// Counted from the response, which the back button may bring up again much later.
+if (form.dataset.opens !== "0") {
+  const opensAt = (navigationType === "back_forward" && stored("opens")) ||
+    Date.now() + Number(form.dataset.opens);
+  stored("opens", opensAt);
+  waitForOpening(opensAt);
+}
+watchSeats(takeSeats);
+if (navigationType === "reload" && stored("sent")) {
+  setSending(true);
+  standInLine(stored("sent"));
+}

@@ -1,0 +1,68 @@
+// Keeps what was typed in this tab, and has the server update the summary when a price or an add-on changes.
+export const field = (name) => form.elements.namedItem(name);
+export const formBody = (more) => new URLSearchParams([...new FormData(form), ...Object.entries(more)]);
+const typedFields = () =>
+  [...form.elements].filter(({ name, type }) => name && !["hidden", "submit"].includes(type));
+const isTicked = ({ type }) => type === "checkbox" || type === "radio";
+
+// `isSent`: only going back or reloading brings it up again, not the next order in this tab.
+export function keepDetails(isSent = false) {
+  const values = typedFields().map((
+    input,
+  ) => [input.name, isTicked(input) && !input.checked ? "" : input.value]);
+  const shown = Object.fromEntries([...values, ...values.filter(([, value]) => value)]);
+  const earlier = stored("details");
+  stored("details", {
+    key: field("key").value,
+    isSent,
+    values: { ...(!earlier?.isSent && earlier?.values), ...shown },
+  });
+}
+
+function restoreDetails() {
+  const { key, isSent, values } = stored("details") ?? {};
+  if (!values || (isSent && !isRevisited)) return;
+  if (isRevisited) field("key").value = key;
+  let reprices = false;
+  for (const input of typedFields().filter(({ name }) => name in values && name !== "new_code")) {
+    // Quantities and add-ons were just chosen in the first step.
+    if (!isRevisited && /^n\.|^s\d+\.[ag]\./.test(input.name)) continue;
+    const [property, value] = isTicked(input)
+      ? ["checked", values[input.name] === input.value]
+      : ["value", values[input.name]];
+    if (input[property] === value) continue;
+    input[property] = value;
+    input.closest(".without-script")?.classList.remove("without-script");
+    reprices ||= input.closest("[data-reprices]");
+  }
+  if (reprices) updateSummary();
+}
+
+let summaryTimer, summaryRequest;
+
+async function updateSummary() {
+  summaryRequest?.abort();
+  summaryRequest = new AbortController();
+  try {
+    const options = { method: "POST", body: formBody({ redraw: "total" }), signal: summaryRequest.signal };
+    const answer = await fetch(form.action, options);
+    const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+    byId("summary").replaceChildren(...page.getElementById("summary").childNodes);
+    for (const part of page.querySelectorAll("[data-switched]")) {
+      Object.assign(byId(part.id) ?? {}, { hidden: part.hidden, disabled: part.disabled });
+    }
+    nameButton();
+  } catch {
+    // The old total stays, and the server asks before it charges more.
+  }
+}
+
+form.addEventListener("input", ({ target }) => {
+  keepDetails();
+  if (!target.closest("[data-reprices]")) return;
+  clearTimeout(summaryTimer);
+  summaryTimer = setTimeout(updateSummary, isTicked(target) ? 0 : 300);
+});
+
+if (settings.posted && !isRevisited) keepDetails();
+else restoreDetails();

@@ -1,0 +1,320 @@
+"""The view model of both steps of the checkout: the tickets to choose, and the resulting order."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from functools import cached_property
+from typing import Any, Final, NamedTuple
+
+from veltrix.domain import limits
+from veltrix.domain.currencies import MINOR_DIGITS
+from veltrix.domain.money.pricing import (
+    AppliedCode,
+    Quote,
+    TicketChoice,
+    first_step,
+    price_steps,
+    quote,
+    seats_across_steps,
+)
+from veltrix.domain.registration import PaymentMethod
+from veltrix.formatting.formatter import Formatter
+from veltrix.ports.queries import EventView
+from veltrix.site.common.event_view import EventPageView
+from veltrix.site.common.forms import (
+    QUANTITY_PREFIX,
+    assign_addons,
+    requested_seat_count,
+    ticket_choices,
+)
+from veltrix.site.common.seat_forms import SeatForm, seat_form
+from veltrix.site.common.ticket_types import (
+    ON_SALE,
+    CategoryAvailability,
+    CategoryView,
+    free_by_pool,
+    seats_in_scarcest_pool,
+    would_be_waitlisted,
+)
+from veltrix.texts import texts
+
+_DETAILS_FIELD: Final = re.compile(r"name|email|key|again|payment|invoice(\..+)?|q\..+|s[0-9]+\..+")
+_PAST: Final = (CategoryAvailability.FULL, CategoryAvailability.OVER)
+
+
+class TicketRow(NamedTuple):
+    """A ticket or add-on on the event page. `later_price` is that of its next price step. `most` is 0 if it
+    cannot be chosen. `prices` are those of the first, the second one and so on; the last one repeats."""
+
+    category: CategoryView
+    note: str
+    later_price: str
+    chosen: int
+    most: int
+    prices: list[int]
+
+
+class SummaryLine(NamedTuple):
+    """Equal tickets or add-ons of an order. An add-on that `waits` costs nothing yet."""
+
+    title: str
+    quantity: int
+    price_minor: int
+    full_minor: int
+    waits: bool
+
+
+def quote_form(
+    view: EventView,
+    values: Mapping[str, str],
+    tickets: Sequence[str],
+    applied: AppliedCode | None,
+    fmt: Formatter,
+) -> Quote:
+    """What these tickets cost now, with the add-ons and prices that the form has for them."""
+    spec = view.event.spec
+    choices = ticket_choices(values, tickets, spec, fmt.language)
+    return quote(spec, choices, fmt.now_ms, free_by_pool(view), applied)
+
+
+class Checkout:
+    """A visitor's selection, at the price steps of now. `is_new_code`: the code was entered just now."""
+
+    def __init__(
+        self,
+        view: EventView,
+        page_view: EventPageView,
+        values: Mapping[str, str],
+        errors: Mapping[str, str],
+        applied: AppliedCode | None,
+        fmt: Formatter,
+        *,
+        is_new_code: bool = False,
+    ) -> None:
+        self._view, self._page, self._spec = view, page_view, view.event.spec
+        self._errors, self._applied, self._fmt = errors, applied, fmt
+        self._code = None if applied is None else applied.code
+        self._free, self._text = free_by_pool(view), texts(fmt.language, "pages")
+        self.values = dict(values)
+        self._tickets = self._tickets_on_sale(is_new_code=is_new_code)
+        self._steps = seats_across_steps(self._spec, self._tickets, fmt.now_ms, self._free, self._code)
+        addons = [addon for addon in page_view.addons if addon.offer in ON_SALE]
+        self._addons_fit = assign_addons(self.values, self._steps, addons)
+        self._quote = quote_form(view, self.values, self._steps, applied, fmt)
+
+    def _tickets_on_sale(self, *, is_new_code: bool) -> list[str]:
+        """The ticket on sale for each seat, whichever of its price steps the form had. A new seat defaults to
+        the previous seat's ticket, and the first seat to the access code's. A new code switches as many seats
+        as it covers to its category."""
+        count = requested_seat_count(self.values, self._page.seats_most)
+        coded = () if self._code is None else self._code.categories
+        on_sale = sorted((ticket.key for ticket in self._page.on_sale), key=lambda key: key not in coded)
+        if not on_sale or self.values.get("s0.category") == "":
+            return []
+        to_switch = 0
+        if is_new_code and self._applied is not None and on_sale[0] in coded:
+            to_switch = count if self._applied.left is None else self._applied.left
+        chosen: list[str] = []
+        for index in range(count):
+            requested = self.values.get(f"s{index}.category", "")
+            steps = [
+                requested,
+                *(step.key for step in price_steps(self._spec, first_step(self._spec, requested))),
+            ]
+            ticket = next(filter(None, map(self._page.ticket_of, steps)), "")
+            if index < to_switch and ticket not in coded:
+                ticket = on_sale[0]
+            chosen.append(ticket or (chosen[-1] if chosen else on_sale[0]))
+        return chosen
+
+    @property
+    def obstacle(self) -> str:
+        """Why this selection cannot be ordered; empty if it can."""
+        most = self._page.seats_most
+        if not self._tickets:
+            return str(self._text["no_ticket"])
+        if "s0.category" in self.values and requested_seat_count(self.values, most + 1) > most:
+            return str(self._text["too_many_tickets"].format(count=most))
+        return "" if self._addons_fit else str(self._text["extras_need_tickets"])
+
+    @property
+    def is_one_step(self) -> bool:
+        """Whether there is nothing to choose or pay, so that the event page has the form."""
+        page = self._page
+        if page.closed or page.addons or not self._tickets or len(self.ticket_rows) > 1:
+            return False
+        return not (self.needs_code or any(ticket.price_minor or ticket.choice for ticket in page.orderable))
+
+    @property
+    def needs_code(self) -> bool:
+        is_locked = not self._page.on_sale and any(
+            ticket.offer is CategoryAvailability.LOCKED for ticket in self._page.tickets
+        )
+        return self._applied is None and (self._page.needs_code or is_locked)
+
+    @cached_property
+    def ticket_rows(self) -> list[TicketRow]:
+        """One row for each ticket. Its past and later price steps have none."""
+        tickets = [ticket for ticket in self._page.tickets if ticket.offer is not CategoryAvailability.NEXT]
+        current = [
+            ticket
+            for ticket in tickets
+            if ticket.offer is not CategoryAvailability.OVER and not (ticket.leads and ticket.offer in _PAST)
+        ]
+        counts = Counter(self._tickets)
+        return [self._row(ticket, counts[ticket.key]) for ticket in current or tickets]
+
+    @cached_property
+    def addon_rows(self) -> list[TicketRow]:
+        counts = Counter(addon.key for seat in self.seats for addon in seat.addons)
+        hidden = (CategoryAvailability.NEXT, CategoryAvailability.OVER)
+        return [
+            self._row(addon, counts[addon.key]) for addon in self._page.addons if addon.offer not in hidden
+        ]
+
+    def _row(self, category: CategoryView, chosen: int) -> TicketRow:
+        steps = [step.key for step in price_steps(self._spec, category.key, self._code)]
+        later = next((ticket for ticket in self._page.tickets if [ticket.key] == steps[1:2]), None)
+        note, most = category.note, self._page.seats_most
+        if category.offer is CategoryAvailability.FREE and category.free > limits.FEW_TICKETS_LEFT:
+            note = ""
+        if self._page.closed or category.offer not in ON_SALE:
+            most = 0
+        elif self._spec.waitlist is None:
+            last_step = self._spec.category(next(reversed(category.steps), category.key))
+            most = min(most, seats_in_scarcest_pool(self._free, (last_step or category).pools))
+        later_price = later.price if later is not None and later.price != category.price else ""
+        return TicketRow(
+            category,
+            "" if self._spec.sells_cards else note,
+            later_price,
+            chosen,
+            most,
+            self._prices(category, most),
+        )
+
+    def _prices(self, category: CategoryView, count: int) -> list[int]:
+        choices = [TicketChoice(category.key)] * count
+        lines = quote(self._spec, choices, self._fmt.now_ms, self._free, self._applied).lines
+        prices = [line.price_minor for line in lines]
+        if category.addon_to is not None:  # one without a seat costs nothing yet
+            prices[category.free :] = [0] * (count - category.free)
+        while len(prices) > 1 and prices[-1] == prices[-2]:
+            prices.pop()
+        return prices
+
+    @property
+    def shows_running_total(self) -> bool:
+        """Whether the rows' prices add up to the total. They do not if rows compete for a code's uses, and a
+        chosen price is asked for later."""
+        rows = [row for row in (*self.ticket_rows, *self.addon_rows) if row.most]
+        uses_left = None if self._applied is None else self._applied.left
+        is_shared = sum(row.category.coded for row in rows) > 1
+        if uses_left is not None and uses_left < self._page.seats_most and is_shared:
+            return False
+        return bool(rows and self.currency) and not any(row.category.choice for row in rows)
+
+    @property
+    def carried(self) -> dict[str, str]:
+        """The details that a visitor typed before going back to the tickets."""
+        has_own_field = self._page.seats_most == 1 and not self._page.closed
+        return {
+            name: text
+            for name, text in self.values.items()
+            if _DETAILS_FIELD.fullmatch(name) and not (name == "s0.category" and has_own_field)
+        }
+
+    @property
+    def is_default(self) -> bool:
+        """Whether the visitor has chosen nothing yet."""
+        return not any(name.startswith((QUANTITY_PREFIX, "s0.", "seats")) for name in self.values)
+
+    @cached_property
+    def offers_addons(self) -> bool:
+        """Whether the details ask who gets which add-on."""
+        has_addons = any(line.category.addon_to is not None for line in self._quote.lines)
+        return len(self._steps) > 1 and (has_addons or "extras" in self.values)
+
+    @cached_property
+    def seats(self) -> list[SeatForm]:
+        return [
+            seat_form(self.values, index, self._errors, step, self._page, offers_addons=self.offers_addons)
+            for index, step in enumerate(self._steps)
+        ]
+
+    @property
+    def drawn(self) -> dict[str, str]:
+        """The hidden fields that say whose questions the form shows."""
+        return {f"s{index}.drawn": " ".join(seat.chosen) for index, seat in enumerate(self.seats)}
+
+    @cached_property
+    def lines(self) -> list[SummaryLine]:
+        in_order = sorted(self._quote.lines, key=lambda line: line.category.addon_to is not None)
+        titles = {category.key: category.title for category in (*self._page.tickets, *self._page.addons)}
+        counts = Counter(
+            (titles[line.category.key], line.price_minor, line.full_minor, line.waits)
+            for line in in_order
+            if line.category.key in titles
+        )
+        return [
+            SummaryLine(title, count, count * price_minor, count * full_minor, waits)
+            for (title, price_minor, full_minor, waits), count in counts.items()
+        ]
+
+    @property
+    def total_minor(self) -> int:
+        return self._quote.total_minor
+
+    @cached_property
+    def currency(self) -> str:
+        """The currency of the total; empty if everything is free, or with several currencies."""
+        on_sale = [*self._page.orderable, *self._page.addons]
+        currencies = {category.currency for category in on_sale if category.full_minor or category.choice}
+        return currencies.pop() if len(currencies) == 1 else ""
+
+    @property
+    def decimals(self) -> int:
+        return MINOR_DIGITS.get(self.currency, 2)
+
+    @property
+    def includes_tax(self) -> bool:
+        return any(row.category.taxed for row in (*self.ticket_rows, *self.addon_rows))
+
+    @property
+    def has_payment_step(self) -> bool:
+        pays_ahead = any(way.value != PaymentMethod.AT_DOOR for way in self._page.ways_to_pay)
+        return pays_ahead and self.total_minor > 0 and not self.waits
+
+    @cached_property
+    def waits(self) -> bool:
+        """Whether ordering now would join the waitlist."""
+        return self._page.waits or would_be_waitlisted(self._view, self._steps)
+
+    @property
+    def waits_for_several(self) -> bool:
+        """Whether the tickets need several pools, so that another one may fill up meanwhile."""
+        return (
+            len(
+                {
+                    pool
+                    for ticket in self._page.orderable
+                    if ticket.key in self._steps
+                    for pool in ticket.pools
+                }
+            )
+            > 1
+        )
+
+    @property
+    def seat_rules(self) -> dict[str, Any]:
+        """What the form's script needs to tell from the free seats what an order would get. `stepPools` end a
+        price step."""
+        orderable = self._page.orderable
+        return {
+            "pools": {ticket.key: ticket.pools for ticket in orderable},
+            "stepPools": [pool for ticket in orderable for pool in ticket.steps.get(ticket.key, ())],
+            "waitlist": self._page.waitlist,
+            "strict": self._page.strict,
+        }

@@ -1,0 +1,66 @@
+"""Leads from a new order straight to its online payment."""
+
+from __future__ import annotations
+
+from veltrix.commands.settings import LiveSettings
+from veltrix.domain.credentials import Signer
+from veltrix.payments.online.records import Stage
+from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.site.common.pages import SECURITY_HEADERS, Pages, awaits_online_payment
+from veltrix.site.event.recent_registrations import RecentRegistrationCookie
+from veltrix.site.registration.pay_page import PayPages
+from veltrix.web.authorization import Audience
+from veltrix.web.operations import html_page
+from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpRequest, HttpResponse
+from veltrix.web.url_repair import lenient_query
+
+
+class CheckoutRedirect:
+    def __init__(
+        self,
+        settings: LiveSettings,
+        signer: Signer,
+        pages: Pages,
+        registrations: RegistrationOperations,
+        pay_pages: PayPages,
+    ) -> None:
+        self._settings = settings
+        self._pages = pages
+        self._registrations = registrations
+        self._pay_pages = pay_pages
+        self._recent_cookie = RecentRegistrationCookie(signer)
+
+    @html_page("GET", "/r/{link}/checkout", "checkoutRedirect", Audience.CONTACT)
+    async def redirect(self, request: HttpRequest) -> HttpResponse:
+        """Open the order's first payment and go there, or else to the order. Unlike other GET requests it
+        changes something, so no mail may link to it."""
+        subject = await self._registrations.resolve_for_page(request)
+        order = subject.registration
+        if not awaits_online_payment(order):
+            return self._pages.redirect(request, f"/r/{subject.link}", "&done=register")
+        response = await self._to_payment(request, subject)
+        secure = self._settings.current.base_url.startswith("https:")
+        response.headers.append(
+            self._recent_cookie.set_cookie_header(
+                request.headers, order.event, order.person, order.decided_ms, secure=secure
+            )
+        )
+        return response
+
+    async def _to_payment(self, request: HttpRequest, subject: RegistrationAccess) -> HttpResponse:
+        event, order_path = subject.entry.event, f"/r/{subject.link}"
+        identity = self._pages.request(subject, "pay", {"key": f"first payment of {subject.registration.id}"})
+        try:
+            record = await self._pay_pages.begin(request, subject, identity)
+        except Problem:  # the order's page has a button to try again
+            return self._pages.redirect(request, order_path, "&done=register")
+        # The CSP lets no submitted form be redirected to another site.
+        if (
+            record.value.url
+            and record.value.stage is Stage.OPEN
+            and "form" not in lenient_query(request.scope)
+        ):
+            return HttpResponse(303, b"", [(b"location", record.value.url.encode()), *SECURITY_HEADERS])
+        await self._pages.load_branding(request, event.organizer, event.id)
+        return self._pay_pages.forward_to_provider(request, record, order_path)

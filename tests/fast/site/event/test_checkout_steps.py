@@ -1,0 +1,156 @@
+"""The way from the tickets through the details to the payment, without JavaScript."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.house import a_house, person, strong_key
+from tests.support.site.outline import Outline
+from tests.support.site.ticket_form import CONFERENCE, details, order_button, registrations, shown, total
+from veltrix.domain import limits
+from veltrix.site.event.recent_registrations import cookie_name
+
+ADA = {"name": "Ada", "email": "ada@example.org"}
+MEETUP = {"categories": [{"key": "free", "title": "Admission"}]}
+
+
+async def test_the_event_page_is_the_same_for_everybody():
+    """It has no key, no personal field and no cookie, so that a proxy may keep it."""
+    async with a_house() as house:
+        event = await house.open_event()
+        first, second = [await house.public.get(f"/e/{event}") for _ in range(2)]
+        assert first.text == second.text and "set-cookie" not in first.headers
+        assert Outline(first.text).values == {"n.std": "1", "n.vip": "0", "lang": "en"}
+
+
+async def test_the_details_need_no_ledger_and_no_decider(monkeypatch):
+    """Also with a code, and for updating the summary."""
+    monkeypatch.setattr(limits, "CHECKOUT_VIEW_FRESH_S", 600.0)
+    async with a_house() as house:
+        code = {"code": "HALF", "discount": {"percent": 50}}
+        event = await house.open_event(access_codes=[code])
+        await house.public.get(f"/e/{event}?code=half")
+        await house.pause()
+        with monkeypatch.context() as patch:
+            patch.setattr(house.service.base.ports.queries, "event", None)
+            assert total(await shown(house, f"/e/{event}?step=details&n.std=2")) == "€50.00"
+            page = await shown(house, f"/e/{event}?step=details&n.std=2&code=half")
+            again = await house.public.post(f"/e/{event}", data=Outline(page).values | {"redraw": "total"})
+        assert total(page) == total(again.text) == "€25.00"
+
+
+async def test_extras_from_the_ticket_card_go_to_tickets_that_they_fit():
+    """Each gets at most one of a group, and the order has them."""
+    async with a_house() as house:
+        event = await house.open_event(**CONFERENCE)
+        page = await details(house, event, "n.conf=2&n.day=1&n.rust=1&n.go=1&n.eat=1")
+        sent = Outline(page).values | ADA
+        assert [sent[name] for name in ("s0.g.slot", "s1.g.slot", "s0.a.eat")] == ["rust", "go", "eat"]
+        assert total(page) == "€225.00"
+        assert (await house.public.post(f"/e/{event}", data=sent)).status_code == 303
+        (order,) = await registrations(house, event)
+        assert len(order["seats"]) == 6
+
+
+@pytest.mark.parametrize(
+    ("query", "said"),
+    [
+        ("n.conf=0&n.day=0", "Please choose a ticket."),
+        ("n.conf=3&n.day=2", "at most 4 tickets"),
+        ("n.day=1&n.go=1", "These extras need more tickets."),
+        ("n.conf=1&n.go=1&n.rust=1", "These extras need more tickets."),
+    ],
+)
+async def test_an_impossible_choice_stays_at_the_tickets(query, said):
+    """Nothing is dropped without a word."""
+    async with a_house() as house:
+        page = await details(house, await house.open_event(**CONFERENCE, seats_per_registration=4), query)
+        assert said in page and "n.conf" in Outline(page).fields
+
+
+async def test_going_back_to_the_tickets_loses_nothing():
+    """Not with a wrong code, a right one or another language either."""
+    size = {"key": "size", "label": "Size?", "scope": "seat"}
+    code = {"code": "HALF", "categories": ["conf"], "discount": {"percent": 50}}
+    async with a_house() as house:
+        event = await house.open_event(
+            **CONFERENCE, form={"version": 1, "questions": [size]}, access_codes=[code]
+        )
+
+        async def press(fields, language="en", **more):
+            return Outline((await house.public.post(f"/e/{event}?lang={language}", data=fields | more)).text)
+
+        form = Outline(await details(house, event, "n.conf=2&n.eat=1")).values
+        typed = ADA | {"s1.q.size": "L", "s1.a.eat": "eat", "key": form["key"]}
+        del form["s0.a.eat"]
+        tickets = await press(form | typed, redraw="tickets")
+        assert (tickets.values["n.conf"], tickets.values["n.eat"]) == ("2", "1")
+        tickets = await press(tickets.values, step="details", new_code="wrong")
+        tickets = await press(tickets.values, step="details", new_code="half")
+        tickets = await press(tickets.values, "de")
+        form = (await press(tickets.values | {"n.day": "1"}, step="details")).values
+        assert form.items() >= (typed | {"s2.category": "day", "total": "12500", "code": "half"}).items()
+        assert "s0.a.eat" not in form and await registrations(house, event) == []
+
+
+async def test_nobody_pays_more_than_the_details_showed():
+    """Without a script, an extra that is ticked there shows its total first."""
+    async with a_house() as house:
+        event = await house.open_event(**CONFERENCE)
+        sent = Outline(await details(house, event, "n.conf=2&n.eat=1")).values | ADA | {"s1.a.eat": "eat"}
+        asked = await house.public.post(f"/e/{event}", data=sent)
+        assert (asked.status_code, total(asked.text)) == (409, "€250.00")
+        assert await registrations(house, event) == []
+        assert (await house.public.post(f"/e/{event}", data=Outline(asked.text).values)).status_code == 303
+
+
+async def test_a_free_event_is_name_address_and_one_button():
+    """Friends can come along, with the form and with the page's script."""
+    async with a_house() as house:
+        event = await house.open_event(**MEETUP)
+        page = await shown(house, f"/e/{event}")
+        assert (Outline(page).fields, order_button(page)) == (
+            ["name", "email", "n.free"],
+            "Register for free",
+        )
+        sent = Outline(page).values | ADA | {"n.free": "2"}
+        by_script = await house.public.post(
+            f"/line/{event}?gets=seat&total=0",
+            data=sent | {"language": "en", "locale": "en"},
+            headers={"idempotency-key": sent["key"]},
+        )
+        by_form = await house.public.post(f"/e/{event}", data=sent)
+        assert by_form.headers["location"].startswith(f"/r/{by_script.json()['link']}?")
+        (order,) = await registrations(house, event)
+        assert len(order["seats"]) == 2
+
+
+async def test_an_order_leads_straight_to_its_payment():
+    """To the same one each time. Other ways to pay and the waitlist lead to the order."""
+    async with a_house() as house:
+        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        event = await house.open_event(payment={"online": {}, "at_door": True})
+        sent = Outline(await details(house, event)).values | ADA
+        location = (await house.public.post(f"/e/{event}", data=sent)).headers["location"]
+        direct = [await house.public.get(location.removesuffix("&form=1")) for _ in range(2)]
+        (provider,) = {answer.headers["location"] for answer in direct}
+        assert "/practice-payments/" in provider and cookie_name(event) in direct[0].cookies
+        assert f'content="0;url={provider}"' in await shown(house, location)
+        at_door = sent | {"key": strong_key(), "email": "bob@example.org", "payment": "at_door"}
+        assert (await house.public.post(f"/e/{event}", data=at_door)).headers["location"].endswith("register")
+        waiting = (await house.register(event, person("Eve", 2))).json()["link"]
+        assert (await house.public.get(f"/r/{waiting}/checkout")).headers["location"].endswith("register")
+
+
+async def test_the_line_leads_to_the_payment_too():
+    """Also the page for visitors without a script."""
+    async with a_house() as house:
+        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        event = await house.open_event(payment={"online": {}})
+        await house.pause()
+        receipt = (await house.register(event, prefer="respond-async")).headers["location"]
+        await house.decide()
+        await house.public.get(receipt, headers={"prefer": "wait=5"})
+        assert (
+            "/checkout?" in (await house.public.get(f"/d/{receipt.rpartition('/')[2]}")).headers["location"]
+        )
