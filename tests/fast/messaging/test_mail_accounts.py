@@ -53,18 +53,18 @@ async def test_a_mail_in_a_file_is_never_called_sent(tmp_path):
             return (await house.organizer.get(f"{path}/{message}")).json()["deliveries"]
 
         async def is_written():
-            return (await deliveries())["unsent"] == 1
+            history = (await house.organizer.get(f"/v1/registrations/{registration}/history")).json()["items"]
+            states = {entry["status"] for entry in history if entry["kind"] == "mail"}
+            return (await deliveries())["unsent"] == 1 and states == {"unsent"}
 
         await until(is_written)
         assert (await deliveries())["delivered"] == 0
-        history = (await house.organizer.get(f"/v1/registrations/{registration}/history")).json()["items"]
-        assert {entry["status"] for entry in history if entry["kind"] == "mail"} == {"unsent"}
         assert await office.status() == {"state": "not_set_up", "waiting": 1}
         browser = await office.sign_in()
         overview = await browser.open(f"/console/events/{event}")
         assert "Mail doesn’t work." in await browser.open("/console")
         assert "Mail is not set up" in overview.partition("Needs you")[2].partition("</li>")[0]
-        assert "Not sent" in await browser.open(f"/console/events/{event}/messages")
+        assert ">not sent<" in await browser.open(f"/console/events/{event}/messages")
         assert "No mail was sent" in await Browser(house.client()).open("/console/sign-in?done=link_mailed")
         assert (await house.organizer.post("/v1/mail-status/catch-ups")).status_code == 409
 

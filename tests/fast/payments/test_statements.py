@@ -108,11 +108,11 @@ async def test_a_change_to_a_cheaper_ticket_follows_the_refund_terms(terms, expe
 @pytest.mark.parametrize(
     ("action", "expected", "said"),
     [
-        ("keep", {"total": 7000, "fee": 5000}, ("Of that, fees", "Retained as a fee: €50.00")),
+        ("keep", {"total": 7000, "fee": 5000}, ("includes a fee of €50", "Retained as a fee: €50")),
         (
             "return",
             {"total": 2000, "due": -5000, "refund": 5000},
-            ("€50.00 to give back", "Refund granted: €50.00"),
+            ("€50 to refund", "Refund granted: €50"),
         ),
     ],
 )
@@ -124,9 +124,9 @@ async def test_the_organizer_decides_about_the_difference(action, expected, said
         await act(house, link, "move", seat=1, category="kid")
         owner, path = await browser(), f"/console/events/{event}/people/{ada}"
         text = await owner.open(path)
-        assert "Decide what goes back of €50.00" in text
-        assert "Grant the refund" in text
-        assert "To the file for the bank" not in text
+        assert "Refund €50, or keep it?" in text
+        assert "Grant refund" in text
+        assert "Create refund file" not in text
         await owner.send({"action": action, "sure": "yes"})
         assert amounts(await read(house, link)) == expected | {"paid": 7000}
         await mail(house)
@@ -172,7 +172,7 @@ async def test_a_new_holder_sees_nothing_of_the_buyers_fee_and_refund():
         }  # fmt: skip
         assert amounts(await act(house, bobs_link, "cancel", seat=2)) == {"total": 4000, "paid": 4000}
         owner = await browser()
-        assert "€35.00 belongs to Ada" in await owner.open(f"/console/events/{event}/people/{ada}")
+        assert "€35 belongs to Ada" in await owner.open(f"/console/events/{event}/people/{ada}")
 
         for email, expected in ((BOB["email"], []), (person("Ada")["contact"]["email"], [3500])):
             erased = await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": email})
@@ -207,7 +207,7 @@ async def test_money_that_is_being_sent_is_not_refunded_by_hand():
         assert await items(house, f"/v1/registrations/{ada}/history") == history
         text = await (await browser()).open(f"/console/events/{event}/people/{ada}")
         assert "Being refunded" in text
-        assert "I have sent it back" not in text
+        assert "Record refund" not in text
         refused = await house.organizer.post(f"/v1/registrations/{ada}/payments", json={"amount_minor": -500})
         assert (refused.status_code, refused.json()["refusal"]) == (409, "refund_in_progress")
 

@@ -86,7 +86,7 @@ async def test_the_console_corrects_it_for_a_cancelled_event(rules_version):
         office = Office(house, await house.open_event(**TERMS))
         ada, member = await office.paid("Ada", IBAN), await browser()
         await house.organizer.post(f"{office.path}/cancel")
-        assert "Correct the e-mail address" in await member.open(
+        assert "Correct e-mail address" in await member.open(
             f"/console/events/{office.event}/people/{ada['id']}"
         )
         await member.send({"action": "address", "address": RIGHT})
@@ -170,7 +170,7 @@ async def test_the_address_of_a_former_holder_is_corrected():
             .endswith("organizers_only")
         )
         notices = await notices_of(house)
-        assert "e-mail address of Ada" in await member.open(
+        assert "Ada, who passed the tickets on" in await member.open(
             f"/console/events/{office.event}/people/{ada['id']}"
         )
         await member.send({"action": "address", "order": former["order"], "address": RIGHT})
@@ -217,7 +217,7 @@ async def test_an_unpaid_order_of_a_cancelled_event_is_corrected(rules_version):
         own = await house.public.patch(f"/v1/registrations/{made['link']}", json=CORRECTION)
         assert own.is_client_error
         page = await member.open(f"/console/events/{events[0]}/people/{made['registration']['id']}")
-        assert "Correct the e-mail address" in page
+        assert "Correct e-mail address" in page
         await member.send({"action": "address", "address": RIGHT})
         assert [await status_of(house, link) for link in (made["link"], mailed_link(house))] == [410, 200]
 

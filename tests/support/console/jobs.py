@@ -1,6 +1,7 @@
 """Waiting for a job that the console started."""
 
 import asyncio
+import re
 
 from tests.support.house import POLL_S
 
@@ -13,3 +14,8 @@ async def finished(browser):
             await asyncio.sleep(POLL_S)
             text = await browser.open(browser.page.url.path)
     return text
+
+
+def figures(page: str) -> dict[str, str]:
+    """The large numbers of a page, by their labels."""
+    return dict(re.findall(r"<dt>([^<]+)</dt>\s*<dd>\s*<strong>([^<]+)", page))

@@ -16,6 +16,7 @@ CHOOSE = """{
   const chosen = new DataTransfer();
   chosen.items.add(new File([CONTENT], "people.csv"));
   input.files = chosen.files;
+  input.dispatchEvent(new Event("change", { bubbles: true }));
 }"""
 FOCUSED = """{
   const at = document.activeElement, seen = getComputedStyle(at).outlineStyle !== "none";
@@ -53,15 +54,15 @@ async def test_an_event_from_the_first_draft_to_a_cancelled_ticket(
         await tab.follow(t["events"]["new"])
         await open_event(tab, t, title)
         await tab.follow(tabs["/people"])
-        assert t["people"]["none"] in await tab.run("document.body.textContent")
+        assert t["people"]["nobody_yet"] in await tab.run("document.body.textContent")
         await look(tab)
         await tab.follow(tabs["/settings"])
         await change_settings(tab, t, title)
         await tab.follow(tabs["/people"])
-        await tab.follow(t["files"]["title"])
+        await tab.open_dialog(t["files"]["people"])
         await import_list(tab, t, f"Name,E-Mail,Ticket\n{name},a@example.org,{ticket}\nNobody,,{ticket}\n")
         await tab.follow(tabs["/people"])
-        await tab.follow(t["files"]["title"])
+        await open_menu(tab, t, t["people"]["title"])
         await tab.follow(t["print"]["title"])
         await look(tab)
         await tab.follow(tabs["/people"])
@@ -72,18 +73,20 @@ async def test_an_event_from_the_first_draft_to_a_cancelled_ticket(
         await tab.follow(tabs["/people"])
         await tab.follow(name)
         await look(tab)
-        await tab.click(t["person"]["record"])
+        await tab.open_dialog(t["person"]["record"])
         await look(tab)
-        await tab.follow(t["person"]["record_button"], t["person"]["payment"])
+        await tab.follow(t["person"]["record_button"])
+        await tab.open_dialog(t["person"]["record"])
         left = await tab.run("document.querySelector('[name=amount]:not([type=hidden])').value")
         assert left == "", "nothing is left to pay"
+        await tab.click(t["kit"]["close"])
         await tag_and_filter(tab, t, tabs, name)
-        await tab.click(f"{t['person']['change']}: 1 {ticket}", t["person"]["tickets"])
-        await tab.follow(t["person"]["cancel_seat"], t["person"]["tickets"])
+        await open_menu(tab, t, ticket)
+        await tab.open_dialog(t["person"]["cancel_seat"])
         await look(tab)
         await tab.follow(t["questions"]["cancel_person"]["button"])
-        badge = await tab.run("document.querySelector('.name .badge').textContent")
-        assert badge == t["person_status"]["cancelled"]
+        badge = await tab.run("document.querySelector('h2.big + .badge').textContent")
+        assert badge == t["standing"]["cancelled"]
         await tab.follow(tabs["/door"])
         await look(tab)
         await tab.follow(tabs[""])
@@ -123,8 +126,9 @@ async def test_a_new_event_ends_when_somebody_said(tab):
 async def tag_and_filter(tab, t, tabs, name):
     """Write a note with a tag, find the person by it, and look at what was changed."""
     wanted = t["person"]
-    await tab.fill({wanted["note"]: name, wanted["tags"]: f"{name[:40]}, press"}, wanted["note"])
-    await tab.follow(wanted["save_note"])
+    await tab.open_dialog(f"{t['kit']['change']}: {wanted['note']}")
+    await tab.fill({wanted["note_hint"]: name, wanted["tags"]: f"{name[:40]}, press"})
+    await tab.follow(t["kit"]["save"])
     await look(tab)
     await tab.follow("press")
     assert "tag=press" in await tab.run("location.search")
@@ -213,21 +217,26 @@ async def change_settings(tab, t, title):
 async def import_list(tab, t, content):
     """Upload a list with a mistake in its last row, register the others, and look at the report."""
     await look(tab)
-    await tab.run(CHOOSE.replace("CONTENT", json.dumps(content)))
-    await tab.follow(t["files"]["upload"], t["files"]["people"])
+    await tab.leave(CHOOSE.replace("CONTENT", json.dumps(content)))
     await look(tab)
     await tab.follow(t["bulk"]["preview"])
     assert t["jobs"]["would"]["accepted"] in await tab.run("document.body.textContent")
     await look(tab)
-    await tab.follow(t["jobs"]["import"])
+    await tab.follow(t["jobs"]["import"].format(count=1))
     done = f"document.body.textContent.includes({json.dumps(t['jobs']['results']['accepted'])})"
     await tab.run(WAIT.replace("DONE", done))
     await look(tab)
 
 
+async def open_menu(tab, t, label):
+    """Open the menu of three dots with this label."""
+    await tab.click(f"{t['kit']['more']}: {label}")
+
+
 async def tag_everybody(tab, t):
     """Give those whom the search found a tag, after a preview."""
-    await tab.follow(t["people"]["more_actions"])
+    await open_menu(tab, t, t["people"]["title"])
+    await tab.open_dialog(t["bulk"]["title"])
     await look(tab)
     await tab.run("document.querySelector('[value=add_tag]').click()")
     await tab.fill({t["bulk"]["tag"]: "speaker"})
@@ -250,6 +259,14 @@ async def tab_to(tab, name):
     raise AssertionError(f"{name} cannot be reached")
 
 
+async def open_with_keys(tab, *names):
+    """Press these controls one after the other; the last one opens a dialog."""
+    for name in names:
+        await tab_to(tab, name)
+        await tab.press("Enter")
+    await tab.until("document.querySelector('dialog[open]') && !document.querySelector('[aria-busy]')")
+
+
 async def test_the_keyboard_is_enough(tab):
     """Sign in, find somebody, record a payment and a refund, and cancel: with Tab, Enter and Space."""
     t = texts("en", "console")
@@ -266,25 +283,18 @@ async def test_the_keyboard_is_enough(tab):
         await tab.press("Enter", leaves=True)
         await tab_to(tab, "Grace")
         await tab.press("Enter", leaves=True)
-        await tab_to(tab, t["person"]["record"])
-        await tab.press("Enter")
+        await open_with_keys(tab, t["person"]["record"])
         await tab_to(tab, t["person"]["record_button"])
         await tab.press("Enter", leaves=True)
-        await tab_to(tab, t["person"]["record"])
-        await tab.press("Enter")
-        await tab_to(tab, t["person"]["amount"])
+        await open_with_keys(tab, f"More: {t['person']['payment']}", t["person"]["record_refund"])
         await tab.type("5")
-        await tab_to(tab, t["person"]["record_refund"])
-        await tab.press(" ")
         await tab_to(tab, t["person"]["record_button"])
-        await tab.press(" ", leaves=True)
+        await tab.press(" ")
+        await tab.until("document.querySelector('dialog [name=sure]')")
         await tab_to(tab, t["questions"]["refund"]["button"])
         await tab.press("Enter", leaves=True)
-        assert "-€5.00" in await tab.run("document.querySelector('.money').textContent")
-        await tab_to(tab, t["people"]["more_actions"])
-        await tab.press("Enter")
-        await tab_to(tab, t["person"]["cancel"])
-        await tab.press("Enter", leaves=True)
+        assert "\N{MINUS SIGN}€5.00" in await tab.run("document.querySelector('.beside').textContent")
+        await open_with_keys(tab, "More: Grace", t["person"]["cancel"])
         await tab_to(tab, t["questions"]["cancel_person"]["button"])
         await tab.press("Enter", leaves=True)
         (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]

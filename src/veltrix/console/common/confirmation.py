@@ -11,16 +11,13 @@ from datetime import datetime
 from typing import Any, Final
 
 from veltrix.console.common.pages import Fields, Visitor
+from veltrix.schemas.events import EventOut
 from veltrix.web.requests import HttpResponse
 
 _TOLD_CHANGES: Final = ("starts_at", "ends_at", "time_zone", "venue")
 _OWN: Final = ("csrf", "lang", "sure")
 _ACTIVE: Final = ("confirmed", "held", "waitlisted")
-_HARMLESS: Final = ("open_event", "confirm_person", "remind_person")
-_OF_PERSON: Final = (
-    "confirm", "cancel", "cancel_all", "release", "transfer", "move", "remind", "erase", "keep", "return",
-    "take_back", "keep_all", "return_all",
-)  # fmt: skip
+_HARMLESS: Final = ("open_event", "confirm_person", "remind_person", "enough_person", "move_person")
 
 
 def confirmed(fields: Fields) -> bool:
@@ -30,7 +27,7 @@ def confirmed(fields: Fields) -> bool:
 
 def ask(  # noqa: PLR0913 - each is a part of the page that some question has
     visitor: Visitor,
-    event: dict[str, Any] | None,
+    event: EventOut | dict[str, Any] | None,
     fields: Fields,
     name: str,
     people: int,
@@ -63,20 +60,6 @@ def ask(  # noqa: PLR0913 - each is a part of the page that some question has
     )
 
 
-def person_question(view: dict[str, Any], fields: Fields) -> str | None:
-    """The question before an action on a person's page, if it needs one."""
-    action = fields.get("action", "")
-    if action in ("paid", "paid_all") and fields.get("refund"):
-        return "refund"
-    if action == "give_back":
-        return "give_back"
-    if action == "cancel" and fields.get("seat") and _tickets(view) > 1:
-        return "cancel_ticket"
-    if action == "cancel" and (view["registration"].get("payment") or {}).get("paid_minor"):
-        return "cancel_paid_person"
-    return f"{action}_person" if action in _OF_PERSON else None
-
-
 async def people_of(visitor: Visitor, event: dict[str, Any]) -> int:
     """The registrations whose people are told when something happens to the event."""
     if event["status"] == "draft":
@@ -106,23 +89,6 @@ async def settings_question(
     }
     answered = sure.split()
     return next(((name, people) for name, asks in questions.items() if asks and name not in answered), None)
-
-
-def told_of(view: dict[str, Any], seat: str = "") -> int:
-    """The people who get a mail about a registration, or about one ticket of it: the contact, and the guests
-    who have an address."""
-    told = {view["contact"]["email"]}
-    for each in view["registration"]["seats"]:
-        guest = each.get("attendee") or {}
-        if each["status"] != "cancelled" and seat in ("", str(each["number"])):
-            told.add(guest.get("email"))
-    return len(told - {None, ""})
-
-
-def _tickets(view: dict[str, Any]) -> int:
-    """The tickets that a registration still has, without add-ons."""
-    seats = view["registration"]["seats"]
-    return sum(each["status"] != "cancelled" and not each.get("addon_to") for each in seats)
 
 
 def _open_at(windows: list[dict[str, Any]], now_ms: int) -> bool:

@@ -10,7 +10,6 @@ import msgspec
 
 from veltrix.console.common.pages import Visitor
 from veltrix.domain.event import Text
-from veltrix.formatting.formats import amount
 from veltrix.schemas.events import EventOut
 from veltrix.schemas.payment_methods import TextOut
 from veltrix.texts import LANGUAGES
@@ -39,15 +38,21 @@ def text_of(text: TextOut, visitor: Visitor) -> str:
     return Text(text.default, text.values).best(visitor.language)
 
 
-def titles_of(visitor: Visitor, event: dict[str, Any]) -> dict[str, str]:
+def titles_of(visitor: Visitor, event: EventOut | dict[str, Any]) -> dict[str, str]:
     """The tickets' names by their keys; with the price, where it changes and the name does not."""
-    names = {each["key"]: best(each["title"], visitor) for each in event["categories"]}
+    categories = _typed(event).categories
+    names = {category.key: text_of(category.title, visitor) for category in categories}
     often = Counter(names.values())
-    for each in event["categories"]:
-        if often[names[each["key"]]] > 1:
-            price = amount(each["price"]["amount_minor"], each["price"]["currency"], visitor.language)
-            names[each["key"]] += f" ({price})"
+    for category in categories:
+        if often[names[category.key]] > 1:
+            names[category.key] += (
+                f" ({visitor.fmt.money(category.price.amount_minor, category.price.currency)})"
+            )
     return names
+
+
+def _typed(event: EventOut | dict[str, Any]) -> EventOut:
+    return event if isinstance(event, EventOut) else msgspec.convert(event, EventOut)
 
 
 def best(text: dict[str, Any], visitor: Visitor) -> str:
@@ -60,10 +65,10 @@ def is_paid(event: dict[str, Any]) -> bool:
     return any(each["price"]["amount_minor"] for each in event["categories"])
 
 
-def languages_of(event: dict[str, Any]) -> list[str]:
+def languages_of(event: EventOut | dict[str, Any]) -> list[str]:
     """The languages to write in: the event's. If it has not chosen any, also all those of our pages."""
-    title = event["title"]
-    return list(dict.fromkeys((title["default"], *title["values"], *(event["languages"] or LANGUAGES))))
+    event = _typed(event)
+    return list(dict.fromkeys((event.title.default, *event.title.values, *(event.languages or LANGUAGES))))
 
 
 async def payment_account(visitor: Visitor, event: dict[str, Any]) -> dict[str, Any] | None:

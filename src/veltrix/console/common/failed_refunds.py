@@ -1,8 +1,8 @@
-"""Why a refund failed, in words, and whether a dispute rules it out."""
+"""Why a refund failed, in words."""
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Final
 
 from veltrix.texts import texts
 
@@ -31,8 +31,3 @@ def why_failed(detail: str, language: str) -> str:
     code = detail.rpartition(": ")[2].partition(",")[0]
     words = texts(language, "console")["online_payment"]["reasons"]
     return str(words[_REASONS.get(code, "other")]) if detail else ""
-
-
-def is_disputed(payment: dict[str, Any]) -> bool:
-    """Whether the payer's bank has the money of an online payment, or may take it."""
-    return bool(payment["disputed"] and not payment["dispute_won"])

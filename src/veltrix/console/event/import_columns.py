@@ -5,11 +5,15 @@ from __future__ import annotations
 from typing import Any, Final
 from urllib.parse import quote
 
-from veltrix.console.common.events import best, event_of
+from veltrix.console.common.events import read_event, text_of, titles_of
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.domain.registration import Arrangement
+from veltrix.imports.jobs import UploadOut
+from veltrix.organizers.bulk.job_operations import JobOut
 from veltrix.ports.access import Scope
+from veltrix.schemas.events import EventOut
+from veltrix.spreadsheets.reader_protocol import SeenColumn
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
@@ -50,50 +54,72 @@ class ImportPages:
             body["dates"] = fields["dates"]
         if fields.get("arrangement"):
             body["arrangement"] = fields["arrangement"]
-        seen = await visitor.api.get(f"/v1/events/{event}/uploads/{upload}")
-        ticket_column, unknown = _unknown_tickets(seen, fields)
-        if unknown and not ticket_column["field"] and not unknown.keys() & fields.keys():
+        ticket_column = _ticket_column(await _upload(visitor), fields)
+        unknown = _unknown_tickets(ticket_column)
+        if ticket_column and unknown and not ticket_column.field and not unknown.keys() & fields.keys():
             return await self._columns(visitor, fields)  # the page has not asked for these names yet
         choices = {name: fields[field] for field, name in unknown.items() if fields.get(field)}
         if choices:
             body["tickets"] = {name: "" if key == _LEAVE_OUT else key for name, key in choices.items()}
         path = f"/v1/events/{event}/uploads/{upload}/import"
         try:
-            job = await visitor.api.post(path, body, key=fields.get("key", ""))
+            job = await visitor.api.call(JobOut, "POST", path, body, key=fields.get("key", ""))
         except Problem as problem:
             return await self._columns(visitor, fields, problem)
-        return visitor.go(f"/console/events/{event}/jobs/{job['id']}")
+        return visitor.go(f"/console/events/{event}/jobs/{job.id}")
 
     async def _columns(
         self, visitor: Visitor, fields: Fields | None = None, problem: Problem | None = None
     ) -> HttpResponse:
-        event, upload = await event_of(visitor), quote(visitor.call.params["upload"])
-        seen = await visitor.api.get(f"/v1/events/{event['id']}/uploads/{upload}")
-        required = {f"answers.{each['key']}" for each in event["form"]["questions"] if each["required"]}
+        event, upload = await read_event(visitor), await _upload(visitor)
+        required = {f"answers.{question.key}" for question in event.form.questions if question.required}
         if fields is None:
-            fields = {f"column.{each['column']}": each["field"] or "" for each in seen["columns"]}
+            fields = {f"column.{column.column}": column.field or "" for column in upload.columns}
             fields["incomplete"] = "" if required <= set(fields.values()) else "1"
             fields["arrangement"] = Arrangement.PAY_LATER
+        titles, words = titles_of(visitor, event), visitor.text["columns"]
+        tickets = [(ticket.key, titles[ticket.key]) for ticket in event.categories if ticket.addon_to is None]
         return visitor.page(
-            "columns.html", problem, event=event, seen=seen, fields=fields, key=new_key(visitor),
-            faults={} if problem is None else visitor.faults(problem), names=_names(visitor, event, seen),
-            asks_date=any(each["ambiguous_dates"] for each in seen["columns"]), required=bool(required),
-            unknown_tickets=_unknown_tickets(seen, fields)[1], leave_out=_LEAVE_OUT,
-        )  # fmt: skip
+            "columns.html",
+            problem,
+            event=event,
+            upload=upload,
+            fields=fields,
+            faults={} if problem is None else visitor.faults(problem),
+            key=new_key(visitor),
+            meanings=[("", words["ignore"]), *_meanings(visitor, event, upload).items()],
+            tickets=tickets,
+            unknown_tickets=_unknown_tickets(_ticket_column(upload, fields)),
+            replacements=[("", ""), *titles.items(), (_LEAVE_OUT, words["leave_out"])],
+            asks_date=any(column.ambiguous_dates for column in upload.columns),
+            has_required=bool(required),
+        )
 
 
-def _unknown_tickets(seen: dict[str, Any], fields: Fields) -> tuple[dict[str, Any], dict[str, str]]:
-    """The column that is chosen for tickets, and its unknown names by the form field that maps each."""
-    for column in seen["columns"]:
-        if fields.get(f"column.{column['column']}") == "categories":
-            names = enumerate(column["unknown_tickets"])
-            return column, {f"ticket.{column['column']}.{index}": name for index, name in names}
-    return {}, {}
+async def _upload(visitor: Visitor) -> UploadOut:
+    params = visitor.call.params
+    return await visitor.api.read(
+        UploadOut, f"/v1/events/{params['event']}/uploads/{quote(params['upload'])}"
+    )
 
 
-def _names(visitor: Visitor, event: dict[str, Any], seen: dict[str, Any]) -> dict[str, str]:
+def _ticket_column(upload: UploadOut, fields: Fields) -> SeenColumn | None:
+    chosen = (column for column in upload.columns if fields.get(f"column.{column.column}") == "categories")
+    return next(chosen, None)
+
+
+def _unknown_tickets(column: SeenColumn | None) -> dict[str, str]:
+    """The column's unknown ticket names, by the form field that maps each."""
+    if column is None:
+        return {}
+    return {f"ticket.{column.column}.{index}": name for index, name in enumerate(column.unknown_tickets)}
+
+
+def _meanings(visitor: Visitor, event: EventOut, upload: UploadOut) -> dict[str, str]:
     """The names of all that a column can be."""
     words = visitor.text["columns"]
-    labels = {f"answers.{each['key']}": best(each["label"], visitor) for each in event["form"]["questions"]}
-    names = {field: labels.get(field) or words.get(field, "") for field in seen["fields"]}
+    labels = {
+        f"answers.{question.key}": text_of(question.label, visitor) for question in event.form.questions
+    }
+    names = {field: labels.get(field) or words.get(field, "") for field in upload.fields}
     return {field: name for field, name in names.items() if name} | {_KEEP: words["keep"]}

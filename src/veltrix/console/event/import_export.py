@@ -1,13 +1,14 @@
-"""The page to import and export people, and to record payments from a bank's file."""
+"""The dialog to import and export people. Its form also takes a bank's file."""
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Final
 
-from veltrix.console.common.events import event_of
+from veltrix.console.common.events import read_event
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page, signed_in
 from veltrix.console.common.uploads import post_file, read_upload
+from veltrix.console.event.job_view import JOB_KINDS, job_status, job_title
 from veltrix.console.money.statement_import import import_statement
 from veltrix.organizers.bulk.job_operations import JobPage
 from veltrix.ports.access import Scope
@@ -46,7 +47,7 @@ class FilePages:
         sent = await read_upload(visitor)
         event = visitor.call.params["event"]
         if not sent.content:
-            return await self._page(visitor, missing=True)
+            return await self._page(visitor, fault=visitor.text["files"]["missing"])
         try:
             if sent.fields.get("kind") == "payments":
                 return await import_statement(visitor, sent)
@@ -55,10 +56,16 @@ class FilePages:
         except Problem as problem:
             return await self._page(visitor, problem)
 
-    async def _page(self, visitor: Visitor, problem: Problem | None = None, **values: Any) -> HttpResponse:
-        event, nothing = await event_of(visitor), {"missing": False}
-        jobs = await visitor.api.read(JobPage, "/v1/jobs", event=event["id"], limit=_JOBS_SHOWN)
+    async def _page(self, visitor: Visitor, problem: Problem | None = None, fault: str = "") -> HttpResponse:
+        event = await read_event(visitor)
+        jobs = await visitor.api.read(JobPage, "/v1/jobs", event=event.id, limit=_JOBS_SHOWN)
+        if problem is not None:
+            fault = " ".join(visitor.faults(problem).values())
+        recent = [
+            (job, job_title(visitor, event, job), job_status(visitor, job))
+            for job in jobs.items
+            if job.kind in JOB_KINDS
+        ]
         return visitor.page(
-            "files.html", problem, event=event, key=new_key(visitor), jobs=jobs.items,
-            faults=[] if problem is None else list(visitor.faults(problem).items()), **(nothing | values),
-        )  # fmt: skip
+            "files.html", problem, event=event, key=new_key(visitor), recent=recent, fault=fault
+        )

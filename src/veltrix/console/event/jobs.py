@@ -5,22 +5,20 @@ from __future__ import annotations
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 
-from veltrix.console.common.events import event_of, titles_of
+from veltrix.console.common.events import read_event, titles_of
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
+from veltrix.console.event.job_view import job_view, kind_of
+from veltrix.console.people.selection import describe, search, selection_of
 from veltrix.formatting.number_parsing import parse_count
 from veltrix.organizers.bulk.actions import DISCONTINUATIONS, Action
 from veltrix.organizers.bulk.job_operations import JobOut
-from veltrix.organizers.bulk.job_reports import EXPLAINED, ListedPerson, ReportPage
 from veltrix.ports.access import Scope
-from veltrix.registrations.selections import SELECTION
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
 from veltrix.web.url_repair import lenient_query
 
-_ROWS_SHOWN: Final = 100
-_GOOD: Final = frozenset({"done", "accepted", "meant"})
-_ENDED: Final = frozenset({"done", "stopped", "failed"})
+_MONEY_ACTIONS: Final = (Action.RETURN_MONEY, Action.RETURN_PART)
 
 
 class JobPages:
@@ -42,9 +40,9 @@ class JobPages:
         """Make a preview, and show it."""
         fields, event = await visitor.form(), visitor.call.params["event"]
         action = fields.get("action", "")
-        body: dict[str, Any] = {"action": action, "people": _selection(visitor)}
+        body: dict[str, Any] = {"action": action, "people": selection_of(visitor)}
         if action in (Action.ADD_TAG, Action.REMOVE_TAG):
-            body["tag"] = fields.get("tag", "")
+            body["tag"] = fields.get(f"tag.{action}", fields.get("tag", ""))
         if action == Action.RETURN_PART and fields.get("percent", "").strip():
             body["percent"] = parse_count(fields["percent"])
         try:
@@ -56,16 +54,22 @@ class JobPages:
         return visitor.go(f"/console/events/{event}/jobs/{job.id}")
 
     async def _choose(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
-        event, people = await event_of(visitor), _selection(visitor)
-        found = await visitor.api.get(
-            f"/v1/events/{event['id']}/registrations", **{"q": " ", **people, "limit": 1}
-        )
-        faults = {} if problem is None else visitor.faults(problem)
+        event, people = await read_event(visitor), selection_of(visitor)
+        if fields.get("action") == "end_tickets":
+            return visitor.page("choose_ticket_type.html", event=event, titles=titles_of(visitor, event))
+        left_out = (*DISCONTINUATIONS, *(() if event.payment else _MONEY_ACTIONS))
         return visitor.page(
-            "bulk_action.html", problem, event=event, found=found, fields=fields, key=new_key(visitor),
-            actions=[each.value for each in Action if each not in DISCONTINUATIONS], back=urlencode(people),
-            titles=titles_of(visitor, event), faults=faults,
-        )  # fmt: skip
+            "bulk_action.html",
+            problem,
+            event=event,
+            group=describe(visitor, event, people),
+            orders=(await search(visitor, people, 1)).total,
+            selection=urlencode(people),
+            actions=[action.value for action in Action if action not in left_out],
+            fields=fields,
+            faults={} if problem is None else visitor.faults(problem),
+            key=new_key(visitor),
+        )
 
     @console_page("POST", "/events/{event}/exports", "startExport", Scope.READ)
     @signed_in
@@ -74,7 +78,7 @@ class JobPages:
         fields, event = await visitor.form(), visitor.call.params["event"]
         status = {"status": fields["status"]} if fields.get("status") else {}
         body = {
-            "people": status | _selection(visitor),
+            "people": status | selection_of(visitor),
             "by": fields.get("by") or "registration",
             "format": fields.get("format") or "readable",
         }
@@ -87,7 +91,12 @@ class JobPages:
     @signed_in
     async def job(self, visitor: Visitor) -> HttpResponse:
         """A preview, the progress, or the result."""
-        return await self._job(visitor)
+        event = await read_event(visitor)
+        job = await visitor.api.read(JobOut, f"/v1/jobs/{quote(visitor.call.params['job'])}")
+        if job.event not in (None, event.id):
+            raise Problem("unknown_job")
+        view = await job_view(visitor, event, job)
+        return visitor.page("job.html", event=event, job=job, view=view, titles=titles_of(visitor, event))
 
     @console_page("POST", "/events/{event}/jobs/{job}", "jobAction", Scope.WRITE)
     @signed_in
@@ -95,8 +104,8 @@ class JobPages:
         """Begin or stop the work."""
         fields, path = await visitor.form(), f"/v1/jobs/{quote(visitor.call.params['job'])}"
         if fields.get("action") == "begin":
-            is_import = (await visitor.api.read(JobOut, path)).kind == "import"
-            await visitor.api.post(f"{path}/begin", {"mail": bool(fields.get("mail")) or not is_import})
+            is_optional = kind_of(await visitor.api.read(JobOut, path)).reads_file
+            await visitor.api.post(f"{path}/begin", {"mail": bool(fields.get("mail")) or not is_optional})
         elif fields.get("action") == "stop":
             await visitor.api.ask("DELETE", path)
         else:
@@ -115,43 +124,3 @@ class JobPages:
         """What became of everybody, as a file for spreadsheet programs."""
         path = f"/v1/jobs/{quote(visitor.call.params['job'])}/report"
         return await visitor.api.send("GET", path, query={"format": "xlsx"})
-
-    async def _job(self, visitor: Visitor) -> HttpResponse:
-        event, path = await event_of(visitor), f"/v1/jobs/{quote(visitor.call.params['job'])}"
-        job = await visitor.api.read(JobOut, path)
-        if job.event not in (None, event["id"]):
-            raise Problem("unknown_job")
-        others = sorted(job.counts.keys() - _GOOD)
-        shown = ReportPage([], None)
-        if job.status == "preview" and job.kind == "action":
-            shown = await visitor.api.read(ReportPage, f"{path}/report", limit=_ROWS_SHOWN)
-        elif job.status == "preview" or (others and job.begun and job.status in _ENDED):
-            wanted = ",".join([*others, EXPLAINED])
-            shown = await visitor.api.read(ReportPage, f"{path}/report", result=wanted, limit=_ROWS_SHOWN)
-        rows, has_more = shown.items, shown.next_cursor is not None
-        if job.status == "preview" and job.kind == "import":  # first what needs a look, then the others
-            people = await visitor.api.read(
-                ReportPage, f"{path}/report", result="accepted", limit=_ROWS_SHOWN
-            )
-            rows = rows + [row for row in people.items if not row.explanation]
-            has_more = has_more or people.next_cursor is not None
-        holds = job.kind == "import" and any(
-            row.result == "accepted" and row.person and _is_held(row.person, event) for row in rows
-        )
-        return visitor.page(
-            "job.html", event=event, job=job, rows=rows, more=has_more, holds=holds,
-            ended=job.status in _ENDED, titles=titles_of(visitor, event),
-        )  # fmt: skip
-
-
-def _is_held(person: ListedPerson, event: dict[str, Any]) -> bool:
-    """Whether an imported row has a price and falls under the event's payment terms."""
-    priced = {category["key"] for category in event["categories"] if category["price"]["amount_minor"]}
-    keys = (key for ticket in person.tickets for key in (ticket.category, *ticket.addons))
-    return person.arrangement is None and not priced.isdisjoint(keys)
-
-
-def _selection(visitor: Visitor) -> dict[str, str]:
-    """The people whom the address selects, as the page of people does."""
-    given = lenient_query(visitor.call.scope)
-    return {name: given[name] for name in SELECTION if given.get(name)}

@@ -3,19 +3,29 @@
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
+from urllib.parse import urlencode
 from zoneinfo import ZoneInfo
 
-from veltrix.console.common.events import best, event_of, languages_of, titles_of
+import msgspec
+
+from veltrix.console.common.confirmation import ask, confirmed
+from veltrix.console.common.events import languages_of, read_event, text_of
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.console.event.past_attendees import asks_for_news, earlier_in, fields_of_earlier, reach
-from veltrix.console.people.people_list import answer_filters
-from veltrix.domain.registration import ACTIVE
+from veltrix.console.event.past_attendees import EARLIER, asks_for_news, earlier_in, fields_of_earlier, reach
+from veltrix.console.people.selection import EVERYBODY, describe, filter_fields, search, selection_of
 from veltrix.formatting.number_parsing import parse_count
+from veltrix.kit.parts import Badge, Tone
+from veltrix.messaging.message_schemas import MessageOut, MessagePage, MessageView
+from veltrix.messaging.messages import MessagePreview
 from veltrix.ports.access import Scope
+from veltrix.registrations.lists import RegistrationPage
 from veltrix.registrations.selections import SELECTION
+from veltrix.registrations.summaries import EventSummary
+from veltrix.schemas.events import EventOut
 from veltrix.texts import LANGUAGES, texts
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
@@ -24,8 +34,21 @@ from veltrix.web.url_repair import lenient_query
 _DAY_H: Final = 24
 _TITLE: Final = re.compile(r"\{\{\s*title\s*\}\}")
 _SHOWN: Final = 20  # people whose mail can be previewed
-_CURSOR: Final = "cursor"
+_NAMED: Final = 3
+_DEFAULT_DAYS: Final = {"before_start.days": "2", "after_end.days": "1"}
+_TONES: Final[dict[str, Tone]] = {"sent": "good", "unsent": "bad", "scheduled": "warn", "sending": "warn"}
 _OPEN: Final = ("draft", "scheduled")
+
+
+@dataclass(frozen=True, slots=True)
+class MessageSummary:
+    """A message in the member's language, with its recipients in words."""
+
+    message: MessageOut
+    subject: str
+    text: str
+    group: str
+    status: Badge
 
 
 class MessagePages:
@@ -38,133 +61,172 @@ class MessagePages:
     @signed_in
     async def listed(self, visitor: Visitor) -> HttpResponse:
         """All messages of the event, the newest first."""
-        event = await event_of(visitor)
-        cursor = lenient_query(visitor.call.scope).get(_CURSOR, "")
-        found = await visitor.api.get(f"/v1/events/{event['id']}/messages", limit=50, cursor=cursor)
-        for each in map(_begun, found["items"]):
-            each["subject"] = _words_for(visitor, event, each["texts"])["subject"]
-            each["group"] = _group_of(visitor, event, each)
-        return visitor.page("messages.html", event=event, found=found, asks=asks_for_news(event))
+        event, cursor = await read_event(visitor), lenient_query(visitor.call.scope).get("cursor", "")
+        page = await visitor.api.read(MessagePage, f"/v1/events/{event.id}/messages", limit=50, cursor=cursor)
+        return visitor.page(
+            "messages.html",
+            event=event,
+            rows=[_summary(visitor, event, message) for message in page.items],
+            next_page=page.next_cursor and "?" + urlencode({"cursor": page.next_cursor}),
+            asks_for_news=asks_for_news(event),
+        )
 
     @console_page("GET", "/events/{event}/messages/new", "newMessage", Scope.WRITE)
     @signed_in
     async def new(self, visitor: Visitor) -> HttpResponse:
         """An empty message. The address may choose the group, as that of the list of people does."""
-        event, given = await event_of(visitor), lenient_query(visitor.call.scope)
-        fields = {name: given[name] for name in SELECTION if given.get(name)}
-        for locale in languages_of(event):
-            fields[f"text.{locale}"] = _greeting(locale)
-        return await self._form(visitor, event, fields | {"when": "now", "guests": "1"})
+        event, selection = await read_event(visitor), selection_of(visitor)
+        greetings = {f"text.{locale}": _greeting(locale) for locale in languages_of(event)}
+        return await _form(
+            visitor, event, ({} if selection == EVERYBODY else selection) | greetings | {"guests": "1"}
+        )
 
     @console_page("POST", "/events/{event}/messages/new", "writeMessage", Scope.WRITE)
     @signed_in
     async def write(self, visitor: Visitor) -> HttpResponse:
         """Preview, test, save or send a new message."""
-        return await self._act(visitor, await visitor.form(), None)
+        return await _act(visitor, await visitor.form(), None)
 
     @console_page("GET", "/events/{event}/messages/{message}", "message", Scope.READ)
     @signed_in
     async def one(self, visitor: Visitor) -> HttpResponse:
         """A message: the form while it can be changed, then how its mails are doing."""
-        event = await event_of(visitor)
-        view = await visitor.api.get(_path(visitor))
-        message = _begun(view["message"])
-        if message["status"] in _OPEN and visitor.api.may(Scope.WRITE):
-            return await self._form(visitor, event, fields_of(message, event), message=message)
+        event, view = await read_event(visitor), await visitor.api.read(MessageView, _path(visitor))
+        status = _status(view.message)
+        if status in _OPEN and visitor.api.may(Scope.WRITE):
+            return await _form(visitor, event, fields_of(view.message, event), message=view.message)
         return visitor.page(
-            "message.html", event=event, it=message, mails=view["deliveries"],
-            written=_words_for(visitor, event, message["texts"]),
-            group=_group_of(visitor, event, message), key=new_key(visitor),
-        )  # fmt: skip
+            "message.html",
+            event=event,
+            summary=_summary(visitor, event, view.message),
+            counts={name: count for name, count in msgspec.structs.asdict(view.deliveries).items() if count},
+            is_sending=status == "sending" or view.deliveries.waiting > 0,
+        )
 
     @console_page("POST", "/events/{event}/messages/{message}", "changeMessage", Scope.WRITE)
     @signed_in
     async def change(self, visitor: Visitor) -> HttpResponse:
         """Change, send, stop or delete a message."""
         fields = await visitor.form()
-        message = (await visitor.api.get(_path(visitor)))["message"]
+        message = (await visitor.api.read(MessageView, _path(visitor))).message
         if fields.get("action") not in ("stop", "delete"):
-            return await self._act(visitor, fields, message)
+            return await _act(visitor, fields, message)
         stopping = fields["action"] == "stop"
-        if stopping == (message["status"] in ("sending", "sent")):  # else it was done before
+        if not stopping and not confirmed(fields):
+            return ask(visitor, await read_event(visitor), fields, "delete_message", 0)
+        if stopping == (message.status in ("sending", "sent")):  # else it was done before
             await visitor.api.ask("DELETE", _path(visitor))
         base = f"/console/events/{visitor.call.params['event']}/messages"
-        return visitor.go(
-            f"{base}/{message['id']}" if stopping else base, "message_stopped" if stopping else "deleted"
+        return (
+            visitor.go(f"{base}/{message.id}", "message_stopped") if stopping else visitor.go(base, "deleted")
         )
 
-    async def _act(self, visitor: Visitor, fields: Fields, message: dict[str, Any] | None) -> HttpResponse:
-        event = await event_of(visitor)
-        action, body = fields.get("action", ""), body_of(fields, event)
-        base = f"/v1/events/{event['id']}"
-        try:
-            if action == "test":
-                sent = {"texts": body["texts"], "email": fields.get("email", "")}
-                await visitor.api.post(f"{base}/message-test", sent, key=new_key(visitor))
-                return await self._form(visitor, event, fields, message=message, tested=sent["email"])
-            if action == "send" and not body["texts"]:
-                await visitor.api.post(f"{base}/message-preview", {"texts": {}})  # says what is missing
-            if action not in ("draft", "sure"):  # a preview, or the question before it is sent
-                return await self._form(visitor, event, fields, message=message, asked=action == "send")
-            if action == "draft":
-                body["send"] = None
-            if message is None:
-                saved = await visitor.api.post(f"{base}/messages", body, key=fields.get("key", ""))
-            else:
-                match = {"if-match": f'"{fields.get("version", "")}"'} if fields.get("version") else {}
-                saved = await visitor.api.ask("PUT", _path(visitor), body, headers=match)
-        except Problem as problem:
-            return await self._form(visitor, event, fields, problem, message=message)
-        later = body["send"] and body["send"]["when"] != "now"
-        done = "saved" if action == "draft" else "message_planned" if later else "message_sent"
-        return visitor.go(f"/console/events/{event['id']}/messages/{saved['message']['id']}", done)
 
-    async def _form(
-        self,
-        visitor: Visitor,
-        event: dict[str, Any],
-        fields: Fields,
-        problem: Problem | None = None,
-        *,
-        message: dict[str, Any] | None = None,
-        asked: bool = False,
-        tested: str = "",
-    ) -> HttpResponse:
-        """The form, with the size of the group and a preview as far as there is a text."""
-        faults = {} if problem is None else _by_field(visitor.faults(problem))
-        people: dict[str, Any] = {"items": [], "total": 0, "complete": True}
-        preview = None
-        body = body_of(fields, event)
-        chosen = {"q": " ", "status": ",".join(sorted(ACTIVE)), **body["to"], "limit": _SHOWN}
-        try:
-            people = await visitor.api.get(f"/v1/events/{event['id']}/registrations", **chosen)
-            if all(all(words.values()) for words in body["texts"].values()) and body["texts"]:
-                asked_for = {"texts": body["texts"], "registration": fields.get("as") or None}
-                asked_for["earlier"] = earlier_in(fields)
-                preview = await visitor.api.post(f"/v1/events/{event['id']}/message-preview", asked_for)
-        except Problem as found:
-            asked, problem = False, problem or found
-            faults = _by_field(visitor.faults(found)) | faults
-        fields.setdefault("when", "now")
-        if not fields.get("email"):
-            fields["email"] = visitor.console.sign_ins.profile(visitor.member).email
-        earlier = await reach(visitor, event, fields)
-        if earlier_in(fields):
-            people |= {"total": earlier["people"], "complete": True}
-        totals = await visitor.api.get(f"/v1/events/{event['id']}/summary")
-        titles = titles_of(visitor, event)
-        addons = [each["key"] for each in event["categories"] if each["addon_to"] is not None]
+async def _act(visitor: Visitor, fields: Fields, message: MessageOut | None) -> HttpResponse:
+    event = await read_event(visitor)
+    action, body, base = fields.get("action", ""), body_of(fields, event), f"/v1/events/{event.id}"
+    try:
+        if action == "test":
+            test = {"texts": body["texts"], "email": fields.get("email", "")}
+            await visitor.api.post(f"{base}/message-test", test, key=new_key(visitor))
+        if action == "send":
+            await visitor.api.post(f"{base}/message-preview", {"texts": body["texts"]})  # checks the texts
+        if action not in ("draft", "sure"):
+            return await _form(visitor, event, fields, message=message)
+        if action == "draft":
+            body["send"] = None
+        if message is None:
+            saved = await visitor.api.call(
+                MessageView, "POST", f"{base}/messages", body, key=fields.get("key", "")
+            )
+        else:
+            match = {"if-match": f'"{fields["version"]}"'} if fields.get("version") else {}
+            saved = await visitor.api.call(MessageView, "PUT", _path(visitor), body, headers=match)
+    except Problem as problem:
+        return await _form(visitor, event, fields, problem, message=message)
+    later = body["send"] and body["send"]["when"] != "now"
+    done = "saved" if action == "draft" else "message_planned" if later else "message_sent"
+    return visitor.go(f"/console/events/{event.id}/messages/{saved.message.id}", done)
+
+
+async def _form(
+    visitor: Visitor,
+    event: EventOut,
+    fields: Fields,
+    problem: Problem | None = None,
+    *,
+    message: MessageOut | None = None,
+) -> HttpResponse:
+    """The form, with the size of the group and a preview; after "Send", the question."""
+    body, languages = body_of(fields, event), languages_of(event)
+    people, preview = RegistrationPage([], None, 0, complete=True), None
+    try:
+        people = await search(visitor, EVERYBODY | body["to"], _SHOWN)
+        preview = await _preview(visitor, event, body["texts"], fields)
+    except Problem as refused:
+        problem = problem or refused
+    faults = {} if problem is None else _by_field(visitor.faults(problem))
+    if "texts" in faults:
+        faults[f"subject.{languages[0]}"] = visitor.text["messages"]["no_text"]
+    earlier, sizes, count = await reach(visitor, event, fields), visitor.text["messages"], people.total
+    if fields.get("audience") == EARLIER:
+        sizes, count = (
+            visitor.text["news"] if earlier.complete else visitor.text["news"]["about"],
+            earlier.people,
+        )
+    fields.setdefault("when", "now")
+    fields["key"] = fields.get("key") or new_key(visitor)
+    done = "" if problem else fields.get("action", "")
+    if done == "send":
+        sent = [
+            (name, value) for name, value in fields.items() if name not in ("csrf", "key", "lang", "action")
+        ]
         return visitor.page(
-            "write_message.html", problem, event=event, fields=fields, faults=faults, people=people,
-            preview=preview, message=message, asked=asked, tested=tested, languages=languages_of(event),
-            key=fields.get("key") or new_key(visitor), answers=answer_filters(visitor, event),
-            tickets={key: titles[key] for key in titles if key not in addons},
-            addons={key: titles[key] for key in addons}, tags={tag: tag for tag in totals["tags"]},
-            earlier=earlier,
-        )  # fmt: skip
+            "send_message.html", event=event, fields=fields, sent=sent, sizes=sizes, count=count
+        )
+    fields["email"] = fields.get("email") or visitor.console.sign_ins.profile(visitor.member).email
+    totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
+    filters = filter_fields(visitor, event, totals.tags, fields)
+    without_field = body["to"].keys() - {"q", *(field.name for field in filters)}
+    return visitor.page(
+        "write_message.html",
+        problem,
+        event=event,
+        message=message,
+        fields=_DEFAULT_DAYS | fields,
+        faults=faults,
+        languages=languages,
+        filters=filters,
+        selection=body["to"],
+        carried={name: body["to"][name] for name in sorted(without_field)},
+        group=_recipients(visitor, event, body["to"], people),
+        size=sizes["size"].format(count=count),
+        is_loading=not people.complete,
+        readers=[(order.id, order.contact.name) for order in people.items if order.contact],
+        earlier=earlier.events,
+        preview=preview,
+        is_tested=done == "test",
+    )
 
 
-def body_of(fields: Fields, event: dict[str, Any]) -> dict[str, Any]:
+async def _preview(
+    visitor: Visitor, event: EventOut, written: dict[str, Fields], fields: Fields
+) -> MessagePreview | None:
+    """None until there is a subject and a text."""
+    if not written or not all(all(words.values()) for words in written.values()):
+        return None
+    body = {"texts": written, "registration": fields.get("as") or None, "earlier": earlier_in(fields)}
+    return await visitor.api.call(MessagePreview, "POST", f"/v1/events/{event.id}/message-preview", body)
+
+
+def _recipients(visitor: Visitor, event: EventOut, selection: Fields, people: RegistrationPage) -> str:
+    """A few selected people are named."""
+    if selection.keys() == {"registrations"} and 0 < len(people.items) <= _NAMED:
+        return ", ".join(order.contact.name for order in people.items if order.contact)
+    return describe(visitor, event, selection)
+
+
+def body_of(fields: Fields, event: EventOut) -> dict[str, Any]:
     """The request body for a message from the fields of its form."""
     texts = {}
     for locale in languages_of(event):
@@ -174,7 +236,7 @@ def body_of(fields: Fields, event: dict[str, Any]) -> dict[str, Any]:
     when = fields.get("when", "now")
     send: dict[str, Any] = {"when": when}
     if when == "at":
-        send["time"] = _instant(fields.get("time", ""), event["time_zone"])
+        send["time"] = _instant(fields.get("time", ""), event.time_zone)
     elif when != "now":
         days = parse_count(fields.get(f"{when}.days", ""))
         send["hours"] = days * _DAY_H if isinstance(days, int) else days
@@ -184,76 +246,57 @@ def body_of(fields: Fields, event: dict[str, Any]) -> dict[str, Any]:
     return body | {"to": {}, "earlier": earlier} if earlier else body
 
 
-def fields_of(message: dict[str, Any], event: dict[str, Any]) -> Fields:
+def fields_of(message: MessageOut, event: EventOut) -> Fields:
     """The fields of the form as a message has them."""
-    fields = {**message["to"], "guests": "1" if message["guests"] else ""}
-    fields |= fields_of_earlier(message["earlier"])
-    for locale, words in message["texts"].items():
-        fields |= {f"subject.{locale}": words["subject"], f"text.{locale}": words["text"]}
-    send = message["send"] or {"when": "now"}
-    fields["when"] = send["when"]
-    if send.get("time"):
-        zone = ZoneInfo(event["time_zone"])
-        fields["time"] = f"{datetime.fromisoformat(send['time']).astimezone(zone):%Y-%m-%dT%H:%M}"
-    if send.get("hours") is not None:
-        fields[f"{send['when']}.days"] = str(send["hours"] // _DAY_H)
+    fields = {**message.to, "guests": "1" if message.guests else ""} | fields_of_earlier(message.earlier)
+    for locale, words in message.texts.items():
+        fields |= {f"subject.{locale}": words.subject, f"text.{locale}": words.text}
+    if (send := message.send) is None:
+        return fields
+    fields["when"] = send.when
+    if send.time:
+        fields["time"] = (
+            f"{datetime.fromisoformat(send.time).astimezone(ZoneInfo(event.time_zone)):%Y-%m-%dT%H:%M}"
+        )
+    if send.hours is not None:
+        fields[f"{send.when}.days"] = str(send.hours // _DAY_H)
     return fields
 
 
-def _begun(message: dict[str, Any]) -> dict[str, Any]:
+def _status(message: MessageOut) -> str:
     """A message that is sent now is on its way, also before the first mail."""
-    if message["status"] == "scheduled" and message["send"]["when"] == "now":
-        message["status"] = "sending"
-    return message
+    is_due = message.status == "scheduled" and message.send is not None and message.send.when == "now"
+    return "sending" if is_due else message.status
 
 
-def group_words(visitor: Visitor, event: dict[str, Any], to: dict[str, str]) -> str:
-    """Whom a message is for, in words."""
-    text, titles = visitor.text, titles_of(visitor, event)
-    known = {
-        "status": text["person_status"],
-        "payment": text["payment"],
-        "category": titles,
-        "addon": titles,
-        "checked_in": text["messages"]["came"],
-    }
-    parts = [
-        ", ".join(known.get(name, {}).get(each, each) for each in value.split(","))
-        for name, value in to.items()
-    ]
-    return " · ".join(parts) or text["messages"]["everybody"]
+def _summary(visitor: Visitor, event: EventOut, message: MessageOut) -> MessageSummary:
+    locales = (visitor.language, event.title.default, *message.texts)
+    words = next(message.texts[locale] for locale in locales if locale in message.texts)
+    status = "unsent" if message.unsent else _status(message)
+    return MessageSummary(
+        message,
+        _TITLE.sub(lambda _: text_of(event.title, visitor), words.subject),
+        words.text,
+        visitor.text["news"]["earlier"] if message.earlier else describe(visitor, event, message.to),
+        Badge(visitor.text["message_status"][status], _TONES.get(status, "plain")),
+    )
 
 
 def _greeting(locale: str) -> str:
     return str(texts(locale, "documents")["message"]["greeting"]) if locale in LANGUAGES else ""
 
 
-def _group_of(visitor: Visitor, event: dict[str, Any], message: dict[str, Any]) -> str:
-    """Whom a message is for: people of this event, or of earlier ones."""
-    if message["earlier"]:
-        return str(visitor.text["news"]["earlier"])
-    return group_words(visitor, event, message["to"])
-
-
-def _words_for(visitor: Visitor, event: dict[str, Any], texts: dict[str, Any]) -> dict[str, str]:
-    """A message in the member's language, else in the event's, else in any. Its subject names the event."""
-    wanted = (visitor.language, event["title"]["default"], *texts)
-    words: dict[str, str] = next(texts[each] for each in wanted if each in texts)
-    title = best(event["title"], visitor)
-    return words | {"subject": _TITLE.sub(lambda _: title, words["subject"])}
-
-
 def _by_field(faults: dict[str, str]) -> dict[str, str]:
     """Faults by the fields of the form."""
-    found = {}
+    by_field = {}
     for pointer, text in faults.items():
         parts = pointer.removeprefix("query:").strip("/").split("/")
         if parts[0] == "texts":
             name = ".".join([*parts[2:], *parts[1:2]]) if len(parts) > 2 else "texts"
         else:
             name = parts[-1]
-        found[name] = text
-    return found
+        by_field[name] = text
+    return by_field
 
 
 def _instant(text: str, zone: str) -> str:

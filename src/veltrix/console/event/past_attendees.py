@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from veltrix.console.common.events import event_of
+from veltrix.console.common.events import read_event
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
+from veltrix.messaging.past_attendee_operations import EarlierReach
 from veltrix.messaging.past_attendees import NEWS_QUESTION
 from veltrix.ports.access import Scope
+from veltrix.schemas.events import EventOut
 from veltrix.texts import LANGUAGES, texts
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
@@ -27,17 +29,17 @@ class NewsPages:
     async def ask(self, visitor: Visitor) -> HttpResponse:
         """Ask everybody who registers from now on."""
         await visitor.form()
-        event = await event_of(visitor)
+        event = await read_event(visitor)
         if not asks_for_news(event):
-            form = event["form"]
-            changed = {"version": form["version"] + 1, "questions": [*form["questions"], _question(event)]}
-            await visitor.api.patch(f"/v1/events/{event['id']}", {"form": changed}, version=event["version"])
-        return visitor.go(f"/console/events/{event['id']}/messages", "news_asked")
+            form = event.form
+            changed = {"version": form.version + 1, "questions": [*form.questions, _question(event)]}
+            await visitor.api.patch(f"/v1/events/{event.id}", {"form": changed}, version=event.version)
+        return visitor.go(f"/console/events/{event.id}/messages", "news_asked")
 
 
-def asks_for_news(event: dict[str, Any]) -> bool:
+def asks_for_news(event: EventOut) -> bool:
     """Whether an event asks people whether they want to hear about others."""
-    return any(each["key"] == NEWS_QUESTION for each in event["form"]["questions"])
+    return any(question.key == NEWS_QUESTION for question in event.form.questions)
 
 
 def earlier_in(fields: Fields) -> list[str]:
@@ -51,22 +53,21 @@ def earlier_in(fields: Fields) -> list[str]:
 
 def fields_of_earlier(events: list[str]) -> Fields:
     """The form's fields for these events."""
-    return {"audience": EARLIER, **{f"{_CHOSEN}{each}": "1" for each in events}} if events else {}
+    return {"audience": EARLIER, **{f"{_CHOSEN}{event}": "1" for event in events}} if events else {}
 
 
-async def reach(visitor: Visitor, event: dict[str, Any], fields: Fields) -> dict[str, Any]:
+async def reach(visitor: Visitor, event: EventOut, fields: Fields) -> EarlierReach:
     """The events to choose from, and how many people the chosen ones reach."""
-    path = f"/v1/events/{event['id']}/earlier-people"
+    path = f"/v1/events/{event.id}/earlier-people"
     try:
-        found: dict[str, Any] = await visitor.api.get(path, events=",".join(earlier_in(fields)))
+        return await visitor.api.read(EarlierReach, path, events=",".join(earlier_in(fields)))
     except Problem:  # an event was deleted or does not ask any more; sending the message says so
-        found = await visitor.api.get(path)
-    return found
+        return await visitor.api.read(EarlierReach, path)
 
 
-def _question(event: dict[str, Any]) -> dict[str, Any]:
+def _question(event: EventOut) -> dict[str, Any]:
     """The question in all languages, the event's first."""
-    default = event["title"]["default"]
+    default = event.title.default
     values = {language: texts(language, "console")["news"]["question"] for language in LANGUAGES}
     return {
         "key": NEWS_QUESTION,

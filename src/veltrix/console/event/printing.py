@@ -7,16 +7,20 @@ from urllib.parse import urlencode
 
 import msgspec
 
-from veltrix.console.common.events import best, event_of, titles_of
+from veltrix.console.common.events import read_event, text_of, titles_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
+from veltrix.console.people.selection import EVERYBODY, describe, selection_of
+from veltrix.kit.parts import Link
 from veltrix.ports.access import Scope
 from veltrix.printing.labels import LABEL_SHEETS
 from veltrix.registrations.selections import SELECTION
+from veltrix.schemas.events import EventOut
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
 from veltrix.web.url_repair import lenient_query
 
 _SINGLE: Final = ("90x55", "86x54", "74x105", "105x148")
+_LETTER_HEIGHT_MM: Final = 280
 _OWN: Final = "own"
 _FILES: Final = {
     "badges": ("labels", "codes", "skip", *SELECTION),
@@ -50,26 +54,26 @@ class PrintPages:
     async def page(self, visitor: Visitor) -> HttpResponse:
         """One of the three kinds. A group of people may be given as in the list of people."""
         kind = _kind(lenient_query(visitor.call.scope))
-        event = await event_of(visitor)
+        event = await read_event(visitor)
         return await self._page(visitor, event, kind, _fields(visitor, event, kind, await _design(visitor)))
 
     @console_page("POST", "/events/{event}/print", "printForm", Scope.WRITE)
     @signed_in
     async def act(self, visitor: Visitor) -> HttpResponse:
         """Save the design, and perhaps open the file; or only show a preview."""
-        fields, event = await visitor.form(), await event_of(visitor)
+        fields, event = await visitor.form(), await read_event(visitor)
         kind, action = _kind(fields), fields.get("action", "")
         if action == "preview":
             return await self._page(visitor, event, kind, fields)
         try:
             design = await _design(visitor) | {kind: _part(visitor, event, kind, fields)}
-            await visitor.api.ask("PUT", f"/v1/events/{event['id']}/print-design", design)
+            await visitor.api.ask("PUT", f"/v1/events/{event.id}/print-design", design)
             if fields.get("for_all"):
                 await visitor.api.ask("PUT", "/v1/print-design", design)
         except Problem as problem:
             return await self._page(visitor, event, kind, fields, problem)
-        page = f"/console/events/{event['id']}/print"
-        group = _group(visitor)
+        page = f"/console/events/{event.id}/print"
+        group = selection_of(visitor)
         if action != "print":
             return visitor.go(f"{page}?{urlencode({'kind': kind, **group})}", "saved")
         file = _FILE_OF[kind]
@@ -85,25 +89,26 @@ class PrintPages:
         base = f"/v1/events/{visitor.call.params['event']}"
         if name == "preview":
             kind = _kind(given)
-            body = {"kind": kind, "design": {kind: _part(visitor, await event_of(visitor), kind, given)}}
+            body = {"kind": kind, "design": {kind: _part(visitor, await read_event(visitor), kind, given)}}
             return await visitor.api.send("POST", f"{base}/print-preview", msgspec.json.encode(body))
         if name not in _FILES:
             raise Problem("not_found")
-        query = {each: given[each] for each in _FILES[name] if given.get(each)}
+        query = {param: given[param] for param in _FILES[name] if given.get(param)}
         try:
             return await visitor.api.send("GET", f"{base}/{name}", query=query)
         except Problem as problem:
-            event = await event_of(visitor)
+            event = await read_event(visitor)
             kind = next(kind for kind, file in _FILE_OF.items() if file == name)
             fields = _fields(visitor, event, kind, await _design(visitor))
             return await self._page(visitor, event, kind, fields, problem)
 
     @staticmethod
     async def _page(
-        visitor: Visitor, event: dict[str, Any], kind: str, fields: Fields, problem: Problem | None = None
+        visitor: Visitor, event: EventOut, kind: str, fields: Fields, problem: Problem | None = None
     ) -> HttpResponse:
         faults = {} if problem is None else visitor.faults(problem)
-        group, given = _group(visitor), lenient_query(visitor.call.scope)
+        group, given = selection_of(visitor), lenient_query(visitor.call.scope)
+        page = f"/console/events/{event.id}/print"
         shown = {name: text for name, text in fields.items() if name not in ("csrf", "key", "action")}
         return visitor.page(
             "print.html",
@@ -116,25 +121,38 @@ class PrintPages:
             tickets=[
                 (key, title) for key, title in titles_of(visitor, event).items() if key in _tickets(event)
             ],
-            questions=[(each["key"], best(each["label"], visitor)) for each in event["form"]["questions"]],
+            questions=[(question.key, text_of(question.label, visitor)) for question in event.form.questions],
             group=group,
-            address=lambda kind: urlencode({"kind": kind, **group}),
+            group_text=describe(visitor, event, group) if group and group != EVERYBODY else "",
+            kinds=[
+                Link(label, f"{page}?{urlencode({'kind': name, **group})}", current=name == kind)
+                for name, label in visitor.text["print"]["kinds"].items()
+            ],
             chosen=fields.get("category") or given.get("category", ""),
-            sheets=LABEL_SHEETS,
-            single=_SINGLE,
+            labels=_label_options(visitor),
             preview=urlencode(shown | {"kind": kind}),
             general=not visitor.member.events,
         )
 
 
-def _usual(visitor: Visitor, event: dict[str, Any]) -> Fields:
+def _label_options(visitor: Visitor) -> list[tuple[str, str]]:
+    words, options = visitor.text["print"], []
+    for name, sheet in LABEL_SHEETS.items():
+        paper = "A4" if sheet.page_height > _LETTER_HEIGHT_MM else "Letter"
+        size = f"{sheet.width:.0f} × {sheet.height:.0f} mm"
+        options.append((name, f"Avery {name} ({paper}, {sheet.columns} × {sheet.rows}, {size})"))
+    options += [(size, words["single"].format(size=size.replace("x", " × "))) for size in _SINGLE]
+    return [*options, (_OWN, words["own"])]
+
+
+def _usual(visitor: Visitor, event: EventOut) -> Fields:
     """The texts of certificates that nobody changed. A design has them empty: then they follow the reader's
     language."""
     words = visitor.text["certificates"]
-    return {"heading": words["heading"], "text": words["text" if event["venue"] else "text_without_place"]}
+    return {"heading": words["heading"], "text": words["text" if event.venue else "text_without_place"]}
 
 
-def _fields(visitor: Visitor, event: dict[str, Any], kind: str, design: dict[str, Any]) -> Fields:
+def _fields(visitor: Visitor, event: EventOut, kind: str, design: dict[str, Any]) -> Fields:
     """The form's fields for one kind of a design."""
     part = design.get(kind, {})
     fields = {name: str(part.get(name, "")) for name in _TEXTS[kind]}
@@ -147,12 +165,12 @@ def _fields(visitor: Visitor, event: dict[str, Any], kind: str, design: dict[str
         fields["labels"] = labels if known else _OWN
         fields["width"], fields["height"] = ("", "") if labels in LABEL_SHEETS else labels.split("x")
         fields["coloured"] = "1" if part["colours"] else ""
-        usual = dict(zip(_tickets(event), _COLOURS * len(event["categories"]), strict=False))
+        usual = dict(zip(_tickets(event), _COLOURS * len(event.categories), strict=False))
         fields |= {f"{_COLOUR}{key}": colour for key, colour in (usual | part["colours"]).items()}
     return fields
 
 
-def _part(visitor: Visitor, event: dict[str, Any], kind: str, fields: Fields) -> dict[str, Any]:
+def _part(visitor: Visitor, event: EventOut, kind: str, fields: Fields) -> dict[str, Any]:
     """One kind of a design, from the form's fields."""
     part: dict[str, Any] = {name: fields.get(name, "").strip() for name in _TEXTS[kind]}
     part |= {name: bool(fields.get(name)) for name in _SWITCHES[kind]}
@@ -175,15 +193,9 @@ def _kind(given: Fields) -> str:
     return kind if kind in _FILE_OF else "badges"
 
 
-def _tickets(event: dict[str, Any]) -> list[str]:
+def _tickets(event: EventOut) -> list[str]:
     """The keys of the tickets that are no add-ons."""
-    return [each["key"] for each in event["categories"] if each["addon_to"] is None]
-
-
-def _group(visitor: Visitor) -> Fields:
-    """The people that the address selects, as the list of people does."""
-    given = lenient_query(visitor.call.scope)
-    return {name: given[name] for name in SELECTION if given.get(name)}
+    return [category.key for category in event.categories if category.addon_to is None]
 
 
 async def _design(visitor: Visitor) -> dict[str, Any]:

@@ -1,13 +1,14 @@
-"""The page to register somebody by hand."""
+"""The dialog to register somebody by hand."""
 
 from __future__ import annotations
 
-from veltrix.console.common.events import event_of
+from veltrix.console.common.events import read_event
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.people.edit_form import answers_in, new_parts
 from veltrix.ports.access import Scope
 from veltrix.schemas.countries import country_names
+from veltrix.schemas.registration_responses import Registered
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
@@ -34,7 +35,7 @@ class AddPersonPages:
         category = fields.get("category", "")
         addons = [name.removeprefix(_ADDON) for name in fields if name.startswith(_ADDON)]
         of_event, of_seat = (
-            answers_in(part, fields, [category, *addons]) for part in new_parts(await event_of(visitor))
+            answers_in(part, fields, [category, *addons]) for part in new_parts(await read_event(visitor))
         )
         seat = {"category": category, "answers": of_seat} | ({"addons": addons} if addons else {})
         body = {
@@ -43,15 +44,15 @@ class AddPersonPages:
             "answers": of_event,
         }
         try:
-            made = await visitor.api.post(
-                f"/v1/events/{event}/registrations", body, key=fields.get("key", "")
+            made = await visitor.api.call(
+                Registered, "POST", f"/v1/events/{event}/registrations", body, key=fields.get("key", "")
             )
         except Problem as problem:
             return await self._form(visitor, fields, problem)
-        return visitor.go(f"/console/events/{event}/people/{made['registration']['id']}", "added")
+        return visitor.go(f"/console/events/{event}/people/{made.registration.id}", "added")
 
     async def _form(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
-        faults, event = {} if problem is None else visitor.faults(problem), await event_of(visitor)
+        faults, event = {} if problem is None else visitor.faults(problem), await read_event(visitor)
         return visitor.page(
             "add_person.html",
             problem,
@@ -59,7 +60,6 @@ class AddPersonPages:
             parts=new_parts(event),
             countries=country_names(visitor.language),
             fields=fields,
-            edited=fields,
             faults={pointer.removeprefix("/contact/"): text for pointer, text in faults.items()},
             key=new_key(visitor),
         )

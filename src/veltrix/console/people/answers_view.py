@@ -1,130 +1,131 @@
-"""What the page of a registration shows of its answers."""
+"""What the page of an order shows of its answers, its pass and its erasure."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import date, datetime, timedelta
 from typing import Any
 from zoneinfo import ZoneInfo
 
-from veltrix.console.common.events import best
+from veltrix.console.common.events import text_of
 from veltrix.console.common.pages import Fields, Visitor
 from veltrix.domain.event import QuestionKind
-from veltrix.formatting.formats import amount, format_day, format_long_day, format_short_instant
+from veltrix.encoding.encryption import Answer
 from veltrix.formatting.number_parsing import parse_count
+from veltrix.invoices.operations import InvoiceOut
+from veltrix.organizers.privacy.erasures import RefundsDue
+from veltrix.schemas.events import EventOut
+from veltrix.schemas.registration_responses import (
+    BalanceOut,
+    CardLeft,
+    ConsentOut,
+    RegistrationOut,
+    RegistrationView,
+    SeatOut,
+)
 
 Answered = list[tuple[str, str]]
 """Questions with their answers as text."""
 
 
-def by_ticket(seats: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
-    """The tickets of a registration, each followed by its add-ons."""
-    places = {seat["number"]: place for place, seat in enumerate(seats)}
-    return sorted(
-        seats, key=lambda seat: (places[seat.get("addon_to") or seat["number"]], bool(seat.get("addon_to")))
-    )
+def by_ticket(seats: Sequence[SeatOut]) -> list[SeatOut]:
+    """The tickets of an order, each followed by its extras."""
+    places = {seat.number: place for place, seat in enumerate(seats)}
+    return sorted(seats, key=lambda seat: (places[seat.addon_to or seat.number], bool(seat.addon_to)))
 
 
-def answers_of(visitor: Visitor, event: dict[str, Any], view: dict[str, Any]) -> dict[int, Answered]:
-    """The answers of a registration (0), and those of its tickets by their numbers."""
-    given = {each["key"]: each for each in view["consents"]}
-    found = {0: [*_texts(visitor, event, view["answers"], given, 0), *_metadata(visitor, view)]}
-    for place, seat in enumerate(view["registration"]["seats"], 1):
-        found[seat["number"]] = _texts(visitor, event, seat.get("answers") or {}, given, place)
-    return found
-
-
-def _metadata(visitor: Visitor, view: dict[str, Any]) -> list[tuple[str, str]]:
-    """The metadata, with names for what an import has noted."""
-    names = visitor.text["columns"]["noted"]
-    return [(names.get(key, key), value) for key, value in view["metadata"].items()]
+def answers_of(
+    visitor: Visitor, event: EventOut, order: RegistrationView | RegistrationOut
+) -> dict[int, Answered]:
+    """The answers and metadata of an order (0), and the answers of its tickets by their numbers."""
+    consents = {consent.key: consent for consent in order.consents or ()}
+    labels = visitor.text["columns"]["noted"]
+    metadata = [(labels.get(key, key), value) for key, value in (order.metadata or {}).items()]
+    answers = {0: [*_texts(visitor, event, order.answers or {}, consents, 0), *metadata]}
+    seats = order.registration.seats if isinstance(order, RegistrationView) else order.seats
+    for place, seat in enumerate(seats, 1):
+        answers[seat.number] = _texts(visitor, event, seat.answers or {}, consents, place)
+    return answers
 
 
 def _texts(
-    visitor: Visitor, event: dict[str, Any], answers: dict[str, Any], given: dict[str, Any], place: int
+    visitor: Visitor,
+    event: EventOut,
+    answers: Mapping[str, Answer],
+    consents: Mapping[str, ConsentOut],
+    place: int,
 ) -> Answered:
-    """Answers as text. A permission has the time at which it was given or taken back."""
-    questions = {each["key"]: each for each in event["form"]["questions"]}
+    """Answers as text. A permission has the time at which it was given or withdrawn."""
+    questions = {question.key: question for question in event.form.questions}
     words, shown = visitor.text["people"], []
     for key, answer in answers.items():
-        question = questions.get(key, {"label": None, "choices": {}, "former_choices": {}})
-        choices = question["former_choices"] | question["choices"]
+        question = questions.get(key)
+        choices = question.former_choices | question.choices if question else {}
         texts = [
             words[str(part).lower()]
             if isinstance(part, bool)
-            else best(choices[part], visitor)
+            else text_of(choices[str(part)], visitor)
             if part in choices
             else str(part)
             for part in (answer if isinstance(answer, list) else [answer])
         ]
-        permission = given.get(f"{key}.{place}" if place else key)
-        if question.get("kind") == QuestionKind.PERMISSION and permission is not None:
-            at = datetime.fromisoformat(permission.get("withdrawn_at") or permission["time"])
-            texts.append(
-                format_short_instant(round(at.timestamp() * 1000), event["time_zone"], visitor.language)
-            )
-        shown.append((best(question["label"], visitor) if question["label"] else key, ", ".join(texts)))
+        consent = consents.get(f"{key}.{place}" if place else key)
+        if question and question.kind is QuestionKind.PERMISSION and consent:
+            at = consent.withdrawn_at or consent.time
+            texts += visitor.fmt.day(at, event.time_zone), visitor.fmt.time(at, event.time_zone)
+        shown.append((text_of(question.label, visitor) if question else key, ", ".join(texts)))
     return shown
 
 
-def unsent_refund_minor(payment: dict[str, Any]) -> int:
-    """The part of a registration's refund that neither a bank nor a provider is sending."""
-    return int(payment.get("refund_minor", 0) - payment.get("sending_minor", 0))
+def unsent_refund_minor(payment: BalanceOut) -> int:
+    """The part of an order's refund that neither a bank nor a provider is sending."""
+    return (payment.refund_minor or 0) - (payment.sending_minor or 0)
 
 
-async def erasure_preview(visitor: Visitor, event: dict[str, Any], email: str) -> tuple[str, str]:
+async def erasure_preview(visitor: Visitor, event: EventOut, email: str) -> tuple[str, str]:
     """A person's refunds that have not been sent, and what their erasure covers beyond this event. Each
     is empty if there is nothing."""
-    due = await visitor.api.get(f"/v1/events/{event['id']}/refunds-due", email=email)
+    due = await visitor.api.read(RefundsDue, f"/v1/events/{event.id}/refunds-due", email=email)
     sums: dict[str, int] = {}
-    for refund in due["items"]:
-        sums[refund["currency"]] = sums.get(refund["currency"], 0) + refund["amount_minor"]
-    counts = {
-        "erase_others": len(due.get("other_events", ())),
-        "erase_inaccessible": due.get("inaccessible_events", 0),
-    }
+    for refund in due.items:
+        sums[refund.currency] = sums.get(refund.currency, 0) + refund.amount_minor
+    counts = {"erase_others": len(due.other_events or ()), "erase_inaccessible": due.inaccessible_events}
     return (
-        ", ".join(amount(minor, currency, visitor.language) for currency, minor in sums.items()),
+        ", ".join(visitor.fmt.money(minor, currency) for currency, minor in sums.items()),
         " ".join(visitor.text["person"][name].format(count=count) for name, count in counts.items() if count),
     )
 
 
-def kept_of(visitor: Visitor, invoices: Sequence[dict[str, Any]]) -> list[str]:
+def kept_of(visitor: Visitor, invoices: Sequence[InvoiceOut]) -> list[str]:
     """Which invoices of somebody who was erased are kept, and until when."""
     numbers: dict[str, list[str]] = {}
-    for each in invoices:
-        if each["buyer"]:
-            numbers.setdefault(each["kept_until"], []).append(each["number"])
+    for invoice in invoices:
+        if invoice.buyer:
+            numbers.setdefault(invoice.kept_until, []).append(invoice.number)
     return [
-        visitor.text["person"]["kept_until"].format(
-            numbers=", ".join(some), day=format_day(date.fromisoformat(until), visitor.language)
-        )
-        for until, some in sorted(numbers.items())
+        visitor.text["person"]["kept_until"].format(numbers=", ".join(kept), day=visitor.fmt.day(until))
+        for until, kept in sorted(numbers.items())
     ]
 
 
-def card_days(event: dict[str, Any], registration: dict[str, Any], language: str) -> dict[str, str]:
-    """The last day on which a card is valid: as text, and as a form has it."""
-    if not registration.get("card"):
-        return {}
-    ends = datetime.fromisoformat(registration["card"]["valid_until"]) - timedelta(seconds=1)
-    last = ends.astimezone(ZoneInfo(event["time_zone"])).date()
-    return {"card_until": format_long_day(last, language), "card_until_day": f"{last}"}
+def last_valid_day(event: EventOut, card: CardLeft) -> date:
+    ends = datetime.fromisoformat(card.valid_until) - timedelta(seconds=1)
+    return ends.astimezone(ZoneInfo(event.time_zone)).date()
 
 
-def card_change(event: dict[str, Any], registration: dict[str, Any], fields: Fields) -> dict[str, Any]:
-    """The request that gives a card so many visits, until the end of a day."""
+def pass_change(event: EventOut, order: RegistrationOut, fields: Fields) -> dict[str, Any]:
+    """The request that gives a pass so many visits, until the end of a day."""
     bought = sum(
-        each["card"]["visits"]
-        for seat in registration["seats"]
-        for each in event["categories"]
-        if each["key"] == seat["category"] and each["card"] and seat["status"] == "active"
+        category.card.visits
+        for seat in order.seats
+        for category in event.categories
+        if category.key == seat.category and category.card and seat.status == "active"
     )
     visits, until = parse_count(fields.get("visits", "")), fields.get("until", "")
     body: dict[str, Any] = {"more": visits - bought if isinstance(visits, int) else visits}
     try:
         after = datetime.fromisoformat(until) + timedelta(days=1)
-        body["valid_until"] = after.replace(tzinfo=ZoneInfo(event["time_zone"])).isoformat()
+        body["valid_until"] = after.replace(tzinfo=ZoneInfo(event.time_zone)).isoformat()
     except (ValueError, OverflowError):
         body["valid_until"] = until or None
     return body

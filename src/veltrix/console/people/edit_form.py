@@ -9,7 +9,11 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from veltrix.console.common.pages import Fields
+from veltrix.schemas.events import EventOut, QuestionOut
+from veltrix.schemas.registration_responses import AttendeeOut, ContactOut, RegistrationView, SeatOut
 
 TICKED: Final = ("boolean", "consent", "permission")
 """The kinds of questions that are answered with yes or no."""
@@ -24,58 +28,58 @@ class Part:
 
     prefix: str
     pointer: str
-    questions: Sequence[Mapping[str, Any]]
+    questions: Sequence[QuestionOut]
     given: Mapping[str, Any]
     name: str
-    seat: Mapping[str, Any] | None = None
+    seat: SeatOut | None = None
     email: str = ""
 
 
-def parts_of(event: Mapping[str, Any], view: Mapping[str, Any]) -> list[Part]:
+def parts_of(event: EventOut, view: RegistrationView) -> list[Part]:
     """What can be corrected. Guests with an address of their own have their own data, which is theirs to
     change."""
-    asked: dict[str, list[Any]] = {"registration": [], "seat": []}
-    for question in event["form"]["questions"]:
-        if question["kind"] != _CONSENT:
-            asked[question["scope"]].append(question)
-    contact, answers = view["contact"] or {"name": "", "email": ""}, view["answers"]
+    asked: dict[str, list[QuestionOut]] = {"registration": [], "seat": []}
+    for question in event.form.questions:
+        if question.kind != _CONSENT:
+            asked[question.scope].append(question)
+    contact, answers = view.contact or ContactOut("", "", ""), view.answers
     questions = _with_made(asked["registration"], answers)
-    parts = [Part("", "", questions, answers, contact["name"], email=contact["email"])]
-    for seat in view["registration"]["seats"]:
-        attendee = seat.get("attendee") or {"name": "", "email": None}
-        if seat["status"] != "cancelled" and not seat.get("addon_to") and not attendee["email"]:
-            pointer, prefix = f"/seats/{len(parts) - 1}", f"{seat['number']}."
-            given = seat.get("answers") or {}
+    parts = [Part("", "", questions, answers, contact.name, email=contact.email)]
+    for seat in view.registration.seats:
+        attendee = seat.attendee or AttendeeOut("", None)
+        if seat.status != "cancelled" and not seat.addon_to and not attendee.email:
+            pointer, prefix = f"/seats/{len(parts) - 1}", f"{seat.number}."
+            given = seat.answers or {}
             questions = _with_made(asked["seat"], given)
-            parts.append(Part(prefix, pointer, questions, given, attendee["name"], seat))
+            parts.append(Part(prefix, pointer, questions, given, attendee.name, seat))
     return parts
 
 
-def _with_made(questions: Sequence[Mapping[str, Any]], given: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+def _with_made(questions: Sequence[QuestionOut], given: Mapping[str, Any]) -> list[QuestionOut]:
     """The questions with the choices that this person made, also if they are not offered any more."""
-    made: list[Mapping[str, Any]] = []
+    made: list[QuestionOut] = []
     for question in questions:
-        answer = given.get(question["key"])
+        answer = given.get(question.key)
         chosen = answer if isinstance(answer, list) else [answer]
-        former = {key: text for key, text in question["former_choices"].items() if key in chosen}
-        made.append({**question, "choices": question["choices"] | former})
+        former = {key: text for key, text in question.former_choices.items() if key in chosen}
+        made.append(replace(question, choices=question.choices | former))
     return made
 
 
-def new_parts(event: Mapping[str, Any]) -> list[Part]:
+def new_parts(event: EventOut) -> list[Part]:
     """What can be said about somebody who is added with one ticket."""
-    asked: dict[str, list[Any]] = {"registration": [], "seat": []}
-    for question in event["form"]["questions"]:
-        asked[question["scope"]].append(question)
+    asked: dict[str, list[QuestionOut]] = {"registration": [], "seat": []}
+    for question in event.form.questions:
+        asked[question.scope].append(question)
     return [Part("", "", asked["registration"], {}, ""), Part("1.", "/seats/0", asked["seat"], {}, "")]
 
 
 def answers_in(part: Part, fields: Fields, categories: Collection[str]) -> dict[str, Any]:
     """The answers in a form of somebody with these tickets."""
     found = {
-        question["key"]: _answer(question, f"{part.prefix}answer.{question['key']}", fields)
+        question.key: _answer(question, f"{part.prefix}answer.{question.key}", fields)
         for question in part.questions
-        if not question["categories"] or not set(question["categories"]).isdisjoint(categories)
+        if not question.categories or not set(question.categories).isdisjoint(categories)
     }
     return {key: answer for key, answer in found.items() if answer is not None}
 
@@ -88,8 +92,8 @@ def present(parts: Sequence[Part]) -> Fields:
         if part.seat is None:
             fields["email"] = part.email
         for question in part.questions:
-            name, answer = f"{part.prefix}answer.{question['key']}", part.given.get(question["key"])
-            if question["kind"] == "multiple":
+            name, answer = f"{part.prefix}answer.{question.key}", part.given.get(question.key)
+            if question.kind == "multiple":
                 fields[name] = ""
                 fields |= {f"{name}.{choice}": "1" for choice in answer or ()}
             else:
@@ -102,11 +106,11 @@ def present(parts: Sequence[Part]) -> Fields:
 def complete(parts: Sequence[Part], fields: Fields) -> Fields:
     """The fields with those that browsers leave out: choices that are not ticked."""
     names = (
-        f"{part.prefix}answer.{question['key']}.{choice}"
+        f"{part.prefix}answer.{question.key}.{choice}"
         for part in parts
         for question in part.questions
-        if question["kind"] == "multiple" and f"{part.prefix}answer.{question['key']}" in fields
-        for choice in question["choices"]
+        if question.kind == "multiple" and f"{part.prefix}answer.{question.key}" in fields
+        for choice in question.choices
     )
     return dict.fromkeys(names, "") | fields
 
@@ -123,7 +127,7 @@ def changes(parts: Sequence[Part], fields: Fields) -> dict[str, Any]:
     if changed := {name: contact[name] for name in ("name", "email") if name in contact}:
         made["contact"] = changed
     made["seats"] = [
-        {"number": part.seat["number"], "answers": body.get("answers", {})}
+        {"number": part.seat.number, "answers": body.get("answers", {})}
         | ({"attendee": {"name": body["name"]} if body["name"] else None} if "name" in body else {})
         for part, body in zip(parts[1:], seats, strict=True)
         if part.seat is not None
@@ -139,16 +143,16 @@ def _changes(part: Part, before: Fields, fields: Fields) -> dict[str, Any]:
     if part.seat is None and fields.get("email", part.email) != part.email:
         changed["email"] = fields["email"]
     for question in part.questions:
-        field = f"{part.prefix}answer.{question['key']}"
-        names = [field, *(f"{field}.{choice}" for choice in question["choices"])]
+        field = f"{part.prefix}answer.{question.key}"
+        names = [field, *(f"{field}.{choice}" for choice in question.choices)]
         if field in fields and any(fields.get(each, "") != before.get(each, "") for each in names):
-            changed.setdefault("answers", {})[question["key"]] = _answer(question, field, fields)
+            changed.setdefault("answers", {})[question.key] = _answer(question, field, fields)
     return changed
 
 
-def _answer(question: Mapping[str, Any], field: str, fields: Fields) -> Any:
+def _answer(question: QuestionOut, field: str, fields: Fields) -> Any:
     """The answer in a form; None if it is empty."""
-    if question["kind"] == "multiple":
-        return [choice for choice in question["choices"] if fields.get(f"{field}.{choice}")] or None
+    if question.kind == "multiple":
+        return [choice for choice in question.choices if fields.get(f"{field}.{choice}")] or None
     text = fields.get(field, "")
-    return text == "true" if question["kind"] in TICKED and text else text or None
+    return text == "true" if question.kind in TICKED and text else text or None

@@ -2,39 +2,42 @@
 
 from __future__ import annotations
 
-from typing import Any, Final
-from urllib.parse import quote
+from typing import Final
 
 from veltrix.console.common.pages import Fields, Visitor
+from veltrix.console.people.order import Order, api_path
 from veltrix.formatting.formats import format_amount_input
 from veltrix.formatting.number_parsing import parse_amount
+from veltrix.payments.booking_operations import DatesTogetherOut
+from veltrix.schemas.registration_responses import BalanceOut, RegistrationView
 
 _AT_DOOR: Final = "door"
 _ALL_DATES: Final = "dates"
 
 
-async def plan_reversal(visitor: Visitor, fields: Fields) -> Fields:
+async def plan_reversal(visitor: Visitor, order: Order, fields: Fields) -> Fields:
     """The form of one share, with the amount of all shares and the `route` that reverses them. A confirmation
     keeps both, so that it can be sent twice."""
-    path, payment = _path(visitor), fields.get("mistake", "")
-    balance = await _balance(visitor, path)
+    balance, payment = order.payment, fields.get("mistake", "")
+    if balance is None:
+        return fields | {"route": ""}
     if _is_newest_cash(balance, payment):
         return fields | {"route": _AT_DOOR}
-    amounts = await reversal_amounts(visitor, balance, await visitor.api.get(f"{path}/dates"))
-    whole_minor = amounts.get(payment, 0)
+    whole_minor = (await reversal_amounts(visitor, balance, order.booking)).get(payment, 0)
     if whole_minor <= _share_minor(balance, payment):
         return fields | {"route": ""}
-    whole = format_amount_input(whole_minor, balance.get("currency", "EUR"), visitor.language)
+    whole = format_amount_input(whole_minor, balance.currency, visitor.language)
     return fields | {"route": _ALL_DATES, "amount": whole}
 
 
 async def reversal_amounts(
-    visitor: Visitor, balance: dict[str, Any], booking: dict[str, Any]
+    visitor: Visitor, balance: BalanceOut, booking: DatesTogetherOut
 ) -> dict[str, int]:
     """What the reversal of each reversible payment of the page's registration takes back, by its id."""
-    payments = [money["id"] for money in balance.get("money", ()) if money.get("reversible")]
-    paths = {f"/v1/registrations/{date['registration']}" for date in booking["dates"] if payments}
-    others = [await _balance(visitor, path) for path in sorted(paths - {_path(visitor)})]
+    payments = [money.id for money in balance.money or () if money.reversible and money.id]
+    paths = {f"/v1/registrations/{date.registration}" for date in booking.dates if payments}
+    views = [await visitor.api.read(RegistrationView, path) for path in sorted(paths - {api_path(visitor)})]
+    others = [view.registration.payment for view in views if view.registration.payment]
     return {
         payment: _share_minor(balance, payment)
         + sum(_share_minor(other, payment) for other in others if not _is_newest_cash(balance, payment))
@@ -42,32 +45,22 @@ async def reversal_amounts(
     }
 
 
-async def reverse_payment(visitor: Visitor, fields: Fields) -> None:
+async def reverse_payment(visitor: Visitor, order: Order, fields: Fields) -> None:
     """Cash that was just taken is reversed as at the door, so that the door's totals follow."""
-    path, key = _path(visitor), fields.get("key", "")
-    currency = (await _balance(visitor, path)).get("currency", "EUR")
+    key, currency = fields.get("key", ""), order.payment.currency if order.payment else "EUR"
     amount_minor = parse_amount(fields.get("amount", ""), currency, visitor.language)
     if fields["route"] == _AT_DOOR or not isinstance(amount_minor, int):
-        params = visitor.call.params
-        cash = {"registration": params["registration"], "amount_minor": amount_minor, "scan_id": key}
-        await visitor.api.post(f"/v1/events/{params['event']}/door-payments", cash | {"undo": True})
+        cash = {"registration": order.registration.id, "amount_minor": amount_minor, "scan_id": key}
+        await visitor.api.post(f"/v1/events/{order.event.id}/door-payments", cash | {"undo": True})
         return
     body = {"amount_minor": -amount_minor, "mistaken": True, "payment": fields.get("mistake", "")}
-    await visitor.api.post(f"{path}{'/dates' * (fields['route'] == _ALL_DATES)}/payments", body, key=key)
+    path = api_path(visitor) + ("/dates" if fields["route"] == _ALL_DATES else "")
+    await visitor.api.post(f"{path}/payments", body, key=key)
 
 
-def _path(visitor: Visitor) -> str:
-    return f"/v1/registrations/{quote(visitor.call.params['registration'])}"
+def _share_minor(balance: BalanceOut, payment: str) -> int:
+    return sum(money.amount_minor for money in balance.money or () if money.id == payment)
 
 
-async def _balance(visitor: Visitor, path: str) -> dict[str, Any]:
-    return (await visitor.api.get(path))["registration"].get("payment") or {}
-
-
-def _share_minor(balance: dict[str, Any], payment: str) -> int:
-    return sum(money["amount_minor"] for money in balance.get("money", ()) if money["id"] == payment)
-
-
-def _is_newest_cash(balance: dict[str, Any], payment: str) -> bool:
-    newest = balance.get("money", [])[-1:]
-    return any(money["source"] == "at_door" and money["id"] == payment for money in newest)
+def _is_newest_cash(balance: BalanceOut, payment: str) -> bool:
+    return any(money.source == "at_door" and money.id == payment for money in (balance.money or [])[-1:])

@@ -2,15 +2,28 @@
 
 from __future__ import annotations
 
-from typing import Any
-from urllib.parse import quote
+from dataclasses import dataclass
 
-from veltrix.console.common.events import event_of, titles_of
+from veltrix.console.common.events import read_event, titles_of
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page, signed_in
-from veltrix.console.people.answers_view import answers_of
+from veltrix.console.people.answers_view import Answered, answers_of
+from veltrix.console.people.order import api_path
+from veltrix.organizers.privacy.export_schemas import KeptEvent, PersonExport
 from veltrix.ports.access import Scope
+from veltrix.schemas.events import EventOut
+from veltrix.schemas.registration_responses import RegistrationView
 from veltrix.web.requests import Sendable
 from veltrix.web.url_repair import lenient_query
+
+
+@dataclass(frozen=True, slots=True)
+class EventData:
+    """What one event has. `answers` are by order and ticket number."""
+
+    kept: KeptEvent
+    time_zone: str
+    titles: dict[str, str]
+    answers: dict[str, dict[int, Answered]]
 
 
 class PersonalDataPages:
@@ -24,26 +37,18 @@ class PersonalDataPages:
     async def data(self, visitor: Visitor) -> Sendable:
         """Everything that is stored about a person, to give it to them. Members for all events get what all
         events have."""
-        path = f"/v1/registrations/{quote(visitor.call.params['registration'])}"
-        event, contact = await event_of(visitor), (await visitor.api.get(path))["contact"]
-        query = {}
+        path, query = api_path(visitor), {}
+        event, contact = await read_event(visitor), (await visitor.api.read(RegistrationView, path)).contact
         if contact is not None and not visitor.member.events:
-            path, query = "/v1/people", {"email": contact["email"]}
+            path, query = "/v1/people", {"email": contact.email}
         if lenient_query(visitor.call.scope).get("format") == "json":
             return await visitor.api.send("GET", f"{path}/export", query=query)
-        kept = await visitor.api.get(f"{path}/export", **query)
-        events = [await self._of_event(visitor, each) for each in kept["events"]]
+        kept = await visitor.api.read(PersonExport, f"{path}/export", **query)
+        events = [await _event_data(visitor, of_event) for of_event in kept.events]
         return visitor.page("personal_data.html", event=event, kept=kept, events=events)
 
-    @staticmethod
-    async def _of_event(visitor: Visitor, kept: dict[str, Any]) -> dict[str, Any]:
-        """What one event has, with the event and the answers as text."""
-        event = await visitor.api.get(f"/v1/events/{kept['event']}")
-        registrations = [
-            {
-                "it": each,
-                "answers": answers_of(visitor, event, {**each, "registration": each}),
-            }
-            for each in kept["registrations"]
-        ]
-        return {**kept, "about": event, "titles": titles_of(visitor, event), "registrations": registrations}
+
+async def _event_data(visitor: Visitor, kept: KeptEvent) -> EventData:
+    event = await visitor.api.read(EventOut, f"/v1/events/{kept.event}")
+    answers = {order.id: answers_of(visitor, event, order) for order in kept.registrations}
+    return EventData(kept, event.time_zone, titles_of(visitor, event), answers)

@@ -1,13 +1,13 @@
-"""The page that ends one kind of ticket for everybody, such as a workshop that does not take place."""
+"""The dialog that ends one kind of ticket for everybody, such as a workshop that does not take place."""
 
 from __future__ import annotations
 
-from typing import Any
-
-from veltrix.console.common.events import event_of, languages_of, titles_of
+from veltrix.console.common.events import languages_of, read_event, titles_of
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
+from veltrix.organizers.bulk.job_operations import JobOut
 from veltrix.ports.access import Scope
+from veltrix.registrations.summaries import EventSummary
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
@@ -28,32 +28,33 @@ class TicketEndingPages:
     @signed_in
     async def preview(self, visitor: Visitor) -> HttpResponse:
         """Make a preview, and show it."""
-        fields, event = await visitor.form(), await event_of(visitor)
+        fields, event = await visitor.form(), await read_event(visitor)
         words = {
             language: {name: fields.get(f"{name}.{language}", "") for name in ("subject", "text")}
             for language in languages_of(event)
+            if fields.get("with_message", "1")
         }
         body = {
             "action": "move_tickets" if fields.get("to") else "cancel_tickets",
             "category": visitor.call.params["category"],
             "to": fields.get("to", ""),
-            "message": {language: each for language, each in words.items() if any(each.values())} or None,
+            "message": {language: text for language, text in words.items() if any(text.values())} or None,
         }
         try:
-            path = f"/v1/events/{event['id']}/actions"
-            job = await visitor.api.post(path, body, key=fields.get("key", ""))
+            path = f"/v1/events/{event.id}/actions"
+            job = await visitor.api.call(JobOut, "POST", path, body, key=fields.get("key", ""))
         except Problem as problem:
             return await self._page(visitor, fields, problem)
-        return visitor.go(f"/console/events/{event['id']}/jobs/{job['id']}")
+        return visitor.go(f"/console/events/{event.id}/jobs/{job.id}")
 
     async def _page(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
-        event, key = await event_of(visitor), visitor.call.params["category"]
-        kinds: dict[str, Any] = {each["key"]: each for each in event["categories"]}
+        event, key = await read_event(visitor), visitor.call.params["category"]
+        kinds = {category.key: category for category in event.categories}
         if key not in kinds:
             raise Problem("not_found")
-        totals = await visitor.api.get(f"/v1/events/{event['id']}/summary")
-        (counted,) = (each for each in totals["tickets"] if each["category"] == key)
-        is_extra = kinds[key]["addon_to"] is not None
+        totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
+        (counted,) = (total for total in totals.tickets if total.category == key)
+        is_extra = kinds[key].addon_to is not None
         titles = titles_of(visitor, event)
         return visitor.page(
             "end_tickets.html",
@@ -61,11 +62,11 @@ class TicketEndingPages:
             event=event,
             category=key,
             titles=titles,
-            people=counted["registrations"],
+            people=counted.registrations,
             others=[
                 (other, titles[other])
-                for other, each in kinds.items()
-                if other != key and (each["addon_to"] is not None) == is_extra
+                for other, kind in kinds.items()
+                if other != key and (kind.addon_to is not None) == is_extra
             ],
             languages=languages_of(event),
             fields=fields,

@@ -1,247 +1,216 @@
-"""The warnings on a registration's page, each with the actions that resolve registration."""
+"""What is wrong with an order, each with the actions that resolve it."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, NamedTuple
+from typing import Final
 from urllib.parse import urlencode
 
-from veltrix.console.common.failed_refunds import is_disputed
 from veltrix.console.common.pages import Visitor
 from veltrix.console.people.answers_view import unsent_refund_minor
-from veltrix.formatting.formats import amount, format_amount_input, format_short_instant
+from veltrix.console.people.order import Action, Order, is_disputed
+from veltrix.console.people.selection import EVERYBODY, search
+from veltrix.formatting.formats import format_amount_input
+from veltrix.kit.parts import Tone
+from veltrix.payments.online.operations import PaymentShown, RefundOut
+from veltrix.schemas.registration_responses import BalanceOut
 
-_ACTIVE = ("confirmed", "held", "waitlisted")
-_SEPA_CURRENCY = "EUR"
-
-
-class Way(NamedTuple):
-    """An action: a form with its hidden fields, or a link."""
-
-    text: str
-    action: str = ""
-    link: str = ""
-    fields: tuple[tuple[str, str], ...] = ()
+_SEPA_CURRENCY: Final = "EUR"
+_DUPLICATES_SEARCHED: Final = 20
 
 
-class Ask(NamedTuple):
-    """A warning that needs the organizer's decision."""
+@dataclass(frozen=True, slots=True)
+class Alert:
+    """The first two actions are buttons, the others are in a menu."""
 
     title: str
     text: str
-    ways: tuple[Way, ...] = ()
+    actions: Sequence[Action] = ()
+    tone: Tone = "warn"
 
 
-async def asks_of(
-    visitor: Visitor,
-    event: dict[str, Any],
-    view: dict[str, Any],
-    online: list[dict[str, Any]],
-    together: dict[str, Any],
-    now_ms: int,
-) -> list[Ask]:
-    """The warnings, the most important first. `online` are the registration's online payments, and
-    `together` is its booking."""
-    registration = view["registration"]
-    if view["contact"] is None:
+async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
+    """The most important first."""
+    contact, words = order.view.contact, visitor.text["asks"]
+    if contact is None:
         return []
-    refunds = (
-        [] if _failed(registration, online) else list(_booking_refund(visitor, event, registration, together))
-    )
-    due = list(_booking_due(visitor, registration, together)) or list(
-        _amount_due(visitor, event, registration, now_ms)
-    )
-    asks = [*due, *(refunds or _refund_due(visitor, event, registration, online))]
-    if registration["status"] not in _ACTIVE:
-        return asks
-    words = visitor.text["asks"]
-    path = f"/v1/events/{event['id']}/registrations"
-    returned = await visitor.api.get(path, registrations=registration["id"], mail="returned", limit=1)
-    email = view["contact"]["email"]
-    if returned["total"]:
-        blocked = f"/console/suppressions?{urlencode({'find': email})}"
-        correct = () if event["status"] == "cancelled" else (Way(words["correct"], link="?open=edit#edit"),)
-        ways = (*correct, Way(words["works"], link=blocked))
-        asks.insert(0, Ask(words["returned"], words["returned_text"].format(email=email), ways))
-    matches = await visitor.api.get(path, q=email, status=",".join(_ACTIVE), limit=20)
-    for other in matches["items"]:
-        if (
-            other["id"] != registration["id"]
-            and other["contact"]
-            and other["contact"]["email"].lower() == email.lower()
-        ):
-            link = f"/console/events/{event['id']}/people/{other['id']}"
-            asks.append(Ask(words["twice"], words["twice_text"], (Way(words["look"], link=link),)))
-    return asks
-
-
-def _booking_due(visitor: Visitor, registration: dict[str, Any], together: dict[str, Any]) -> Iterator[Ask]:
-    """The bank transfer that is due for a booking."""
-    payment, due_minor, words = registration.get("payment") or {}, together["due_minor"], visitor.text["asks"]
-    if (
-        len(together["dates"]) > 1
-        and due_minor
-        and payment.get("method") == "transfer"
-        and payment["due_minor"] >= 0
-    ):
-        shown = (due_minor, together["currency"], visitor.language)
-        whole = (("amount", format_amount_input(*shown)), ("source", "transfer"))
-        ways = (Way(words["remind"], "remind"), Way(words["arrived_all"], "paid_all", fields=whole))
-        text = f"{words['due_together']} {words['arrived_told']}"
-        yield Ask(words["due"].format(amount=amount(*shown)), text, ways)
-
-
-def _booking_refund(
-    visitor: Visitor, event: dict[str, Any], registration: dict[str, Any], together: dict[str, Any]
-) -> Iterator[Ask]:
-    """One decision or refund for all cancelled occurrences of a booking. Automatic refunds need neither."""
-    refund, words = together.get("refund"), visitor.text["asks"]
-    if refund is None or (refund["online"] and not refund["undecided"]):
-        return
-    owed, kept, promised = (
-        (minor, together["currency"], visitor.language)
-        for minor in (
-            refund["refund_minor"],
-            refund["keepable_minor"],
-            refund["refund_minor"] - refund["keepable_minor"],
+    alerts = list(_MoneyAlerts(visitor, order, order.payment).all()) if order.payment else []
+    if not order.is_active:
+        return alerts
+    own_id = order.registration.id
+    if (await search(visitor, {"registrations": own_id, "mail": "returned"}, 1)).total:
+        correct = [Action(words["correct"], order.dialog("edit"))] if order.can_change else []
+        unblock = Action(
+            words["works"], f"/console/suppressions?{urlencode({'find': contact.email})}", dialog=False
         )
-    )
-    whole = ("amount", format_amount_input(*owed))
-    ways = [
-        Way(words["give_online"], "return_all", fields=(whole,))
-        if refund["online"]
-        else Way(words["given_back"], "paid_all", fields=(whole, ("refund", "1")))
+        text = words["returned_text"].format(email=contact.email)
+        alerts.insert(0, Alert(words["returned"], text, [*correct, unblock], "bad"))
+    matches = await search(visitor, {"q": contact.email, **EVERYBODY}, _DUPLICATES_SEARCHED)
+    others = [
+        other.id
+        for other in matches.items
+        if other.id != own_id and other.contact and other.contact.email.lower() == contact.email.lower()
     ]
-    if refund["undecided"] and not refund["online"]:
-        ways.insert(0, Way(words["grant"], "return_all", fields=(whole,)))
-    said = [words["due_together"], words["online_text" if refund["online"] else "give_back_text"]]
-    if refund["keepable_minor"]:
-        ways.append(Way(words["keep"], "keep_all", fields=(("amount", format_amount_input(*kept)),)))
-    if not refund["online"] and refund["keepable_minor"] < refund["refund_minor"]:
-        ways += _to_bank_file(visitor, event, registration)
-    if refund["undecided"] and refund["keepable_minor"] < refund["refund_minor"]:
-        said.append(words["promised"].format(amount=amount(*promised)))
-    shown = kept if refund["keepable_minor"] else owed
-    title = words["undecided" if refund["undecided"] else "give_back"].format(amount=amount(*shown))
-    yield Ask(title, " ".join(said), tuple(ways))
+    if others:
+        people = f"/console/events/{order.event.id}/people"
+        href = f"{people}/{others[0]}" if len(others) == 1 else f"{people}?{urlencode({'q': contact.email})}"
+        alerts.append(
+            Alert(words["twice"], "", [Action(words["look"].format(count=len(others)), href, dialog=False)])
+        )
+    return alerts
 
 
-def _refund_due(
-    visitor: Visitor, event: dict[str, Any], registration: dict[str, Any], online: list[dict[str, Any]]
-) -> Iterator[Ask]:
-    """The refund that is not on its way yet, and the decision about its undecided part."""
-    payment, words = registration.get("payment") or {}, visitor.text["asks"]
-    if not (refund_minor := unsent_refund_minor(payment)):
-        return
+class _MoneyAlerts:
+    def __init__(self, visitor: Visitor, order: Order, payment: BalanceOut) -> None:
+        self._visitor = visitor
+        self._order = order
+        self._payment = payment
+        self._words = visitor.text["asks"]
 
-    def money(minor: int) -> str:
-        return amount(minor, payment["currency"], visitor.language)
+    def all(self) -> Iterator[Alert]:
+        due = self._booking_due() or self._amount_due()
+        for_booking = None if self._failed(self._order.online) else self._booking_refund()
+        yield from filter(None, (due, for_booking or self._refund_due()))
 
-    def field(minor: int) -> tuple[str, str]:
-        return "amount", format_amount_input(minor, payment["currency"], visitor.language)
+    def _say(self, name: str, minor: int) -> str:
+        return str(self._words[name].format(amount=self._money(minor)))
 
-    promised_minor = payment.get("promised_minor", 0)
-    retainable_minor = payment.get("undecided_minor", 0) - promised_minor
-    title = words["undecided" if retainable_minor else "give_back"].format(
-        amount=money(retainable_minor or refund_minor)
-    )
-    notes, decisions = list(_previous_holders(visitor, registration, online)), []
-    is_automatic = _is_automatic(registration, online)
-    if retainable_minor:
-        granted = field(min(refund_minor, payment["undecided_minor"]))
-        decisions = [
-            Way(words["give_online" if is_automatic else "grant"], "return", fields=(granted,)),
-            Way(words["keep"], "keep", fields=(field(retainable_minor),)),
+    def _money(self, minor: int) -> str:
+        return self._visitor.fmt.money(minor, self._payment.currency)
+
+    def _post(self, label: str, action: str, minor: int, **fields: str) -> Action:
+        amount = format_amount_input(minor, self._payment.currency, self._visitor.language)
+        return Action(self._words[label], post={"action": action, "amount": amount, **fields})
+
+    def _remind(self) -> Action:
+        return Action(self._words["remind"], post={"action": "remind"})
+
+    def _booking_due(self) -> Alert | None:
+        """The bank transfer that is due for several dates."""
+        booking, payment, words = self._order.booking, self._payment, self._words
+        if (
+            len(booking.dates) <= 1
+            or not booking.due_minor
+            or payment.method != "transfer"
+            or payment.due_minor < 0
+        ):
+            return None
+        paid = Action(words["arrived_all"], self._order.dialog("paid_all"))
+        return Alert(self._say("due", booking.due_minor), words["due_together"], (self._remind(), paid))
+
+    def _amount_due(self) -> Alert | None:
+        payment, words, order = self._payment, self._words, self._order
+        if payment.due_minor <= 0 or not self._is_awaited():
+            return None
+        if arrived_minor := payment.total_minor - payment.due_minor:
+            text = words["arrived"].format(
+                paid=self._money(arrived_minor), total=self._money(payment.total_minor)
+            )
+            waive = Action(words["accept"], post={"action": "enough"})
+            return Alert(self._say("missing", payment.due_minor), text, (self._remind(), waive))
+        text = ""
+        if deadline := order.registration.hold_deadline:
+            text = words["until"].format(deadline=self._visitor.fmt.deadline(deadline, order.event.time_zone))
+        paid = Action(words["arrived_all"], order.dialog("paid"))
+        return Alert(self._say("due", payment.due_minor), text, (self._remind(), paid))
+
+    def _booking_refund(self) -> Alert | None:
+        """One decision or refund for all cancelled dates of a booking. Automatic refunds need neither."""
+        refund, words = self._order.booking.refund, self._words
+        if not refund or (refund.online and not refund.undecided):
+            return None
+        owed_minor, promised_minor = refund.refund_minor, refund.refund_minor - refund.keepable_minor
+        actions = []
+        if refund.undecided:
+            actions.append(self._post("give_online" if refund.online else "grant", "return_all", owed_minor))
+        if refund.keepable_minor:
+            actions.append(self._post("keep", "keep_all", refund.keepable_minor))
+        if not refund.online:
+            actions.append(self._post("given_back", "paid_all", owed_minor, refund="1"))
+            actions += self._to_refund_file() if promised_minor else ()
+        sentences = [words["due_together"], words["online_text" if refund.online else "give_back_text"]]
+        if refund.undecided and promised_minor:
+            sentences.append(self._say("promised", promised_minor))
+        title = self._say(
+            "undecided" if refund.undecided else "give_back", refund.keepable_minor or owed_minor
+        )
+        return Alert(title, " ".join(sentences), actions)
+
+    def _refund_due(self) -> Alert | None:
+        """The refund that is not on its way yet, and the decision about its undecided part."""
+        payment, words = self._payment, self._words
+        if not (refund_minor := unsent_refund_minor(payment)):
+            return None
+        undecided_minor, promised_minor = payment.undecided_minor or 0, payment.promised_minor or 0
+        retainable_minor, is_automatic = undecided_minor - promised_minor, self._is_automatic()
+        title = self._say("undecided" if retainable_minor else "give_back", retainable_minor or refund_minor)
+        notes, decisions = list(self._previous_holders()), []
+        if retainable_minor:
+            decisions = [
+                self._post(
+                    "give_online" if is_automatic else "grant", "return", min(refund_minor, undecided_minor)
+                ),
+                self._post("keep", "keep", retainable_minor),
+            ]
+            if promised_minor:
+                notes.insert(0, self._say("promised", promised_minor))
+        if is_automatic:
+            text = words["online_text" if retainable_minor else "online_soon"]
+            return Alert(title, " ".join((text, *notes)), decisions)
+        to_file = self._to_refund_file() if retainable_minor < refund_minor else []
+        if withheld := self._failed(list(filter(is_disputed, self._order.online))):
+            disputed_minor = min(refund_minor, sum(refund.amount_minor for refund in withheld))
+            lost = self._post("dispute_lost", "paid", disputed_minor, refund="1")
+            text = " ".join((words["disputed_text"], *notes))
+            return Alert(self._say("disputed", disputed_minor), text, [lost, *decisions, *to_file], "bad")
+        record = self._post("given_back", "paid", refund_minor, refund="1")
+        sentences = notes if retainable_minor else [words["give_back_text"], *notes]
+        return Alert(title, " ".join(sentences), [*decisions, record, *to_file])
+
+    def _previous_holders(self) -> Iterator[str]:
+        """Whose refund it is, if not the holder's. Before the journal, only online payers were known."""
+        payers = {
+            online.id: refund.owed_to for online in self._order.online for refund in self._failed([online])
+        }
+        amounts = Counter[tuple[str | None, str | None]]()
+        for money in self._payment.money or ():
+            if money.of_giver:
+                payer = money.paid_by or payers.get(money.id or "")
+                amounts[(payer.name, payer.email) if payer else (None, None)] += money.give_back_minor or 0
+        for (name, email), minor in (+amounts).items():
+            text = self._words["previous_holder" if email else "previous_holder_unknown"]
+            yield text.format(amount=self._money(minor), name=name, email=email)
+
+    def _to_refund_file(self) -> list[Action]:
+        """The link to the refund files, if the order was placed or paid by bank transfer."""
+        payment = self._payment
+        methods = {payment.method, *(money.source for money in payment.money or ())}
+        if "transfer" not in methods or payment.currency != _SEPA_CURRENCY:
+            return []
+        href = f"/console/events/{self._order.event.id}/payments/refunds"
+        return [Action(self._words["bank_file"], href, dialog=False)]
+
+    def _is_awaited(self) -> bool:
+        """Whether the organizer waits for what is due. What is paid at the door is missed only afterwards."""
+        payment = self._payment
+        if payment.method == "at_door":
+            return (
+                datetime.fromisoformat(self._order.event.end_time).timestamp() * 1000
+                <= self._visitor.fmt.now_ms
+            )
+        return payment.method == "transfer" or (payment.method == "online" and bool(payment.paid_minor))
+
+    def _is_automatic(self) -> bool:
+        """Whether the payment provider can make the whole refund. A failed one may need another way."""
+        sources = {money.source for money in self._payment.money or () if money.give_back_minor}
+        return sources == {"provider"} and not self._failed(self._order.online)
+
+    def _failed(self, online: Sequence[PaymentShown]) -> list[RefundOut]:
+        """The order's online refunds that failed and are still owed."""
+        refunds = (refund for payment in online for refund in payment.refunds)
+        return [
+            refund for refund in refunds if refund.owed and refund.registration == self._order.registration.id
         ]
-        if promised_minor:
-            notes.insert(0, words["promised"].format(amount=money(promised_minor)))
-    if is_automatic:
-        text = words["online_text" if retainable_minor else "online_soon"]
-        yield Ask(title, " ".join((text, *notes)), tuple(decisions))
-        return
-    ways = [Way(words["given_back"], "paid", fields=(field(refund_minor), ("refund", "1"))), *decisions]
-    if retainable_minor < refund_minor:
-        ways += _to_bank_file(visitor, event, registration)
-    text = words["give_back_text"]
-    if withheld := _failed(registration, list(filter(is_disputed, online))):
-        disputed_minor = min(refund_minor, sum(refund["amount_minor"] for refund in withheld))
-        title, text = words["disputed"].format(amount=money(disputed_minor)), words["disputed_text"]
-        ways[0] = Way(words["dispute_lost"], "paid", fields=(field(disputed_minor), ("refund", "1")))
-    yield Ask(title, " ".join((text, *notes)), tuple(ways))
-
-
-def _previous_holders(
-    visitor: Visitor, registration: dict[str, Any], online: list[dict[str, Any]]
-) -> Iterator[str]:
-    """Whose refund it is, if not the holder's. Before the journal, only online payments knew their payer."""
-    payment, words = registration["payment"], visitor.text["asks"]
-    payers = {
-        record["id"]: refund["owed_to"] for record in online for refund in _failed(registration, [record])
-    }
-    amounts = Counter[tuple[str, str]]()
-    for money in payment.get("money", ()):
-        if money.get("of_giver"):
-            payer = money.get("paid_by") or payers.get(money["id"]) or {"name": "", "email": ""}
-            amounts[payer["name"], payer["email"]] += money.get("give_back_minor", 0)
-    for (name, email), minor in (+amounts).items():
-        text = words["previous_holder" if email else "previous_holder_unknown"]
-        yield text.format(amount=amount(minor, payment["currency"], visitor.language), name=name, email=email)
-
-
-def _amount_due(
-    visitor: Visitor, event: dict[str, Any], registration: dict[str, Any], now_ms: int
-) -> Iterator[Ask]:
-    payment, words = registration.get("payment") or {}, visitor.text["asks"]
-    due_minor, currency = payment.get("due_minor", 0), payment.get("currency", "")
-    if due_minor <= 0 or not _is_awaited(event, payment, now_ms):
-        return
-
-    def money(minor: int) -> str:
-        return amount(minor, currency, visitor.language)
-
-    remind = Way(words["remind"], "remind")
-    if arrived_minor := payment["total_minor"] - due_minor:
-        arrived = words["arrived"].format(paid=money(arrived_minor), total=money(payment["total_minor"]))
-        title = words["missing"].format(amount=money(due_minor))
-        yield Ask(title, f"{arrived} {words['accept_told']}", (remind, Way(words["accept"], "enough")))
-        return
-    text = words["arrived_told"]
-    if registration["hold_deadline"]:
-        until_ms = round(datetime.fromisoformat(registration["hold_deadline"]).timestamp() * 1000)
-        until = format_short_instant(until_ms, event["time_zone"], visitor.language)
-        text = f"{words['until'].format(time=until)} {text}"
-    whole = ("amount", format_amount_input(due_minor, currency, visitor.language))
-    source = (("source", "transfer"),) if payment["method"] == "transfer" else ()
-    paid = Way(words["arrived_all"], "paid", fields=(whole, *source))
-    yield Ask(words["due"].format(amount=money(due_minor)), text, (remind, paid))
-
-
-def _to_bank_file(visitor: Visitor, event: dict[str, Any], registration: dict[str, Any]) -> Iterator[Way]:
-    """The link to the refund files, if the registration was ordered or paid by bank transfer."""
-    payment = registration.get("payment") or {}
-    ways = {payment.get("method"), *(money["source"] for money in payment.get("money", ()))}
-    if "transfer" in ways and payment["currency"] == _SEPA_CURRENCY:
-        yield Way(visitor.text["asks"]["bank_file"], link=f"/console/events/{event['id']}/payments/refunds")
-
-
-def _is_awaited(event: dict[str, Any], payment: dict[str, Any], now_ms: int) -> bool:
-    """Whether the organizer waits for what is due. What is paid at the door is missed only afterwards."""
-    if payment["method"] == "at_door":
-        return datetime.fromisoformat(event["end_time"]).timestamp() * 1000 <= now_ms
-    return bool(payment["method"] == "transfer" or (payment["method"] == "online" and payment["paid_minor"]))
-
-
-def _is_automatic(registration: dict[str, Any], online: list[dict[str, Any]]) -> bool:
-    """Whether the payment provider can make the whole refund. After a failure, it may need another way."""
-    sources = {
-        money["source"] for money in registration["payment"].get("money", ()) if money.get("give_back_minor")
-    }
-    return sources == {"provider"} and not _failed(registration, online)
-
-
-def _failed(registration: dict[str, Any], online: list[dict[str, Any]]) -> list[dict[str, Any]]:
-    """The registration's online refunds that failed and are still owed."""
-    refunds = [refund for payment in online for refund in payment["refunds"]]
-    return [refund for refund in refunds if refund["owed"] and refund["registration"] == registration["id"]]

@@ -66,12 +66,10 @@ async def test_cash_of_the_wrong_person_is_taken_back_later():
 
         assert await scanned(1) == "paid"
         owner, page = await browser_(), f"/console/events/{event}/people/{registration}"
-        assert "€25.00 were recorded by mistake" in await owner.open(page)
+        assert "Undo payment of €25" in await owner.open(page)
         text = await owner.send({"action": "take_back", "amount": "25.00"}, page)
-        assert owner.asked.startswith(
-            "Take back the €25.00 that were recorded for Mia? 1 person gets a mail."
-        )
-        assert "recorded by mistake" not in text
+        assert owner.asked.startswith("Undo the payment of €25 by Mia? 1 person gets a mail.")
+        assert "Undo payment" not in text
         assert await payment_of(house, registration) == ("confirmed", 0, 2500)
         page = (await house.public.get(f"/r/{made['link']}?lang=en")).text
         assert sums(page) == {"To pay": "€25.00"}

@@ -6,7 +6,7 @@ import re
 from python_calamine import CalamineWorkbook
 
 from tests.support.console.browsing import a_console
-from tests.support.console.jobs import finished
+from tests.support.console.jobs import figures, finished
 from tests.support.house import person
 from veltrix.ports.members import Role
 
@@ -33,7 +33,7 @@ async def test_a_list_is_uploaded_and_its_columns_are_chosen():
         text = await ada.send({"column.A": "name", "column.B": "name", "column.C": "categories"})
         assert text.count('aria-invalid="true"') == 2
         text = await ada.send({"column.A": "name", "column.B": "email", "column.C": "categories"})
-        assert "<dt>Can be registered</dt><dd>1</dd>" in text
+        assert figures(text)["Ready to import"] == "1"
         assert "Kontakt: " in text
         listed = f"/v1/events/{event}/registrations"
         assert (await house.organizer.get(listed)).json()["items"] == []
@@ -46,9 +46,9 @@ async def test_a_list_is_uploaded_and_its_columns_are_chosen():
         )
         await ada.send({"column.A": "name", "column.B": "email", "column.C": "categories"})
         await ada.send({"action": "begin"})
-        assert "<dt>Registered</dt><dd>1</dd>" in await finished(ada)
+        assert figures(await finished(ada))["Imported"] == "1"
         assert len((await house.organizer.get(listed)).json()["items"]) == 1
-        assert "<strong>Import people</strong>" in await ada.open(path)
+        assert ">Import people</b></a>" in await ada.open(path)
 
 
 async def test_everybody_whom_a_filter_finds_is_changed():
@@ -60,15 +60,15 @@ async def test_everybody_whom_a_filter_finds_is_changed():
         ada = await browser()
         people = f"/console/events/{event}/people?q=ada"
         await ada.open(people)
-        assert "Registrations that this is about: 2." in await ada.send({"action": "more"}, people)
+        assert "2 orders" in await ada.send({"action": "more"}, people)
         path = str(ada.page.url.raw_path, "ascii")
         text = await ada.send({"action": "add_tag", "tag": ""}, path)
         assert 'aria-invalid="true"' in text
         text = await ada.send({"action": "cancel"}, path)
-        assert "Registrations that this is about: 2." in text
-        assert "<strong>Adam</strong>" in text
+        assert "This affects 2 orders." in text
+        assert ">Adam</b>" in text
         await ada.send({"action": "begin"})
-        assert "<dt>Done</dt><dd>2</dd>" in await finished(ada)
+        assert figures(await finished(ada)) == {"Done": "2"}
         report = await ada.client.get(f"{ada.page.url.path}/report")
         book = CalamineWorkbook.from_filelike(io.BytesIO(report.content)).get_sheet_by_index(0).to_python()
         assert [row[0] for row in book] == ["result", "done", "done"]

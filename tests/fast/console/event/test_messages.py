@@ -22,23 +22,22 @@ async def test_a_message_is_written_planned_and_changed():
         fields = TEXT | {"status": "confirmed", "q": "ada", "when": "before_start"}
         wrong = await member.send(fields | {"before_start.days": "two", "action": "sure"})
         assert member.page.status_code == 422
-        assert re.search(r'name="before_start.days" value="two"[^>]*aria-invalid="true"', wrong)
+        assert re.search(r'name="before_start.days" aria-invalid="true"[^>]* value="two"', wrong)
         assert "News: {{ title }}" in wrong
         fields["before_start.days"] = "2"
-        asked = await member.send(fields | {"action": "send"})
-        assert "it would go to 1 registration." in asked
-        assert "Hello Alex Sample" in asked
+        assert "Hello Alex Sample" in await member.send(fields | {"action": "preview"})
+        assert "it would reach 1 order." in await member.send(fields | {"action": "send"})
         assert (await house.organizer.get(f"/v1/events/{event}/messages")).json()["items"] == []
         planned = await member.send(fields | {"action": "sure"})
-        assert "The message is planned" in planned
-        assert "Planned" in await member.open(pages)
+        assert "The message is scheduled" in planned
+        assert ">scheduled<" in await member.open(pages)
         (made,) = (await house.organizer.get(f"/v1/events/{event}/messages")).json()["items"]
         assert made["to"] == {"status": "confirmed", "q": "ada"}
         assert made["sends_at"] == "2031-04-29T08:00:00.000Z"
         one = f"{pages}/{made['id']}"
-        assert 'name="before_start.days" value="2"' in await member.open(one)
+        assert re.search(r'name="before_start.days"[^>]* value="2"', await member.open(one))
         await member.send(fields | {"action": "draft"})
-        assert "Draft" in await member.open(pages)
+        assert ">draft<" in await member.open(pages)
         await member.open(one)
         await member.send({"action": "delete"})
         assert "No messages yet" in member.page.text
@@ -71,6 +70,19 @@ async def test_a_message_that_is_sent_now_cannot_be_changed_any_more():
         member, pages = await browser(Role.MANAGER), f"/console/events/{event}/messages"
         await member.open(f"{pages}/new")
         page = await member.send(TEXT | {"when": "now", "action": "sure"})
-        assert "Being sent" in page
+        assert ">sending<" in page
         assert 'name="subject.en"' not in page
-        assert "Planned" not in await member.open(pages)
+        assert ">scheduled<" not in await member.open(pages)
+
+
+async def test_a_message_to_selected_people_reaches_only_them():
+    """The form keeps a selection that it has no field for."""
+    async with a_console() as (house, _, browser):
+        event = await house.open_event()
+        await house.register(event, person("Ada"))
+        bob = (await house.register(event, person("Bob"))).json()["registration"]["id"]
+        member = await browser()
+        assert "<b>Bob</b>" in await member.open(f"/console/events/{event}/messages/new?registrations={bob}")
+        await member.send(TEXT | {"when": "now", "action": "sure"})
+        (message,) = (await house.organizer.get(f"/v1/events/{event}/messages")).json()["items"]
+        assert message["to"] == {"registrations": bob}

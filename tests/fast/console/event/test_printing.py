@@ -32,7 +32,7 @@ async def test_the_design_is_saved_and_printed():
         assert "Ada" in text_of(badge) and "Löwen GmbH" in text_of(badge)
         design = (await house.organizer.get(f"/v1/events/{event}/print-design")).json()["badges"]
         assert (design["labels"], design["colours"]) == ("80x50", {"std": "#1d4ed8"})
-        shown = re.findall(r'<img data-picture src="([^"]+)"', await ada.open(page))
+        shown = re.findall(r'<img data-picture\s+src="([^"]+)"', await ada.open(page))
         await ada.open(unescape(shown[0]))
         assert ada.page.headers["content-type"] == "image/png"
 

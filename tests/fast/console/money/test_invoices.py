@@ -161,7 +161,7 @@ async def test_who_writes_receipts_reads_of_receipts_and_of_their_vat():
     async with a_console() as (house, _, browser):
         await house.adopted()
         event, owner = await house.open_event(**TAXED), await browser()
-        pages = [f"/console/events/{event}/{page}" for page in ("tickets", "opening")]
+        pages = [f"/console/events/{event}/vat"]
         for receipts in (False, True):
             await house.organizer.put("/v1/invoice-details", json=SELLER | {"receipts": receipts})
             for page in pages:
@@ -200,7 +200,7 @@ async def test_a_treasurer_sees_where_money_goes_back():
         await paid(house, made, 12000)
         treasurer = await browser()
         here = f"/console/events/{event}/people/{made}"
-        assert "not known; people enter it on their page" in await treasurer.open(here)
+        assert "They have not entered an account yet." in await treasurer.open(here)
         account = {"account_holder": "Ada Loewe", "iban": "DE89370400440532013000"}
         await house.organizer.put(f"/v1/registrations/{made}/refund-account", json=account)
         text = await treasurer.open(here)

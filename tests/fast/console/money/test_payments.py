@@ -28,10 +28,15 @@ from tests.support.site.order_page import read, sums
 from veltrix.console.common.failed_refunds import why_failed
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.limits import NEWEST_RULES
-from veltrix.formatting.formats import format_day
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.ports.errors import Rejected
 from veltrix.ports.members import Role
+
+
+async def refund_dialog(browser) -> str:
+    """The dialog for an online refund that the open page of a person links to."""
+    (href,) = re.findall(r'href="([^"]+open=give_back[^"]+)"', browser.page.text)
+    return (await browser.client.get(href.replace("&amp;", "&"))).text
 
 
 async def test_payments_are_settled_on_a_page():
@@ -80,15 +85,15 @@ async def test_a_payment_has_its_day_and_way_and_can_be_taken_back():
         assert "is still to come" in text
         day = today.replace(day=1) - timedelta(days=1)
         text = await ada.send(paid | {"day": f"{day}"}, path)
-        assert f"by bank transfer, {format_day(day, 'en')}" in text
+        assert f"by bank transfer, {day.day}\N{NO-BREAK SPACE}{day:%b}" in text
         with zipfile.ZipFile(io.BytesIO(await books(house, f"{day:%Y-%m}"))) as archive:
             book = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{day:%Y-%m}.xlsx")))
         _, [moved_on, _, who, _, way, *_] = book.get_sheet_by_index(1).to_python()
         assert (moved_on, who, way) == (day, "Ada", "by bank transfer")
-        assert "€25.00 were recorded by mistake" in text
+        assert "Undo payment of €25" in text
         text = await ada.send({"action": "take_back", "amount": "25.00"}, path)
-        assert ada.asked.startswith("Take back the €25.00 that were recorded for Ada?")
-        assert "recorded by mistake" not in text
+        assert ada.asked.startswith("Undo the payment of €25 by Ada?")
+        assert "Undo payment" not in text
         page = (await house.public.get(f"/r/{made['link']}?lang=en")).text
         assert sums(page) == {"To pay": "€25.00"}
         again = {"amount_minor": -2500, "mistaken": True}
@@ -167,16 +172,16 @@ async def test_money_that_was_paid_online_goes_back_from_a_persons_page():
         page = f"/console/events/{event}/people/{registration}"
         await ada.open(page)
         given = {"action": "give_back", "payment": answer.json()["id"], "amount": "5.00", "key": strong_key()}
-        assert "The money is on its way back." in await ada.send(given, page)
-        assert ada.asked.startswith("Give €5.00 back to Ada?")
+        assert "The refund is on its way." in await ada.send(given, page)
+        assert ada.asked.startswith("Refund €5 to Ada?")
         assert provider.page_of(answer.json()["id"]).refunded_minor == 500
         left = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"][
             "payment"
         ]
         assert (left["paid_minor"], left["due_minor"]) == (2000, 0), "the ticket stays, and costs less"
-        assert 'value="20.00"' in await ada.open(page), "no more is left to give back"
+        assert "Up to €20<" in await ada.open(page), "no more is left to give back"
         text = await ada.open(page)
-        assert "€5.00 is on its way back" in text
+        assert "€5 is being refunded" in text
         assert "Money given back online" in text
         found = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
         seat = found["seats"][0]["number"]
@@ -185,9 +190,9 @@ async def test_money_that_was_paid_online_goes_back_from_a_persons_page():
         assert (await house.organizer.post(path, json={"seat": seat, "contact": contact})).is_success
         page = f"/console/events/{event}/people/{received_id(registration, seat)}"
         text = await ada.open(page)
-        assert "The money goes to the card of whoever bought it" in text
-        assert "is on its way back" not in text, "that was not money of this registration"
-        assert "The money is on its way back." in await ada.send(given | {"key": strong_key()}, page)
+        assert "The refund goes to whoever bought it" in await refund_dialog(ada)
+        assert "is being refunded" not in text, "that was not money of this registration"
+        assert "The refund is on its way." in await ada.send(given | {"key": strong_key()}, page)
         assert provider.page_of(answer.json()["id"]).refunded_minor == 1000
 
 
@@ -204,8 +209,10 @@ async def test_a_date_that_was_paid_with_others_was_not_passed_on():
         provider.pay((await begun(house, links[0]))["id"])
         await house.public.get(f"/r/{links[0]}/paid")
         last = await registration_of(house, links[1])
-        text = await (await browser()).open(f"/console/events/{last['event']}/people/{last['id']}")
-        assert "It goes to the card that paid" in text
+        member = await browser()
+        await member.open(f"/console/events/{last['event']}/people/{last['id']}")
+        text = await refund_dialog(member)
+        assert "It goes to the card or account that paid" in text
 
 
 async def test_a_dispute_and_a_failed_refund_wait_on_the_overview():
@@ -288,7 +295,7 @@ async def test_what_a_bank_took_back_does_not_go_back_again():
         await eventually(is_entered)
         assert "isn’t refunded a second time" in (await house.public.get(f"/r/{link}")).text
         text = await (await browser()).open(f"/console/events/{event}/people/{registration}")
-        assert "Send nothing" in text and "Send the money yourself" not in text
+        assert "Refund nothing" in text and "Send the money, then" not in text
         await bank_has(0)
         assert (await house.organizer.post(f"{path}/refunds", json=body)).is_success
         await gone_back(provider, payment, 1250)
@@ -372,8 +379,8 @@ async def test_money_that_came_too_late_is_undecided():
             assert ("€25 to refund" in text, "€25 undecided" in text) == (is_decided, not is_decided)
             for page in pages:
                 text = await owner.open(f"/console/events/{event}/{page}")
-                assert ("€25.00 to give back" in text) == is_decided, page
-                assert ("not decided yet" in text.lower()) != is_decided, page
+                assert ("€25 to refund" in text) == is_decided, page
+                assert ("undecided" in text.lower()) != is_decided, page
             await house.organizer.post(f"/v1/registrations/{ada['id']}/money-returns", json={})
 
 
@@ -399,12 +406,12 @@ async def test_a_failed_refund_is_owed_to_who_paid(action, rules):
         page, whose = f"/console/events/{event}/people/{registration}", "belongs to Ada (ada@example.org)"
         text = await owner.open(page)
         assert whose in text
-        assert "Refund: -€25.00" in text and "Refund failed: €25.00" in text
+        assert "Refund: \N{MINUS SIGN}€25" in text and "Refund failed: €25" in text
         assert whose in await owner.open(money)
         await owner.send({"action": action, "payment": payment}, money)
         if action == "dealt_with":
             text = await owner.open(page)
-            assert whose in text and "by itself" not in text
+            assert whose in text and "refunded automatically" not in text
             return
         assert "Record a refund of €25?" in owner.asked
         assert "2 people get a mail." in owner.asked
@@ -480,7 +487,11 @@ async def test_the_sums_and_the_list_of_payments_agree():
             r"Money received</dt>\s*<dd>\s*<strong>€25.50<", await owner.open(f"/console/events/{desk.event}")
         )
         text = await owner.open(f"/console/events/{desk.event}/people/{ada['id']}")
-        assert re.findall(r'<span class="number">([^<]+)<', text)[-3:] == ["€25.00", "€51.00", "-€25.50"]
+        assert re.findall(r'<span class="number">([^<]+)<', text)[-5:-2] == [
+            "€25.00",
+            "€51.00",
+            "\N{MINUS SIGN}€25.50",
+        ]
 
 
 async def test_what_is_to_go_back_stands_at_one_payment():
@@ -524,12 +535,12 @@ async def test_an_organizer_gives_money_back_online_with_one_button():
 
         owner = await browser()
         text = await owner.open(f"/console/events/{event}/people/{buyer}")
-        assert "Send the money yourself" not in text
-        assert "Keep it" in text
+        assert "Send the money, then" not in text
+        assert "Keep as fee" in text
         text = await owner.send({"action": "return", "amount": "25.00"})
         assert "What was paid online leaves your account at the payment provider." in owner.asked
         assert "The refund is granted." in text
-        assert "Keep it" not in text
+        assert "Keep as fee" not in text
 
         async def returned():
             return provider.page_of(payment).refunded_minor
@@ -578,9 +589,9 @@ async def test_an_amount_that_cannot_go_back_is_refused_before_any_question():
         await owner.open(f"/console/events/{event}/people/{buyer}")
         for amount in ("100.00", "some", "0", "-3"):
             text = await owner.send({"action": "give_back", "payment": payment, "amount": amount})
-            assert (owner.asked, 'id="back-fault"' in text) == ("", True), amount
+            assert (owner.asked, 'id="amount-error"' in text) == ("", True), amount
         await owner.send({"action": "give_back", "payment": payment, "amount": "3"})
-        assert owner.asked.startswith("Give €3.00 back to Ada?")
+        assert owner.asked.startswith("Refund €3 to Ada?")
 
 
 async def test_a_cancelled_event_says_what_becomes_of_the_money():
@@ -630,7 +641,7 @@ async def test_nobody_owes_anything_for_a_cancelled_event():
             path = f"/v1/events/{event}/export?format=readable"
             book = CalamineWorkbook.from_filelike(io.BytesIO((await house.organizer.get(path)).content))
             headings, row = book.get_sheet_by_index(0).to_python()
-            owed = ("Still owed", "Still owed", "not paid", "Missing", "to pay at the door")
+            owed = ("Still owed", "Still owed", "€25 due", "Due", "to pay at the door")
             return [words in page for words, page in zip(owed, pages, strict=True)], dict(
                 zip(headings, row, strict=True)
             )
@@ -680,7 +691,7 @@ async def test_the_console_says_what_was_promised_back():
         await house.organizer.post(f"/v1/registrations/{ada}/cancel")
         owner = await browser()
         text = await owner.open(f"/console/events/{event}/people/{ada}")
-        assert "Keep it" not in text
+        assert "Keep as fee" not in text
         await refund_recorded(house, provider, payments[0], 2500)
         await owner.open(f"/console/events/{event}")
         asks = await owner.client.post(f"/console/events/{event}", data=owner.hidden() | {"action": "cancel"})
@@ -689,9 +700,9 @@ async def test_the_console_says_what_was_promised_back():
         assert 'name="return_money" hidden>\n1</textarea>' in asks.text
         await house.organizer.post(f"/v1/events/{event}/cancel")
         text = await owner.open(f"/console/events/{event}/people/{made[1][0]}")
-        for gone in ("Add a ticket", ">Change<", "Pass on", "Cancel the registration", "Send tickets again"):
+        for gone in ("Add a ticket", "Cancel ticket", "Pass on", "Cancel order", "Resend tickets"):
             assert gone not in text
-        assert ">Confirmed<" not in text
+        assert ">confirmed<" not in text
 
 
 async def test_money_for_a_cancelled_event_is_to_be_refunded_or_decided():

@@ -5,12 +5,13 @@ import re
 import pytest
 
 from tests.support.console.browsing import a_console
-from tests.support.console.jobs import finished
+from tests.support.console.jobs import figures, finished
 from tests.support.house import local_today, person
 from tests.support.invoices.business import SELLER, TAXED, paid
 from tests.support.registrations.history import mail
 from veltrix.adapters.system import SystemClock
 from veltrix.console.common.sessions import Profile, SignIns
+from veltrix.console.people.person_dialogs import DIALOGS
 from veltrix.domain.facts import FactKind
 from veltrix.domain.notices import addressees
 from veltrix.ports.members import Role
@@ -46,15 +47,15 @@ async def test_a_half_remembered_name_leads_to_everything_about_a_person():
         for fields, shown in (
             ({"action": "edit", "name": "Zoë Meier"}, "Zoë Meier"),
             ({"action": "move", "seat": "1", "category": "vip"}, "€90.00"),
-            ({"action": "paid", "amount": "90,00"}, "€90.00 recorded by hand"),
-            ({"action": "paid", "amount": "20", "refund": "1"}, "-€20.00"),
-            ({"action": "cancel"}, "Cancelled"),
+            ({"action": "paid", "amount": "90,00"}, "recorded by hand"),
+            ({"action": "paid", "amount": "20", "refund": "1"}, "\N{MINUS SIGN}€20.00"),
+            ({"action": "cancel"}, ">cancelled<"),
         ):
             assert shown in await ada.send(fields, path), fields
             assert ada.page.url.query == b"done=saved", fields
         text = await ada.send({"action": "paid", "amount": "much"}, path)
         assert ada.page.status_code == 422
-        assert 'value="much" aria-invalid="true"' in text
+        assert re.search(r'aria-invalid="true"[^>]* value="much"', text)
         assert "is not an amount: write it like 12.50" in text
 
 
@@ -72,8 +73,8 @@ async def test_the_amount_that_the_page_suggests_is_recorded(currency, minor):
         for language in LANGUAGES:
             made = (await house.register(event, person(language))).json()["registration"]["id"]
             path = f"/console/events/{event}/people/{made}?lang={language}"
-            await ada.open(path)
-            (suggested,) = re.findall(r'<input name="amount"[^>]* value="([^"]*)"', ada.page.text)
+            await ada.open(f"{path}&open=paid")
+            (suggested,) = re.findall(r'<input id="amount"[^>]* value="([^"]*)"', ada.page.text)
             await ada.send({"action": "paid", "amount": suggested}, path)
             payment = (await house.organizer.get(f"/v1/registrations/{made}")).json()["registration"][
                 "payment"
@@ -134,7 +135,7 @@ async def test_a_payment_without_a_reference_is_named():
         answer = await ada.client.post(
             path, data=fields | {"action": "record", "kind": "payments"}, files={"file": ("a.csv", bank)}
         )
-        assert "It has no known reference" in answer.text
+        assert "Answer questions" in answer.text
 
 
 async def test_viewers_see_people_but_change_nothing():
@@ -209,7 +210,7 @@ async def test_everything_about_a_person_is_changed_on_their_page():
                 },
                 "Size: M",
             ),
-            ({"action": "addons", "seat": "1", "category": "dinner"}, "<strong>Dinner</strong>"),
+            ({"action": "addons", "seat": "1", "category": "dinner"}, "<b>Dinner</b>"),
             ({"action": "edit", "answer.age": "8"}, "Guest"),
             ({"action": "note", "text": "Late <b>", "tags": "vip, press,"}, "Late &lt;b&gt;"),
             ({"action": "tickets"}, "on their way"),
@@ -225,7 +226,7 @@ async def test_everything_about_a_person_is_changed_on_their_page():
         assert 'href="?tag=press&amp;answer=age%3A"' in text
         text = await ada.send({"action": "edit", "name": "Bo", "answer.age": "old"}, path)
         assert ada.page.status_code == 422
-        assert 'class="fault"' in text
+        assert 'class="error"' in text
         assert 'value="old"' in text, "what was typed is still there"
         version = (await house.organizer.get(f"/v1/registrations/{made}")).json()["registration"]["version"]
         text = await ada.send({"action": "edit", "name": "Bo"}, path)
@@ -262,7 +263,7 @@ async def test_equal_tickets_are_counted():
         await house.register(event, person(seats=3))
         owner = await browser(Role.OWNER)
         text = await owner.open(f"/console/events/{event}/people")
-        assert ">3 × " in text
+        assert "3 × " in text
 
 
 async def test_harmful_buttons_say_whom_they_concern_and_ask():
@@ -277,11 +278,11 @@ async def test_harmful_buttons_say_whom_they_concern_and_ask():
         form = ada.hidden() | {"action": "cancel", "seat": "1"}
         asked = await ada.client.post(path, data=form)
         assert (asked.status_code, 'href="' + path in asked.text) == (200, True)
-        assert "Cancel this ticket" in await ada.open(path)
+        assert "Cancel ticket" in await ada.open(path)
         await ada.send({"action": "cancel", "seat": "1"}, path)
         assert ada.asked.startswith("Cancel this ticket of Ada? 1 person gets a mail.")
         await ada.send({"action": "cancel"}, path)
-        assert ada.asked.startswith("Cancel the registration of Ada? 2 people get a mail.")
+        assert ada.asked.startswith("Cancel the order of Ada? 2 people get a mail.")
         await ada.send({"action": "note", "text": "calls back"}, path)
         assert not ada.asked
 
@@ -309,7 +310,7 @@ async def test_a_list_is_imported_with_what_it_lacks():
         assert 'id="dates" name="dates" aria-invalid="true"' in ada.page.text
         shown = await ada.send(chosen | {"dates": "month_first"}, path)
         words = texts("en", "console")["jobs"]
-        assert words["mails"].format(count=1) in shown
+        assert words["mail"].format(count=1) in shown
         assert "House rules" in shown or "Please fill this in." in shown
         await ada.send({"action": "begin", "mail": ""})
         await finished(ada)
@@ -355,12 +356,12 @@ async def test_an_export_of_another_product_is_previewed():
         path = f"/console/events/{event}/lists/{upload.json()['id']}"
         shown = await ada.open(path)
         assert 'name="ticket.D.0"' in shown
-        assert 'value="pay_later" selected' in shown
+        assert 'value="pay_later" checked' in shown
         chosen = {f"column.{column['column']}": column["field"] for column in upload.json()["columns"]}
         shown = await ada.send(chosen | {"ticket.D.0": "std", "arrangement": "pay_later"}, path)
         assert all(text in shown for text in ("Ina Berg", "Paid elsewhere $7.00", "Tom Wolf", "declined"))
         assert "reserved for" not in shown
-        assert 'name="mail" value="1" >' in shown
+        assert 'name="mail" value="1">' in shown
         await ada.send({"action": "begin"})
         await finished(ada)
         (job,) = (await house.organizer.get("/v1/jobs")).json()["items"]
@@ -412,8 +413,8 @@ async def test_two_people_who_correct_somebody_keep_both_changes():
         path = f"/console/events/{event}/people/{made}"
         ada = await browser()
         forms = {}
-        page = await ada.open(path)
         for action in ("edit", "note"):
+            page = await ada.open(f"{path}?open={action}")
             form = next(each for each in page.split("<form")[1:] if f'value="{action}"' in each)
             forms[action] = dict(re.findall(r'<input type="hidden" name="([^"]+)" value="([^"]*)"', form))
         await house.organizer.patch(f"/v1/registrations/{made}", json={"contact": {"name": "Ada King"}})
@@ -445,18 +446,16 @@ async def test_one_press_filters_people_and_says_how_many():
         ada, path = await browser(), f"/console/events/{event}/people"
 
         def shown():
-            return [name for name in ids if f"<strong>{name}</strong>" in ada.page.text]
+            return [name for name in ids if f">{name}</b>" in ada.page.text]
 
-        filters = re.findall(
-            r'<a href="(\?[^"]+)"[^>]*>([^<]+) <span class="number">(\d+)<', await ada.open(path)
-        )
+        filters = re.findall(r'<a href="(\?[^"]+)"[^>]*>([^<]+) (\d+)<', await ada.open(path))
         assert shown() == ["Ada", "Bo"]
         people = {name: int(number) for _, name, number in filters}
-        assert people == {"Everybody": 2, "To pay": 1, "std": 1, "vip": 1, "Cancelled": 1}
+        assert people == {"Everybody": 2, "Unpaid": 1, "std": 1, "vip": 1, "Cancelled": 1}
         for query, name, number in filters:
             await ada.open(path + query.replace("&amp;", "&"))
             assert len(shown()) == int(number), name
-            assert f'aria-current="true">{name} ' in ada.page.text
+            assert f'aria-current="page">{name} ' in ada.page.text
         await ada.open(f"{path}?q=cleo")
         assert shown() == ["Cleo"]
 
@@ -491,27 +490,28 @@ async def test_a_page_begins_with_what_is_wrong_and_its_ways_out():
         made = (await house.register(event)).json()["registration"]["id"]
         ada, path = await browser(), f"/console/events/{event}/people/{made}"
         text = await ada.open(path)
-        assert "€25.00 have not arrived yet." in text
-        assert "If you record it, they get a mail." in text
+        assert "€25 has not arrived yet." in text
+        assert f'href="{path}?open=paid"' in text
+        assert "They get a mail" in await ada.open(f"{path}?open=paid")
         await house.organizer.post(f"/v1/registrations/{made}/payments", json={"amount_minor": 2000})
-        assert "€5.00 are missing.</strong> €20.00 of €25.00 arrived." in await ada.open(path)
-        assert "If you let it pass, the price is that much lower" in ada.page.text
+        assert "€5 is missing.</b> €20 of €25 arrived." in await ada.open(path)
         text = await ada.send({"action": "remind"}, path)
         assert ada.asked.startswith("Remind Ada of the payment? 1 person gets a mail.")
         (message,) = (await house.organizer.get(f"/v1/events/{event}/messages")).json()["items"]
-        assert "€5.00" in message["texts"]["en"]["text"]
+        assert "€5 " in message["texts"]["en"]["text"]
         assert message["to"] == {"registrations": made}
         text = await ada.send({"action": "enough"}, path)
-        assert "are missing" not in text
+        assert ada.asked.startswith("Waive €5 for Ada? 1 person gets a mail. The price is reduced")
+        assert "is missing" not in text
         await house.register(event)
         text = await ada.open(path)
-        assert "This person is registered twice." in text
+        assert "This address has more than one order." in text
         await ada.send({"action": "cancel"}, path)
         text = await ada.open(path)
-        assert "Decide what goes back of €20.00." in text
-        (amount,) = re.findall(r'name="amount" value="([^"]+)"><input type="hidden" name="refund"', text)
+        assert "Refund €20, or keep it?" in text
+        (amount,) = re.findall(r'name="amount" value="([^"]+)">\s*<input type="hidden" name="refund"', text)
         text = await ada.send({"action": "paid", "amount": amount, "refund": "1"}, path)
-        assert "to give back" not in text and "Decide what" not in text
+        assert "to refund" not in text and "or keep it" not in text
 
 
 async def test_what_was_not_paid_at_the_door_is_asked_for_afterwards(monkeypatch):
@@ -527,7 +527,7 @@ async def test_what_was_not_paid_at_the_door_is_asked_for_afterwards(monkeypatch
         assert "Send a reminder" in await ada.open(path)
         await ada.send({"action": "remind"}, path)
         (message,) = (await house.organizer.get(f"/v1/events/{event}/messages")).json()["items"]
-        assert "€50.00" in message["texts"]["en"]["text"]
+        assert "€50 " in message["texts"]["en"]["text"]
 
 
 async def test_a_refund_is_not_owed_again():
@@ -552,7 +552,7 @@ async def test_a_refund_is_not_owed_again():
         assert 'name="cost_less" value="1" checked' in page.text
         text = await ada.send(back | {"cost_less": "1"}, path)
         assert await owed() == (3000, 0)
-        assert "are missing" not in text
+        assert "is missing" not in text
         await ada.send({"action": "cancel"}, path)
         page = await ada.client.post(path, data=ada.hidden() | back)
         assert "cost_less" not in page.text
@@ -568,11 +568,11 @@ async def test_the_rest_of_a_cancelled_ticket_can_be_kept():
         await ada.send({"action": "paid", "amount": "50"}, path)
         await ada.send({"action": "cancel"}, path)
         text = await ada.send({"action": "paid", "amount": "45", "refund": "1"}, path)
-        assert "Decide what goes back of €5.00." in text
+        assert "Refund €5, or keep it?" in text
         assert 'value="keep"' in text
         text = await ada.send({"action": "keep", "amount": "5.00"}, path)
-        assert ada.asked.startswith("Keep €5.00 of what Ada paid? 1 person gets a mail.")
-        assert "to give back" not in text and "Decide what" not in text
+        assert ada.asked.startswith("Keep €5 of what Ada paid? 1 person gets a mail.")
+        assert "to refund" not in text and "or keep it" not in text
 
 
 async def test_somebody_gets_a_copy_of_their_data_and_is_erased():
@@ -582,7 +582,7 @@ async def test_somebody_gets_a_copy_of_their_data_and_is_erased():
         made = (await house.register(event, person("Ada", answers={"diet": "vegan"}))).json()["registration"]
         ada, path = await browser(), f"/console/events/{event}/people/{made['id']}"
         text = await ada.open(f"{path}/data")
-        for part in ("ada@example.org", '<dt>Diet</dt><dd dir="auto">vegan</dd>', "Standard"):
+        for part in ("ada@example.org", "<dt>Diet</dt>", "vegan", "Standard"):
             assert part in text, part
         await ada.open(f"{path}/data?format=json")
         assert ada.page.json()["events"][0]["registrations"][0]["answers"] == {"diet": "vegan"}
@@ -604,7 +604,7 @@ async def test_nobody_is_erased_unaware_of_their_money():
         ada, path = await browser(), f"/console/events/{event}/people/{made['id']}"
         await ada.open(path)
         text = await ada.send({"action": "erase"}, path)
-        assert ada.asked.startswith("Erase the data of Ada, who is owed €100.00?")
+        assert ada.asked.startswith("Erase the data of Ada, who is owed €100?")
         assert f"PARTY-0001 until 31 December {local_today().year + 8}." in text.replace("\xa0", " ")
 
 
@@ -617,7 +617,7 @@ async def test_whoever_cancels_a_paid_ticket_reads_what_was_paid():
         ada, path = await browser(), f"/console/events/{event}/people/{made['id']}"
         await ada.open(path)
         await ada.send({"action": "cancel"}, path)
-        assert "€119.00 was paid. What was promised goes back in any case" in ada.asked
+        assert "€119 was paid. What was promised is refunded in any case" in ada.asked
 
 
 async def test_a_wrong_address_is_corrected_and_not_passed_on():
@@ -671,14 +671,16 @@ async def test_a_workshop_that_does_not_take_place_ends_on_a_page():
         text = await owner.open(f"/console/events/{event}/people")
         text = await owner.open(re.search(r'href="([^"]+/actions\?action=end_tickets)"', text)[1])
         assert f"/console/events/{event}/tickets/rust/end" in text
-        assert "<form" not in text.partition("<main")[2], "cancelling registrations is another matter"
+        assert 'name="action"' not in text.partition('class="dialog')[2], (
+            "cancelling registrations is another matter"
+        )
         text = await owner.open(f"/console/events/{event}/tickets/rust/end")
-        assert "wait for it: 1." in text
+        assert "1 order has it" in text
         text = await owner.send({"to": ""})
-        assert "€30.00 will have to be given back." in text
-        assert ": Rust</h2>" in text
+        assert "€30 will have to be refunded." in text
+        assert "· Rust</h2>" in text
         await owner.send({"action": "begin"})
-        assert "<dt>Done</dt><dd>1</dd>" in await finished(owner)
+        assert figures(await finished(owner)) == {"Done": "1"}
 
 
 async def test_an_organizer_says_how_long_answers_are_kept():
@@ -714,7 +716,7 @@ async def test_extras_stand_below_their_ticket():
         made = await house.register(event, person("Ada") | {"seats": seats})
         member = await browser()
         page = await member.open(f"/console/events/{event}/people/{made.json()['registration']['id']}")
-        assert page.index("<strong>Dinner</strong>") < page.index("Bob</span>")
+        assert page.index("<b>Dinner</b>") < page.index("Bob</small>")
         assert "What do you eat? Soup" in page
 
 
@@ -730,3 +732,39 @@ async def test_a_joint_mail_is_no_address_without_mail():
         text = await owner.open(f"/console/events/{event}/people/{made}")
         assert "One mail about all dates that were booked together" in text
         assert "does not accept mail" not in text
+
+
+async def test_everybody_of_an_order_has_a_row():
+    """A second attendee is found by name, and tickets are counted as on the overview. Filters about money
+    show the buyer."""
+    async with a_console() as (house, _, browser):
+        event = await an_event(house)
+        seats = [{"category": "std"}, {"category": "vip", "attendee": {"name": "Grace Hopper"}}]
+        await house.register(event, person("Ada") | {"seats": seats})
+        member, path = await browser(), f"/console/events/{event}/people"
+
+        async def names(query):
+            return re.findall(r'class="row-link"[^>]*><b[^>]*>([^<]+)', await member.open(path + query))
+
+        assert await names("") == ["Ada", "Grace Hopper"]
+        for shown in ("Everybody 2", "Unpaid 1", "ordered by Ada", "€140 due", "data-shared"):
+            assert shown in member.page.text
+        assert await names("?q=hopper") == await names("?category=vip") == ["Grace Hopper"]
+        assert await names("?payment=due") == ["Ada"]
+        assert 'value="vip" selected' in await member.open(f"{path}?category=vip&open=filters")
+
+
+async def test_every_dialog_of_a_person_opens():
+    """In each language; not for viewers."""
+    async with a_console() as (house, _, browser):
+        event = await house.open_event(
+            categories=[{"key": "std"}, {"key": "vip"}, {"key": "eat", "addon_to": []}],
+            payment={"at_door": True},
+        )
+        made = (await house.register(event, person(seats=2))).json()["registration"]["id"]
+        member, viewer = await browser(), await browser(Role.VIEWER)
+        for action in DIALOGS:
+            path = f"/console/events/{event}/people/{made}?open={action}&seat=1"
+            for language in LANGUAGES:
+                assert f'name="action" value="{action}"' in await member.open(f"{path}&lang={language}")
+            assert 'name="action"' not in await viewer.open(path)

@@ -535,7 +535,7 @@ async def test_a_card_is_sold_in_a_minute_and_corrected_by_hand():
         path = f"/console/events/{sale}/people/{made['id']}"
         assert "10 of 10 visits are left." in await ada.open(path)
         page = await ada.send({"action": "card", "visits": "12", "until": "2031-06-30"})
-        assert "12 of 12 visits are left. Valid until Monday, 30 June 2031." in page.replace("\xa0", " ")
+        assert "12 of 12 visits are left. Valid until 30 June 2031." in page.replace("\xa0", " ")
         assert "1 pass sold" in await ada.open(f"/console/series/{series}/options/passes")
         paid = await house.organizer.post(
             f"/v1/registrations/{made['id']}/payments", json={"amount_minor": 9000, "source": "at_door"}
@@ -648,7 +648,7 @@ async def test_the_invoice_for_several_dates_is_changed_from_any_of_them():
         assert "Clay Ltd" in await ada.send(COMPANY | {"name": "Clay Ltd"})
         assert ada.page.url.path == path
         assert (await house.organizer.post(f"/v1/events/{events[1]}/cancel")).is_success
-        assert '19:00</strong> <span class="badge plain">Cancelled' in await ada.open(path)
+        assert re.search(r'19:00</b>\s*<span class="badge plain">cancelled', await ada.open(path))
 
 
 async def test_the_preview_says_whose_places_change():

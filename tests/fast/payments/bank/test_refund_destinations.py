@@ -1,5 +1,7 @@
 """Pages and the API show where each part of a refund goes, and a returned refund is owed again."""
 
+import re
+
 import pytest
 
 from tests.support.console.browsing import a_console
@@ -99,7 +101,7 @@ async def test_the_erasure_warning_has_refunds_in_transferred_registrations():
         again = await paid_by_transfer(house, office.event, "Ada")
         await member.open(f"/console/events/{office.event}/people/{again['id']}")
         await member.send({"action": "erase"})
-        assert member.asked.startswith("Erase the data of Ada, who is owed €7.00?")
+        assert member.asked.startswith("Erase the data of Ada, who is owed €7?")
 
 
 async def test_the_erasure_warning_has_refunds_in_an_unsent_file():
@@ -111,7 +113,7 @@ async def test_the_erasure_warning_has_refunds_in_an_unsent_file():
         file = await office.make()
         await member.open(f"/console/events/{office.event}/people/{ada['id']}")
         await member.send({"action": "erase"})
-        assert member.asked.startswith("Erase the data of Ada, who is owed €25.00?")
+        assert member.asked.startswith("Erase the data of Ada, who is owed €25?")
         await house.organizer.post(f"{office.path}/refund-files/{file['id']}/sent")
         due = await house.organizer.get(f"{office.path}/refunds-due", params={"email": "ada@example.org"})
         assert due.json()["items"] == []
@@ -136,9 +138,7 @@ async def test_only_the_undecided_part_is_called_undecided():
         await office.pay(ada, 3300)
         await office.cancel(ada)
         text = await member.open(f"/console/events/{office.event}/people/{ada['id']}")
-        assert "Decide what goes back of €25.00" in text
-        assert 'Not decided yet</strong><strong class="number">€25.00' in text
-        assert 'To give back</strong><strong class="number">€8.00' in text
-        assert "€25.00 not decided yet" in await member.open(
-            f"/console/events/{office.event}/people?status=cancelled"
-        )
+        assert "Refund €25, or keep it?" in text
+        assert re.search(r'Undecided\s*</div>\s*<span class="number">€25.00', text)
+        assert re.search(r'To refund\s*</div>\s*<span class="number">€8.00', text)
+        assert "€25 undecided" in await member.open(f"/console/events/{office.event}/people?status=cancelled")

@@ -118,11 +118,11 @@ async def test_the_console_reverses_a_transfer_at_all_dates_of_a_booking():
         await treasurer.results(ROW.replace("25.00", "50.00"))
         await assign(treasurer, first)
         assert await treasurer.paid(first, second) == [2500, 2500]
-        assert "€50.00 were recorded by mistake" in await member.open(
+        assert "Undo payment of €50" in await member.open(
             f"/console/events/{events[1]}/people/{second['id']}"
         )
         await member.send({"action": "take_back", "amount": "25.00"})
-        assert member.asked.startswith("Take back the €50.00")
+        assert member.asked.startswith("Undo the payment of €50 ")
         assert await treasurer.paid(first, second) == [0, 0]
         assert [question["amount_minor"] for question in await treasurer.questions()] == [5000]
         assert "Kim Miller" in await member.open("/console/finances")

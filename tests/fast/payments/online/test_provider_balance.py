@@ -96,7 +96,7 @@ async def test_a_refund_that_waits_for_balance_is_sent_only_when_it_leaves(provi
         assert "top up your balance at the payment provider by €50.00" in await shop.console()
         assert "€25 waits until you top up" in await shop.console("/payments/online")
         person = await shop.console(f"/people/{ada.id}")
-        assert "€25.00 waits until you top up" in person and "Give money back online" not in person
+        assert "€25 waits until you top up" in person and "Refund online payment" not in person
         (check,) = await examine_documents(house.documents, house.signer, house.clock)
         assert (check.state, await stalled_kinds(house), await shop.differences()) == (State.OK, set(), [])
 
@@ -231,7 +231,7 @@ async def test_goodwill_in_the_dashboard_is_accepted_as_advised():
         shop.double.refund_in_dashboard(ada.page, 1000)
         await shop.settle()
         assert "waive the amount" in await shop.console(UNACCOUNTED_PAGE.replace("/console", "/../.."))
-        assert "Let it pass" in await shop.console(f"/people/{ada.id}")
+        assert "Waive the rest" in await shop.console(f"/people/{ada.id}")
 
 
 @in_simulated_time
@@ -376,7 +376,7 @@ async def test_what_a_bank_has_taken_is_no_refund_to_make(provider):
         money, person = await shop.console("/payments"), await shop.console(f"/people/{ada.id}")
         assert "Refunded another way" not in money and "payment=refund_owed" not in money
         assert "already been refunded" not in money
-        assert "The dispute is lost" in person and "I have sent it back" not in person
+        assert "Record as lost" in person and "Record refund" not in person
 
         await shop.cancel(bo)
         shop.double.settle_refund(shop.double.payments[bo.page].refunds[0].id, "failed")
@@ -404,7 +404,7 @@ async def test_a_dispute_names_the_refund_once_it_has_left():
         shop.double.top_up()
         await shop.settle()
         for path in ("/payments", f"/people/{ada.id}"):
-            assert "€20 has already been refunded" in (await shop.console(path)).replace("€20.00", "€20")
+            assert "€20 has already been refunded" in await shop.console(path)
 
 
 @in_simulated_time

@@ -185,13 +185,13 @@ async def test_the_organizer_reminds_of_the_whole_sum_and_records_it():
     async with a_console() as (house, _, browser):
         _, ids, desk = await booked(house)
         ada, path = await browser(), f"/console/events/{desk.event}/people/{ids[0]}"
-        assert "€150.00 have not arrived yet" in await ada.open(path)
+        assert "€150 has not arrived yet" in await ada.open(path)
         await ada.send({"action": "remind"})
 
         async def messages():
             return (await house.organizer.get(f"/v1/events/{desk.event}/messages")).json()["items"]
 
-        assert "€150.00 of your payment for all your dates" in str(await eventually(messages))
+        assert "€150 of your payment for all your dates" in str(await eventually(messages))
         await ada.send({"action": "paid_all", "amount": "150", "source": "transfer", "day": "2026-01-05"})
         last = (await house.organizer.get(f"/v1/registrations/{ids[-1]}")).json()["registration"]["payment"]
         assert [(each["source"], each["amount_minor"]) for each in last["money"]] == [("transfer", 2500)]

@@ -112,7 +112,7 @@ async def test_a_person_leads_to_their_other_dates():
         ids = [(await registration(house, link))["id"] for link in links]
         path = f"/console/events/{events[0]}/people/{ids[0]}"
         page = await ada.open(path)
-        assert re.findall(r'<li><span><a href="/console/events/\w+/people/(\w+)"', page) == ids[1:]
+        assert re.findall(r'<li>\s*<div>\s*<a href="/console/events/\w+/people/(\w+)"', page) == ids[1:]
         done = await ada.send({"action": "paid_all", "amount": "75.00"})
         assert ("Saved." in done, "Only this date has changed" in done) == (True, False)
         assert await balances(house, ids) == [2500] * 3

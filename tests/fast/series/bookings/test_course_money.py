@@ -66,7 +66,7 @@ async def move(house, registration, day):
 
 def kept_on(page):
     """The amount that the console offers to keep."""
-    return re.search(r'name="amount" value="([^"]+)"><button[^>]*value="keep_all"', page)[1]
+    return re.search(r'name="amount" value="([^"]+)">\s*<input[^>]*>\s*<button[^>]*value="keep_all"', page)[1]
 
 
 def last_mail(house):
@@ -225,15 +225,18 @@ async def test_one_decision_is_for_all_dates_that_the_organizer_cancelled(keep, 
         await house.organizer.post(f"/v1/registrations/{ids[0]}/dates/cancel")
         ada = await browser()
         page = await ada.open(f"/console/events/{desk.event}/people/{ids[0]}")
-        assert ("Decide what goes back of €75.00" in page, "€10.00 was promised" in page) == (True, True)
+        assert ("Refund €75, or keep it?" in page, "€10 was promised" in page) == (True, True)
         if keep:
             await ada.send({"action": "keep_all", "amount": kept_on(page)})
-            assert ada.asked.startswith("Keep €75.00 of what Ada")
+            assert ada.asked.startswith("Keep €75 of what Ada")
         else:
             assert (await house.organizer.post(f"/v1/registrations/{ids[-1]}/dates/money-returns")).is_success
         assert sums((await house.public.get(own)).text)["You get back"] == back
         await ada.send({"action": "paid_all", "amount": back[1:], "refund": "1"})
-        assert (back in ada.asked, f"been refunded {back[:-3]} " in last_mail(house)) == (True, True)
+        assert (f"{back[:-3]} " in ada.asked, f"been refunded {back[:-3]} " in last_mail(house)) == (
+            True,
+            True,
+        )
         assert "You get back" not in sums((await house.public.get(own)).text)
 
 

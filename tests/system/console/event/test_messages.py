@@ -7,7 +7,7 @@ from tests.support.house import person
 from veltrix.texts import texts
 
 SEEN = """new Promise((done) => {
-  const text = () => document.querySelector("[data-preview] .mail")?.textContent ?? "";
+  const text = () => document.querySelector("#preview .mail-text")?.textContent ?? "";
   const look = () => text().includes("Dear Grace!") ? done() : requestAnimationFrame(look);
   look();
 })"""
@@ -29,9 +29,10 @@ async def test_the_preview_follows_the_text(tab):
         await tab.follow(words["new"])
         await tab.fill({words["as"]: grace})
         await tab.fill({words["subject"]: "News", words["words"]: "Dear {{ name }}!"})
+        await tab.run("document.querySelector('textarea').dispatchEvent(new Event('input', {bubbles: true}))")
         await tab.run(SEEN)
         await look(tab)
-        await tab.follow(words["send"])
+        await tab.open_dialog(words["send"])
         await look(tab)
         await tab.follow(words["sure"])
         await look(tab)

@@ -1,5 +1,4 @@
 // The preview of badges, certificates and lists follows the form.
-"use strict";
 
 const form = document.querySelector("[data-design]");
 const picture = document.querySelector("[data-picture]");
@@ -18,5 +17,4 @@ if (form && picture) {
   };
   form.addEventListener("input", soon);
   form.addEventListener("change", soon);
-  form.querySelector("[value=preview]").hidden = true;
 }

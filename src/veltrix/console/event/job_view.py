@@ -1,0 +1,144 @@
+"""What the pages of jobs show about each kind of job."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from veltrix.console.common.events import titles_of
+from veltrix.console.common.pages import Visitor
+from veltrix.kit.parts import Badge, Tone
+from veltrix.organizers.bulk.actions import Action
+from veltrix.organizers.bulk.job_operations import JobOut
+from veltrix.organizers.bulk.job_reports import EXPLAINED, ListedPerson, ReportPage, ReportRow
+from veltrix.schemas.events import EventOut
+
+_ROWS_SHOWN: Final = 100
+_GOOD: Final = ("done", "accepted", "meant")
+_WOULD_CHANGE: Final = ("meant", "accepted", "waitlisted")
+_ENDED: Final = ("done", "stopped", "failed")
+_TONES: Final[dict[str, Tone]] = {"done": "good", "failed": "bad", "waiting": "warn", "running": "warn"}
+
+
+@dataclass(frozen=True, slots=True)
+class JobKind:
+    """`planned` is the result of a preview's rows that need no attention; empty if the kind has no report.
+    `reads_file`: its rows come from a file, and mails to its people are optional."""
+
+    planned: str = ""
+    reads_file: bool = False
+
+
+JOB_KINDS: Final = {
+    "action": JobKind("meant"),
+    "import": JobKind("accepted", reads_file=True),
+    "export": JobKind(),
+    "invoice_books": JobKind(),
+}
+"""The jobs that members start themselves, and find again among the recent ones."""
+
+
+@dataclass(frozen=True, slots=True)
+class JobView:
+    """`notable` are the rows that need attention, `planned` the others of a preview. `begin` is the label of
+    the button that starts the job, if it would change anything."""
+
+    kind: JobKind
+    title: str
+    status: Badge
+    has_ended: bool
+    consequences: Sequence[str]
+    hold_warning: str
+    notable: Sequence[ReportRow]
+    planned: Sequence[ReportRow]
+    has_more: bool
+    begin: str
+    is_dangerous: bool
+
+
+def kind_of(job: JobOut) -> JobKind:
+    return JOB_KINDS.get(job.kind, JobKind())
+
+
+def job_title(visitor: Visitor, event: EventOut, job: JobOut) -> str:
+    order, text = job.order, visitor.text
+    name = text["bulk"].get(order.get("action")) or text["jobs"]["kinds"].get(job.kind, job.kind)
+    category = titles_of(visitor, event).get(order.get("category", "")) if "action" in order else ""
+    percent = order.get("percent") and f"{order['percent']}\N{NO-BREAK SPACE}%"
+    return " · ".join(filter(None, (name, order.get("tag") or percent or category)))
+
+
+def job_status(visitor: Visitor, job: JobOut) -> Badge:
+    words = visitor.text["jobs"]
+    is_stopping = job.stopping and job.status not in _ENDED
+    return Badge(
+        words["stopping"] if is_stopping else words["status"][job.status], _TONES.get(job.status, "plain")
+    )
+
+
+async def job_view(visitor: Visitor, event: EventOut, job: JobOut) -> JobView:
+    kind, path, is_preview = kind_of(job), f"/v1/jobs/{job.id}/report", job.status == "preview"
+    notable = planned = ReportPage([], None)
+    unusual = sorted(job.counts.keys() - _GOOD)
+    if is_preview or (unusual and job.begun and job.status in _ENDED):
+        results = ",".join([*unusual, EXPLAINED])
+        notable = await visitor.api.read(ReportPage, path, result=results, limit=_ROWS_SHOWN)
+    if is_preview and kind.planned:
+        planned = await visitor.api.read(ReportPage, path, result=kind.planned, limit=_ROWS_SHOWN)
+    accepted = [
+        row.person for row in (*notable.items, *planned.items) if row.result == "accepted" and row.person
+    ]
+    action, begin = job.order.get("action"), ""
+    if is_preview and (count := sum(job.counts.get(result, 0) for result in _WOULD_CHANGE)):
+        begin = visitor.text["bulk"]["buttons"].get(action) or visitor.text["jobs"]["import"].format(
+            count=count
+        )
+    return JobView(
+        kind,
+        job_title(visitor, event, job),
+        job_status(visitor, job),
+        job.status in _ENDED,
+        list(_consequences(visitor, event, job)) if is_preview and action else [],
+        _hold_warning(visitor, event)
+        if is_preview and any(_is_held(person, event) for person in accepted)
+        else "",
+        notable.items,
+        [row for row in planned.items if not row.explanation],
+        bool(notable.next_cursor or planned.next_cursor),
+        begin,
+        action in (Action.CANCEL, Action.CANCEL_TICKETS, Action.RETURN_MONEY, Action.RETURN_PART),
+    )
+
+
+def _consequences(visitor: Visitor, event: EventOut, job: JobOut) -> Iterator[str]:
+    """What a bulk action will do, in sentences."""
+    words, ending, order = visitor.text["bulk"], visitor.text["end_tickets"], job.order
+    amounts = [(words["unsent"], job.unsent_minor), (words["records"], job.record_minor)]
+    if job.total and (hint := words["hints"].get(order["action"])):
+        yield hint
+    if order.get("category") and job.total:
+        amounts.insert(0, (ending["give_back"], job.give_back_minor))
+        if not job.give_back_minor:
+            yield ending["no_money"]
+        if order.get("message"):
+            yield ending["written"]
+    elif order["action"] in (Action.RETURN_MONEY, Action.RETURN_PART):
+        amounts.insert(0, (words["goes_back"], job.give_back_minor))
+    for text, minor in amounts:
+        if minor:
+            yield text.format(amount=visitor.fmt.money(minor, event.categories[0].price.currency))
+
+
+def _hold_warning(visitor: Visitor, event: EventOut) -> str:
+    terms, words = event.payment, visitor.text["jobs"]
+    if terms and terms.online:
+        return str(words["held_online"].format(count=terms.online.minutes))
+    return str(words["held_transfer"].format(count=terms.transfer.days)) if terms and terms.transfer else ""
+
+
+def _is_held(person: ListedPerson, event: EventOut) -> bool:
+    """Whether an imported row has a price and falls under the event's payment terms."""
+    priced = {category.key for category in event.categories if category.price.amount_minor}
+    keys = (key for ticket in person.tickets for key in (ticket.category, *ticket.addons))
+    return person.arrangement is None and not priced.isdisjoint(keys)

@@ -1,0 +1,188 @@
+"""The money of an order, as its page shows it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from veltrix.console.common.failed_refunds import why_failed
+from veltrix.console.common.invoice_details import document_words
+from veltrix.console.common.pages import Visitor
+from veltrix.console.people.answers_view import unsent_refund_minor
+from veltrix.console.people.order import Action, Order, api_path
+from veltrix.console.people.payment_reversal import reversal_amounts
+from veltrix.formatting.formats import format_amount_input
+from veltrix.invoices.operations import InvoiceList, InvoiceOut
+from veltrix.kit.parts import Badge
+from veltrix.payments.bank.refund_file_operations import RefundAccountOut, RefundDestinationOut
+from veltrix.payments.online.operations import PaymentShown
+from veltrix.schemas.registration_responses import BalanceOut, MoneyOut
+
+
+@dataclass(frozen=True, slots=True)
+class MoneyLine:
+    label: str
+    amount: str
+    details: Sequence[str] = ()
+    is_open: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class MoneyView:
+    """`remarks` are about online refunds, and `problems` about failed ones and disputes."""
+
+    lines: Sequence[MoneyLine]
+    destinations: Sequence[RefundDestinationOut]
+    remarks: Sequence[str]
+    problems: Sequence[str]
+    menu: Sequence[Action]
+
+
+@dataclass(frozen=True, slots=True)
+class DocumentRow:
+    """`can_reissue`: it is the latest one of a previous holder's order."""
+
+    document: InvoiceOut
+    badge: Badge | None
+    can_reissue: bool
+
+
+@dataclass(frozen=True, slots=True)
+class DocumentsView:
+    """Invoices or receipts. `words` are the texts for the one or the other."""
+
+    words: Mapping[str, str]
+    rows: Sequence[DocumentRow]
+    latest: InvoiceOut | None
+    write: Action | None
+
+
+async def money_view(visitor: Visitor, order: Order, payment: BalanceOut) -> MoneyView:
+    destinations = []
+    if payment.refund_minor:
+        accounts = await visitor.api.read(RefundAccountOut, f"{api_path(visitor)}/refund-account")
+        destinations = [part for part in accounts.refunds if part.account or order.view.contact]
+    reversals = await reversal_amounts(visitor, payment, order.booking)
+    remarks, problems = list[str](), list[str]()
+    for online in order.online:
+        for is_problem, text in _online_remarks(visitor, order, online):
+            (problems if is_problem else remarks).append(text)
+    lines, menu = _lines(visitor, order, payment), _menu(visitor, order, payment, reversals)
+    return MoneyView(list(lines), destinations, remarks, problems, list(menu))
+
+
+def refundable_minor(order: Order, online: PaymentShown) -> int:
+    """What can still be refunded of an online payment."""
+    payment = order.payment
+    if payment is None or online.state != "paid":
+        return 0
+    held_minor = sum(money.amount_minor for money in payment.money or () if money.reference == online.id)
+    waiting_minor = sum(
+        refund.amount_minor
+        for refund in online.refunds
+        if refund.awaits_balance and refund.registration == order.registration.id
+    )
+    return held_minor - min(waiting_minor, payment.sending_minor or 0)
+
+
+def documents_view(visitor: Visitor, order: Order, invoices: InvoiceList) -> DocumentsView:
+    words, documents = document_words(visitor, receipts=invoices.receipts), invoices.items
+    voided = {(document.about, document.total_minor) for document in documents if document.cancels}
+    latest = {document.order: document for document in documents}
+    rows = []
+    for document in documents:
+        badge = Badge(words["settled"], "good") if document.settled else None
+        if document.cancels:
+            badge = Badge(words["cancels"].format(number=document.about), "plain")
+        elif (document.number, document.total_minor) in voided:
+            badge = Badge(words["void"], "plain")
+        is_former = document.order != invoices.order and document is latest[document.order]
+        rows.append(DocumentRow(document, badge, is_former and not document.cancels))
+    own, write = latest.get(invoices.order), None
+    if order.view.contact and invoices.total_minor and not order.registration.practice:
+        label = "write" if own is None else "add_address" if own.lacks_address else "again"
+        write = Action(words[label], f"{order.path}/invoices", icon="document")
+    return DocumentsView(words, rows, own, write)
+
+
+def _lines(visitor: Visitor, order: Order, payment: BalanceOut) -> Iterator[MoneyLine]:
+    words = visitor.text["person"]
+
+    def line(name: str, minor: int, details: Sequence[str] = (), *, is_open: bool = False) -> MoneyLine:
+        return MoneyLine(
+            words[name], visitor.fmt.money(minor, payment.currency, column=True), details, is_open
+        )
+
+    fee = [words["fee"].format(amount=visitor.fmt.money(payment.fee_minor or 0, payment.currency))]
+    yield line("total", payment.total_minor, fee if payment.fee_minor else ())
+    refunded_minor, payments = payment.returned_minor or 0, payment.money or []
+    with_amounts = len(payments) > 1 and not refunded_minor  # they are what is left after refunds
+    details = [
+        (f"{visitor.fmt.money(money.amount_minor, payment.currency)} " if with_amounts else "")
+        + _origin(visitor, order, money)
+        for money in payments
+    ]
+    yield line("paid", payment.paid_minor + refunded_minor, details)
+    for name, minor in (("refunded", refunded_minor), ("sending", payment.sending_minor)):
+        if minor:
+            yield line(name, -minor)
+    undecided_minor = (payment.undecided_minor or 0) - (payment.promised_minor or 0)
+    for name, minor in (
+        ("due", payment.due_minor),
+        ("refund", unsent_refund_minor(payment) - undecided_minor),
+        ("undecided", undecided_minor),
+    ):
+        if minor > 0:
+            yield line(name, minor, is_open=True)
+
+
+def _origin(visitor: Visitor, order: Order, money: MoneyOut) -> str:
+    """How and when a payment arrived, and from which previous holder."""
+    at = money.day or money.time
+    parts = (
+        visitor.text["payments"]["sources"][money.source],
+        visitor.fmt.day(at, order.event.time_zone, short=True) if at else "",
+        money.paid_by.name if money.paid_by else "",
+    )
+    return ", ".join(filter(None, parts))
+
+
+def _menu(
+    visitor: Visitor, order: Order, payment: BalanceOut, reversals: Mapping[str, int]
+) -> Iterator[Action]:
+    words = visitor.text["person"]
+    for online in order.online:
+        if (left_minor := refundable_minor(order, online)) > 0:
+            hint = words["up_to"].format(amount=visitor.fmt.money(left_minor, online.currency))
+            yield Action(
+                words["refund_online"], order.dialog("give_back", payment=online.id), icon="card", hint=hint
+            )
+    if payment.paid_minor:
+        yield Action(words["record_refund"], order.dialog("paid", refund=1), icon="undo")
+    for money in payment.money or ():
+        if money.reversible and money.id:
+            amount = format_amount_input(money.amount_minor, payment.currency, visitor.language)
+            yield Action(
+                words["take_back"].format(amount=visitor.fmt.money(reversals[money.id], payment.currency)),
+                post={"action": "take_back", "mistake": money.id, "amount": amount},
+                icon="trash",
+                hint=_origin(visitor, order, money),
+                danger=True,
+            )
+
+
+def _online_remarks(visitor: Visitor, order: Order, online: PaymentShown) -> Iterator[tuple[bool, str]]:
+    """What became of an online payment, each with whether it is a problem."""
+    words, money = visitor.text["online_payment"], visitor.fmt.money
+    for refund in online.refunds:
+        if refund.registration == order.registration.id or refund.state == "failed":
+            state = words["awaits_balance" if refund.awaits_balance else refund.state]
+            reason = f" ({why_failed(refund.detail, visitor.language)})" if refund.detail else ""
+            yield refund.state == "failed", f"{money(refund.amount_minor, online.currency)} {state}{reason}"
+    if online.disputed:
+        sent = (refund for refund in online.refunds if refund.state in ("on_its_way", "done"))
+        sent_minor = sum(refund.amount_minor for refund in sent if not refund.awaits_balance)
+        text = words["dispute_won" if online.dispute_won else "disputed"]
+        if sent_minor and not online.dispute_won:
+            text += " " + words["already_refunded"].format(amount=money(sent_minor, online.currency))
+        yield not online.dispute_won, text

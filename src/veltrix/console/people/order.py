@@ -1,0 +1,92 @@
+"""An order as its page reads it from the API."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from urllib.parse import quote, urlencode
+
+from veltrix.console.common.events import read_event, titles_of
+from veltrix.console.common.pages import Visitor
+from veltrix.console.people.selection import ACTIVE
+from veltrix.payments.booking_operations import DatesTogetherOut
+from veltrix.payments.online.operations import PaymentList, PaymentShown
+from veltrix.schemas.events import EventOut
+from veltrix.schemas.registration_responses import BalanceOut, RegistrationOut, RegistrationView, SeatOut
+from veltrix.web.problems import Problem
+
+
+@dataclass(frozen=True, slots=True)
+class Action:
+    """A button or menu item. With `post`, it sends these fields to the order's page."""
+
+    label: str
+    href: str = ""
+    post: dict[str, str] | None = None
+    dialog: bool = True
+    icon: str = ""
+    hint: str = ""
+    danger: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Order:
+    """`booking` has the dates that were booked together with it."""
+
+    event: EventOut
+    view: RegistrationView
+    online: list[PaymentShown]
+    booking: DatesTogetherOut
+    titles: dict[str, str]
+
+    @property
+    def registration(self) -> RegistrationOut:
+        return self.view.registration
+
+    @property
+    def payment(self) -> BalanceOut | None:
+        return self.registration.payment or None
+
+    @property
+    def path(self) -> str:
+        return f"/console/events/{self.event.id}/people/{self.registration.id}"
+
+    @property
+    def is_active(self) -> bool:
+        return self.registration.status in ACTIVE and self.view.contact is not None
+
+    @property
+    def can_change(self) -> bool:
+        return self.is_active and self.event.status != "cancelled"
+
+    @property
+    def tickets(self) -> list[SeatOut]:
+        """Those that are not cancelled, without extras."""
+        return [seat for seat in self.registration.seats if seat.status != "cancelled" and not seat.addon_to]
+
+    def seat_label(self, seat: SeatOut) -> str:
+        title = self.titles.get(seat.category, seat.category)
+        return f"{title} · {seat.attendee.name}" if seat.attendee else title
+
+    def dialog(self, action: str, **fields: object) -> str:
+        """The address of an action's dialog, with some of its fields filled in."""
+        return f"{self.path}?{urlencode({'open': action, **fields})}"
+
+
+def api_path(visitor: Visitor) -> str:
+    return f"/v1/registrations/{quote(visitor.call.params['registration'])}"
+
+
+async def read_order(visitor: Visitor) -> Order:
+    """The order in the page's address. Raises `Problem` if it belongs to another event."""
+    event, path = await read_event(visitor), api_path(visitor)
+    view = await visitor.api.read(RegistrationView, path)
+    if view.registration.event != event.id:
+        raise Problem("unknown_registration")
+    online = await visitor.api.read(PaymentList, f"{path}/online-payments")
+    booking = await visitor.api.read(DatesTogetherOut, f"{path}/dates")
+    return Order(event, view, online.items, booking, titles_of(visitor, event))
+
+
+def is_disputed(payment: PaymentShown) -> bool:
+    """Whether the payer's bank has the money, or may take it."""
+    return payment.disputed and not payment.dispute_won

@@ -1,0 +1,133 @@
+"""The dialogs of an order's page. Each has the name of the action that it submits."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from veltrix.console.common.edit_conflicts import Contradiction, faults_in
+from veltrix.console.common.forms import new_key
+from veltrix.console.common.pages import Fields, Visitor
+from veltrix.console.people.answers_view import last_valid_day, unsent_refund_minor
+from veltrix.console.people.edit_form import parts_of, present
+from veltrix.console.people.money_view import refundable_minor
+from veltrix.console.people.order import Order, api_path
+from veltrix.formatting.formats import format_amount_input
+from veltrix.registrations.note_operations import NoteOut
+from veltrix.schemas.countries import country_names
+from veltrix.web.form_merging import field_hashes
+from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpResponse
+
+DIALOGS: Final = {
+    "edit": "edit_person.html",
+    "note": "note.html",
+    "address": "correct_address.html",
+    "transfer": "pass_on.html",
+    "card": "change_pass.html",
+    **dict.fromkeys(("seats", "addons", "move"), "choose_ticket.html"),
+    **dict.fromkeys(("paid", "paid_all"), "record_payment.html"),
+    "give_back": "refund_online.html",
+}
+_FIELD_OF_POINTER: Final = {
+    "/amount_minor": "amount",
+    "/day": "day",
+    "/contact/name": "name",
+    "/contact/email": "email",
+    "/former_holder/email": "email",
+    "/more": "visits",
+    "/valid_until": "until",
+    "/text": "text",
+}
+_Form = tuple[Fields, dict[str, Any]]
+"""The initial values of a form's fields, and what else its template needs."""
+
+
+async def person_dialog(
+    visitor: Visitor, order: Order, action: str, fields: Fields, problem: Problem | None = None
+) -> HttpResponse:
+    """`fields` are those of the link that opens it, or of the form that had the problem."""
+    if isinstance(problem, Contradiction):
+        fields = problem.both.fields
+    initial, values = await _form(visitor, order, action, fields)
+    faults = faults_in(visitor, problem)
+    return visitor.page(
+        DIALOGS[action],
+        problem,
+        event=order.event,
+        order=order,
+        action=action,
+        key=new_key(visitor),
+        fields=initial | fields,
+        faults={_FIELD_OF_POINTER.get(pointer, pointer): text for pointer, text in faults.items()},
+        **values,
+    )
+
+
+def note_fields(note: NoteOut) -> Fields:
+    return {"text": note.text, "tags": ", ".join(note.tags)}
+
+
+def holder_address(order: Order, former_order: str) -> str:
+    """The contact's address or, with an order, that of a previous holder."""
+    addresses = {former.order: former.email for former in order.view.former_holders or ()}
+    if order.view.contact:
+        addresses[""] = order.view.contact.email
+    return addresses.get(former_order, "")
+
+
+async def _form(visitor: Visitor, order: Order, action: str, fields: Fields) -> _Form:
+    if action == "edit":
+        parts = parts_of(order.event, order.view)
+        values = {
+            "parts": parts,
+            "seen": field_hashes(present(parts)),
+            "countries": country_names(visitor.language),
+        }
+        return ({} if "action" in fields else present(parts)), values
+    if action == "note":
+        note = await visitor.api.read(NoteOut, f"{api_path(visitor)}/note")
+        return note_fields(note), {
+            "version": note.version,
+            "seen": field_hashes(note_fields(note), note.version),
+        }
+    if action == "address":
+        return {"address": holder_address(order, fields.get("order", ""))}, {}
+    if action == "card" and (card := order.registration.card):
+        return {"visits": str(card.visits), "until": str(last_valid_day(order.event, card))}, {}
+    if action in ("seats", "addons", "move"):
+        return _ticket_form(order, action, fields)
+    if action in ("paid", "paid_all", "give_back"):
+        return _money_form(visitor, order, action, fields)
+    return {}, {}
+
+
+def _ticket_form(order: Order, action: str, fields: Fields) -> _Form:
+    seat = next((seat for seat in order.registration.seats if str(seat.number) == fields.get("seat")), None)
+    wants_extra = action == "addons" or bool(action == "move" and seat and seat.addon_to)
+    categories = [
+        category
+        for category in order.event.categories
+        if (category.addon_to is not None) == wants_extra and not (seat and category.key == seat.category)
+    ]
+    return {"category": categories[0].key if categories else ""}, {"seat": seat, "categories": categories}
+
+
+def _money_form(visitor: Visitor, order: Order, action: str, fields: Fields) -> _Form:
+    payment = order.payment
+    currency = payment.currency if payment else order.event.categories[0].price.currency
+    owed_minor = unsent_refund_minor(payment) if payment else 0
+    if action == "give_back":
+        online = [online for online in order.online if online.id == fields.get("payment")]
+        left_minor = sum(refundable_minor(order, chosen) for chosen in online)
+        minor = min(owed_minor, left_minor) or left_minor
+    elif fields.get("refund"):
+        minor = owed_minor
+    else:
+        minor = order.booking.due_minor if action == "paid_all" or not payment else payment.due_minor
+    initial = {
+        "amount": format_amount_input(minor, currency, visitor.language) if minor > 0 else "",
+        "source": "at_door" if payment and payment.method == "at_door" else "transfer",
+    }
+    payments = (payment.money or ()) if payment else ()
+    was_passed_on = any(money.of_giver for money in payments if money.reference == fields.get("payment"))
+    return initial, {"currency": currency, "was_passed_on": was_passed_on}

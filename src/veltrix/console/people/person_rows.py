@@ -1,0 +1,172 @@
+"""The rows of the list of people: one for each person of an order."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from veltrix.console.common.events import titles_of
+from veltrix.console.common.pages import Fields, Visitor
+from veltrix.console.people.answers_view import unsent_refund_minor
+from veltrix.console.people.selection import ACTIVE
+from veltrix.formatting.name_matching import fold_name, phonetic_key, search_words
+from veltrix.kit.parts import Badge
+from veltrix.schemas.events import EventOut
+from veltrix.schemas.registration_responses import BalanceOut, RegistrationOut, SeatOut
+
+_ORDER_FILTERS: Final = frozenset({"payment", "mail", "twice"})
+"""They concern the buyer, so an order has one row."""
+
+
+@dataclass(frozen=True, slots=True)
+class PersonRow:
+    """`shares_order`: others have tickets of the same order. `buyer` is set if that is somebody else."""
+
+    order: str
+    name: str
+    email: str
+    buyer: str
+    tickets: str
+    ticket_count: int
+    badges: Sequence[Badge]
+    amount: str
+    tags: Sequence[str]
+    shares_order: bool
+
+
+@dataclass(frozen=True, slots=True)
+class _Holder:
+    name: str
+    email: str
+    is_buyer: bool = False
+
+
+class PersonRows:
+    def __init__(self, visitor: Visitor, event: EventOut, selection: Fields) -> None:
+        self._visitor = visitor
+        self._event = event
+        self._selection = selection
+        self._titles = titles_of(visitor, event)
+
+    def of(self, order: RegistrationOut) -> list[PersonRow]:
+        """The rows of those people of an order whom the selection means."""
+        contact, selection = order.contact, self._selection
+        erased = self._visitor.text["people"]["erased"]
+        buyer = _Holder(contact.name if contact else erased, contact.email if contact else "", is_buyer=True)
+        seats = [seat for seat in order.seats if seat.status != "cancelled"] or order.seats
+        holders: dict[_Holder, list[SeatOut]] = {}
+        for seat in seats:
+            holders.setdefault(_holder(seat, buyer), []).append(seat)
+        shown = {holder: own for holder, own in holders.items() if self._is_selected(order, own)} or holders
+        if "q" in selection:
+            shown = {
+                holder: own for holder, own in shown.items() if _is_named(holder, selection["q"])
+            } or shown
+        elif order.status not in ACTIVE or _ORDER_FILTERS & selection.keys():
+            shown = {buyer: seats}
+        return [
+            PersonRow(
+                order.id,
+                holder.name,
+                holder.email,
+                "" if holder.is_buyer else buyer.name,
+                self._tickets(own),
+                sum(not seat.addon_to for seat in own),
+                self._badges(order, own, with_amounts=holder.is_buyer or len(own) == len(seats)),
+                self._amount(order, own, is_whole=len(own) == len(seats)),
+                order.tags or (),
+                len(holders) > 1,
+            )
+            for holder, own in shown.items()
+        ]
+
+    def _is_selected(self, order: RegistrationOut, seats: Sequence[SeatOut]) -> bool:
+        selection = self._selection
+        wanted = {selection[name] for name in ("category", "addon") if name in selection}
+        came = str(any(seat.checked_in_at for seat in seats)).lower()
+        question, _, answer = selection.get("answer", "").partition(":")
+        is_of_order = not question or question in (order.answers or {})
+        return (
+            wanted <= {seat.category for seat in seats}
+            and selection.get("checked_in", came) == came
+            and (
+                is_of_order or any(_has_answer(seat, question, answer) for seat in seats if not seat.addon_to)
+            )
+        )
+
+    def _tickets(self, seats: Sequence[SeatOut]) -> str:
+        counts = Counter(self._titles.get(seat.category, seat.category) for seat in seats)
+        return " · ".join(f"{count} × {title}" if count > 1 else title for title, count in counts.items())
+
+    def _amount(self, order: RegistrationOut, seats: Sequence[SeatOut], *, is_whole: bool) -> str:
+        if not order.payment or order.status == "waitlisted":
+            return ""
+        prices = sum(seat.price.amount_minor for seat in seats if seat.status != "waiting")
+        minor = order.payment.total_minor if is_whole else prices
+        return self._visitor.fmt.money(minor, order.payment.currency, column=True) if minor else ""
+
+    def _badges(self, order: RegistrationOut, seats: Sequence[SeatOut], *, with_amounts: bool) -> list[Badge]:
+        """The normal case has none."""
+        words, payment = self._visitor.text["standing"], order.payment
+        status = status_of(self._event, order)
+        owes = bool(payment and payment.due_minor > 0 and status != "waitlisted")
+        badges = []
+        if status != "confirmed" and not (status == "held" and owes):
+            badges.append(status_badge(self._visitor, status))
+        if payment and with_amounts and (owes or payment.due_minor < 0):
+            badges.append(_money_badge(self._visitor, payment, words))
+        elif owes:
+            badges.append(Badge(words["unpaid"]))
+        waiting = next((seat for seat in seats if seat.status == "waiting"), None)
+        if waiting and status == "confirmed":
+            badges.append(
+                Badge(words["waits_for"].format(ticket=self._titles.get(waiting.category, "")), "plain")
+            )
+        if any(seat.checked_in_at for seat in seats):
+            badges.append(Badge(self._visitor.text["person"]["checked_in"], "good"))
+        return badges
+
+
+def status_of(event: EventOut, order: RegistrationOut) -> str:
+    """Orders end with their event."""
+    return "cancelled" if event.status == "cancelled" and order.status in ACTIVE else order.status
+
+
+def status_badge(visitor: Visitor, status: str) -> Badge:
+    label = visitor.text["standing"][status]
+    return Badge(label, "good" if status == "confirmed" else "warn" if status == "held" else "plain")
+
+
+def _money_badge(visitor: Visitor, payment: BalanceOut, words: Mapping[str, str]) -> Badge:
+    name, minor = "due", payment.due_minor
+    if minor < 0:
+        undecided_minor = (payment.undecided_minor or 0) - (payment.promised_minor or 0)
+        unsent_minor = unsent_refund_minor(payment)
+        name = "undecided" if undecided_minor else "give_back" if unsent_minor else "sending"
+        minor = undecided_minor or unsent_minor or -minor
+    label = words[name].format(amount=visitor.fmt.money(minor, payment.currency))
+    return Badge(label, "plain" if name == "sending" else "warn")
+
+
+def _holder(seat: SeatOut, buyer: _Holder) -> _Holder:
+    """Tickets without another name are the buyer's."""
+    attendee = seat.attendee
+    if not attendee or (attendee.name == buyer.name and attendee.email in (None, buyer.email)):
+        return buyer
+    return _Holder(attendee.name, attendee.email or "")
+
+
+def _is_named(holder: _Holder, query: str) -> bool:
+    text = f"{holder.name} {holder.email}"
+    spellings = f"{fold_name(text)}\n{phonetic_key(text)}"
+    return all(word in spellings or phonetic in spellings for word, phonetic in search_words(query))
+
+
+def _has_answer(seat: SeatOut, question: str, wanted: str) -> bool:
+    answer = (seat.answers or {}).get(question, "")
+    return any(
+        fold_name(str(part)) == fold_name(wanted)
+        for part in (answer if isinstance(answer, list) else [answer])
+    )

@@ -1,0 +1,161 @@
+"""The page of an order: what is wrong, tickets, money and history."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+
+from veltrix.console.common.forms import new_key
+from veltrix.console.common.pages import Visitor
+from veltrix.console.people.answers_view import Answered, answers_of, by_ticket, kept_of, last_valid_day
+from veltrix.console.people.money_view import documents_view, money_view
+from veltrix.console.people.order import Action, Order, api_path
+from veltrix.console.people.person_rows import status_badge, status_of
+from veltrix.console.people.warnings import alerts_of
+from veltrix.invoices.operations import InvoiceList
+from veltrix.kit.parts import Badge
+from veltrix.ports.access import Scope
+from veltrix.registrations.history import History, HistoryEntry
+from veltrix.registrations.note_operations import NoteOut
+from veltrix.schemas.registration_responses import SeatOut
+from veltrix.texts import texts
+from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpResponse
+
+
+@dataclass(frozen=True, slots=True)
+class TicketRow:
+    seat: SeatOut
+    title: str
+    badge: Badge | None
+    answers: Answered
+    menu: Sequence[Action]
+
+
+@dataclass(frozen=True, slots=True)
+class HistoryRow:
+    """`remark` is who did it, or what became of a mail."""
+
+    time: str
+    text: str
+    remark: str
+    note: str = ""
+
+
+async def person_page(visitor: Visitor, order: Order, problem: Problem | None = None) -> HttpResponse:
+    path, registration, event = api_path(visitor), order.registration, order.event
+    invoices = await visitor.api.read(InvoiceList, f"{path}/invoices")
+    history = await visitor.api.read(History, f"{path}/history")
+    answers = answers_of(visitor, event, order.view)
+    return visitor.page(
+        "person.html",
+        problem,
+        event=event,
+        order=order,
+        key=new_key(visitor),
+        status=status_badge(visitor, status_of(event, registration)),
+        menu=list(_menu(visitor, order)),
+        alerts=await alerts_of(visitor, order),
+        tickets=[
+            _ticket(visitor, order, seat, answers[seat.number]) for seat in by_ticket(registration.seats)
+        ],
+        answers=answers[0],
+        pass_until=registration.card and last_valid_day(event, registration.card),
+        balance=order.payment and await money_view(visitor, order, order.payment),
+        documents=documents_view(visitor, order, invoices),
+        kept=kept_of(visitor, invoices.items),
+        note=await visitor.api.read(NoteOut, f"{path}/note"),
+        history=[_history_row(visitor, order, invoices, entry) for entry in history.items],
+    )
+
+
+def _menu(visitor: Visitor, order: Order) -> Iterator[Action]:
+    words, registration, may_write = visitor.text["person"], order.registration, visitor.api.may(Scope.WRITE)
+    may_change = may_write and order.can_change
+    if may_change:
+        if registration.status == "confirmed":
+            yield Action(words["send_tickets"], post={"action": "tickets"}, icon="ticket")
+        if registration.status == "held":
+            yield Action(words["confirm"], post={"action": "confirm"}, icon="check")
+            yield Action(words["release"], post={"action": "release"}, icon="clock")
+        yield Action(words["transfer"], order.dialog("transfer"), icon="arrow")
+    elif may_write and order.view.contact:
+        yield Action(words["address"], order.dialog("address"), icon="edit")
+    for former in (order.view.former_holders or ()) if may_write else ():
+        hint = words["former_holder"].format(name=former.name)
+        yield Action(words["address"], order.dialog("address", order=former.order), icon="edit", hint=hint)
+    if order.view.contact is None:
+        return
+    if status_of(order.event, registration) == "confirmed":
+        href = f"/console/events/{order.event.id}/print?registrations={registration.id}"
+        yield Action(visitor.text["print"]["badge"], href, dialog=False, icon="print")
+    yield Action(words["data"], f"{order.path}/data", dialog=False, icon="shield")
+    if may_change:
+        yield Action(words["cancel"], post={"action": "cancel"}, icon="close", danger=True)
+    if may_write:
+        yield Action(words["erase"], post={"action": "erase"}, icon="trash", danger=True)
+
+
+def _ticket(visitor: Visitor, order: Order, seat: SeatOut, answers: Answered) -> TicketRow:
+    words, badge = visitor.text["person"], None
+    if seat.passed_on:
+        badge = Badge(words["passed_on"], "plain")
+    elif seat.status != "active":
+        badge = status_badge(visitor, "waitlisted" if seat.status == "waiting" else seat.status)
+    elif seat.checked_in_at:
+        at = visitor.fmt.ago(seat.checked_in_at, order.event.time_zone, with_time=True)
+        badge = Badge(f"{words['checked_in']} {at}", "good")
+    may_change = visitor.api.may(Scope.WRITE) and order.can_change and seat.status != "cancelled"
+    menu = list(_ticket_menu(visitor, order, seat)) if may_change else []
+    return TicketRow(seat, order.titles.get(seat.category, seat.category), badge, answers, menu)
+
+
+def _ticket_menu(visitor: Visitor, order: Order, seat: SeatOut) -> Iterator[Action]:
+    words, categories = visitor.text["person"], order.event.categories
+    extras = sum(category.addon_to is not None for category in categories)
+    if (extras if seat.addon_to else len(categories) - extras) > 1:
+        yield Action(words["move"], order.dialog("move", seat=seat.number), icon="edit")
+    if not seat.addon_to and extras:
+        yield Action(words["add_addon"], order.dialog("addons", seat=seat.number), icon="plus")
+    if not seat.addon_to:
+        yield Action(words["transfer"], order.dialog("transfer", seat=seat.number), icon="arrow")
+    yield Action(
+        words["cancel_seat"], post={"action": "cancel", "seat": str(seat.number)}, icon="close", danger=True
+    )
+
+
+def _history_row(visitor: Visitor, order: Order, invoices: InvoiceList, entry: HistoryEntry) -> HistoryRow:
+    text, words, colon = visitor.text, visitor.text["person"], texts(visitor.language, "formats")["colon"]
+    if entry.kind == "mail":
+        is_future = datetime.fromisoformat(entry.time).timestamp() * 1000 > visitor.fmt.now_ms
+        state = (
+            words["planned"] if entry.status == "pending" and is_future else text["deliveries"][entry.status]
+        )
+        return HistoryRow(
+            entry.time, f"{words['mail']}{colon} {text['mail_kinds'].get(entry.notice, entry.notice)}", state
+        )
+    parts = [_what_happened(visitor, invoices, entry)]
+    if entry.category:
+        parts.append(order.titles.get(entry.category, entry.category))
+    if entry.iban:
+        parts.append(f"{entry.iban} ({words['paid_from'].format(accounts=', '.join(entry.paid_from or ()))})")
+    if entry.amount_minor and entry.currency:
+        parts.append(visitor.fmt.money(entry.amount_minor, entry.currency))
+    by = words["by_organizer"] if entry.by == "organizer" else ""
+    if by and entry.name and not entry.name.startswith(("key_", "mem_", "srs_")):
+        by = entry.name
+    note = " · ".join(filter(None, (entry.note or "", *(entry.tags or ()))))
+    return HistoryRow(
+        entry.time, f"{colon} ".join(parts), words["by_system"] if entry.by == "system" else by, note
+    )
+
+
+def _what_happened(visitor: Visitor, invoices: InvoiceList, entry: HistoryEntry) -> str:
+    text = visitor.text
+    are_receipts = {document.receipt for document in invoices.items if document.buyer}
+    if entry.operation == "writeInvoice" and len(are_receipts) == 1:
+        return str(text["receipts" if True in are_receipts else "invoices"]["written"])
+    if entry.kind == "request":
+        return str(text["changes"].get(entry.operation, entry.operation))
+    return str(text["happened"].get(entry.reason or entry.kind, entry.kind))

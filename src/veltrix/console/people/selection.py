@@ -1,0 +1,103 @@
+"""Which people a page's address selects, and the fields that choose them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from typing import Final
+
+from veltrix.console.common.events import text_of, titles_of
+from veltrix.console.common.pages import Fields, Visitor
+from veltrix.domain.event import QuestionKind
+from veltrix.registrations.lists import RegistrationPage
+from veltrix.registrations.selections import SELECTION
+from veltrix.schemas.events import EventOut
+from veltrix.web.url_repair import lenient_query
+
+ACTIVE: Final = ("confirmed", "held", "waitlisted")
+EVERYBODY: Final = {"status": ",".join(ACTIVE)}
+"""Everybody who comes, or wants to."""
+
+
+@dataclass(frozen=True, slots=True)
+class FilterField:
+    """A list to choose from. The first option selects everybody."""
+
+    name: str
+    label: str
+    options: list[tuple[str, str]]
+
+
+def selection_of(visitor: Visitor) -> Fields:
+    """The selection in the page's address."""
+    query = lenient_query(visitor.call.scope)
+    return {name: query[name] for name in SELECTION if query.get(name)}
+
+
+async def search(visitor: Visitor, selection: Fields, limit: int, cursor: str = "") -> RegistrationPage:
+    """The selected orders, newest first and with their total. Raises `Problem`."""
+    path = f"/v1/events/{visitor.call.params['event']}/registrations"
+    query = {"q": " ", **selection}  # only a search has a total
+    return await visitor.api.read(RegistrationPage, path, **query, limit=limit, cursor=cursor)
+
+
+def filter_fields(
+    visitor: Visitor, event: EventOut, tags: Iterable[str], chosen: Fields
+) -> list[FilterField]:
+    """The filters that can make a difference in this event. Each also offers its `chosen` value."""
+    text, words, titles = visitor.text, visitor.text["people"], titles_of(visitor, event)
+    extras = {
+        category.key: titles[category.key] for category in event.categories if category.addon_to is not None
+    }
+    tickets = {key: title for key, title in titles.items() if key not in extras}
+    offered = {
+        "status": dict(text["person_status"]),
+        "category": tickets if len(tickets) > 1 else {},
+        "addon": extras,
+        "payment": dict(text["payment"]) if event.payment else {},
+        "checked_in": {"true": words["came"], "false": words["not_came"]},
+        "tag": {tag: tag for tag in sorted(tags, key=str.casefold)},
+        "answer": dict(_answers(visitor, event)),
+    }
+    for name, options in offered.items():
+        if value := chosen.get(name):
+            options.setdefault(value, _describe_value(visitor, titles, name, value))
+    return [
+        FilterField(name, words["by"][name], [("", words["all"]), *options.items()])
+        for name, options in offered.items()
+        if options
+    ]
+
+
+def describe(visitor: Visitor, event: EventOut, selection: Fields) -> str:
+    """A selection in words."""
+    titles = titles_of(visitor, event) | dict(_answers(visitor, event))
+    parts = [_describe_value(visitor, titles, name, value) for name, value in selection.items()]
+    return " · ".join(parts) or str(visitor.text["shortcuts"]["everybody"])
+
+
+def _describe_value(visitor: Visitor, titles: dict[str, str], name: str, value: str) -> str:
+    text, words, values = visitor.text, visitor.text["people"], value.split(",")
+    if name == "registrations":
+        return str(words["chosen_orders"].format(count=len(values)))
+    if name == "status" and set(values) == set(ACTIVE):
+        return str(text["shortcuts"]["everybody"])
+    labels = {
+        "status": text["person_status"],
+        "payment": text["payment"],
+        "checked_in": {"true": words["came"], "false": words["not_came"]},
+        "twice": {"true": text["shortcuts"]["twice"]},
+        "mail": text["shortcuts"],
+        **dict.fromkeys(("category", "addon", "answer"), titles),
+    }.get(name, {})
+    return ", ".join(labels.get(part, part) for part in values)
+
+
+def _answers(visitor: Visitor, event: EventOut) -> Iterator[tuple[str, str]]:
+    words = visitor.text["people"]
+    for question in event.form.questions:
+        answers = {key: text_of(label, visitor) for key, label in question.choices.items()}
+        if question.kind is QuestionKind.BOOLEAN:
+            answers = {value: words[value] for value in ("true", "false")}
+        for key, answer in (answers | {"": words["no_answer"]}).items():
+            yield f"{question.key}:{key}", f"{text_of(question.label, visitor)} · {answer}"
