@@ -197,7 +197,7 @@ async def test_a_course_that_is_sold_only_as_a_whole():
             form |= {f"d.{each}": "1" for each in course}
             booked = await house.public.post(f"/e/acme/{series}/dates", data=form | {"payment": way})
             assert booked.status_code == 303, booked.text
-            links[name] = booked.headers["location"].split("/r/")[1].partition("?")[0]
+            links[name] = booked.headers["location"].split("/")[2].partition("?")[0]
         assert "The course is full." in (await house.public.get(f"/e/acme/{series}")).text
         paid = await begun_payment(house, links["Bo"])
         assert paid["amount_minor"] == 8 * 3333

@@ -45,7 +45,7 @@ from veltrix.site.common.forms import (
     requested_seat_count,
     whole_number,
 )
-from veltrix.site.common.pages import RERENDER_FIELD, Pages
+from veltrix.site.common.pages import RERENDER_FIELD, Pages, awaits_online_payment
 from veltrix.site.common.seat_forms import SeatForm, seat_form
 from veltrix.site.common.ticket_types import CategoryView, free_by_pool
 from veltrix.site.event.event_page import next_idempotency_key
@@ -368,9 +368,10 @@ class BookingPages:
             return await self._render(request, values, orders=True, problem=problem)
         first_registration = await self._ports.queries.registration(booking.value.dates[0].registration)
         assert first_registration is not None, "its date was taken"
-        return self._pages.redirect(
-            request, f"/r/{self._signer.link(first_registration.id, 1)}", "&done=register"
-        )
+        path = f"/r/{self._signer.link(first_registration.id, 1)}"
+        if awaits_online_payment(first_registration):
+            return self._pages.redirect(request, f"{path}/checkout", "&form=1")
+        return self._pages.redirect(request, path, "&done=register")
 
     async def _may_book(
         self, request: HttpRequest, values: dict[str, str], identity: RequestIdentity

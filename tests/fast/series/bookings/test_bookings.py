@@ -245,17 +245,17 @@ async def test_people_know_the_terms_before_they_book_several_dates():
         shown = shown.replace("\xa0", " ")
         assert "50% refund until 16 March 2031, 19:00" in shown
         assert "50% refund until 23 March 2031, 19:00" in shown
-        assert "only for practice" not in shown
+        assert "Practice mode" not in shown
         assert (await house.organizer.delete("/v1/payment-account")).status_code == 204
         answer = await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
         assert answer.status_code == 200, answer.text
         shown = (await house.public.get(f"{page}&ticket=std&d.{dates[0]}=1")).text
-        assert "only for practice" in shown
+        assert "Practice mode" in shown
 
 
 async def test_people_book_a_course_on_its_page():
-    """They choose all dates, see the total above the button, and find every date on the page of the first."""
-    async with a_shop(starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00") as (house, _, event):
+    """They choose all dates, see the total above the button, and go to one payment for them all."""
+    async with a_shop(starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00") as (house, provider, event):
         series = await a_series(house, event=event)
         dates = [each["event"] for each in await dates_of(house, series)]
         page = f"/e/acme/{series}/dates"
@@ -274,11 +274,14 @@ async def test_people_book_a_course_on_its_page():
         assert (wrong.status_code, "€150" in wrong.text) == (422, True)
         booked = await house.public.post(page, data=form)
         assert booked.status_code == 303, booked.text
-        shown = await house.public.get(booked.headers["location"])
+        assert "Continue to payment" in (await house.public.get(booked.headers["location"])).text
+        assert len(provider.pages) == 1
+        own = booked.headers["location"].partition("/checkout")[0]
+        shown = await house.public.get(own)
         assert "Booked together" in shown.text
         assert "Pay €150 now" in shown.text
         assert shown.text.count("/r/r1") >= len(dates) - 1
-        first = booked.headers["location"].partition("?")[0].removeprefix("/r/")
+        first = own.removeprefix("/r/")
         assert "Your other dates are not affected." in await read(house, f"/r/{first}/cancel")
         second = re.search(r'"row-link" href="/r/(r1\w+)', shown.text)[1]
         assert first in (await house.public.get(f"/r/{second}")).text

@@ -250,7 +250,7 @@ async def test_a_parent_books_several_dates_with_a_child():
         assert re.findall(r"\d × [^<]+", shown) == ["2 × Std, €25", "2 × Child, €10"]
         assert re.search(r"Total</span>\s*<strong>([^<]+)", shown)[1] == "€70"
         booked = await house.public.post(page, data=hidden(shown) | ADA)
-        assert "All dates together: €70.00" in (await house.public.get(booked.headers["location"])).text
+        assert "All dates together: €70<" in (await house.public.get(booked.headers["location"])).text
 
 
 async def test_refunds_for_a_course_count_from_its_first_date():
@@ -310,7 +310,7 @@ async def test_who_chose_to_pay_at_the_door_pays_all_dates_online_at_once():
         cash = {"amount_minor": 2500, "source": "by_hand"}
         assert (await house.organizer.post(f"/v1/registrations/{first}/payments", json=cash)).is_success
         for link in (links[0], links[3]):
-            assert "Pay €125.00 now for 5 dates" in (await house.public.get(f"/r/{link}")).text
+            assert "Pay €125 now for 5 dates" in (await house.public.get(f"/r/{link}")).text
             assert (await house.public.post(f"/r/{link}/pay", data={"key": strong_key()})).status_code == 200
         payment, before = await begun(house, links[1]), len(mails(house))
         known = await notices_of(house)
