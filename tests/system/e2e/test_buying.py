@@ -44,16 +44,14 @@ async def test_somebody_buys_a_ticket(shared_platform: Platform, tmp_path, langu
             await tab.follow(t["continue"])
             await tab.run(FILL_IN)
             await tab.follow(t["buy"])
-            await reads(t["please_pay"].partition(" {")[0])
-            for button, after in (
-                (t["practice_back"], t["done_unpaid"]),
-                (t["practice_decline"], t["practice_declined"]),
-            ):
-                await tab.follow(t["pay_now"].format(amount=price))
-                await arrived(tab, "/practice-payments/")
-                await reads(t["practice_note"])
-                await tab.follow(button)
-                await reads(after)
+            await arrived(tab, "/practice-payments/")
+            await reads(t["practice_note"])
+            await tab.follow(t["practice_back"])
+            await reads(t["done_unpaid"])
+            await tab.follow(t["pay_now"].format(amount=price))
+            await arrived(tab, "/practice-payments/")
+            await tab.follow(t["practice_decline"])
+            await reads(t["practice_declined"])
             await tab.follow(t["practice_pay"])
             await reads(t["done_paid"])
             await reads(t["status_confirmed"])

@@ -274,8 +274,8 @@ async def test_only_an_invoice_over_a_large_sum_needs_the_address(tmp_path):
 async def test_the_order_button_leads_to_the_payment(tmp_path, scripts):
     """With the script there is no page in between, and going back leads to the same order."""
 
-    async def app(*request):
-        await house.service.app(*request)
+    async def app(scope, receive, send):
+        await house.service.app(scope, receive, send)
 
     async with served_app(app) as url, a_house(quick(base_url=url)) as house:
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})

@@ -20,12 +20,12 @@ form.requestSubmit();
 """
 GOES_BACK = b"""
 const sent = document.getElementById("form");
-const sendAgain = () => {
+const orderAgain = () => {
   sent.elements.namedItem("name").value = "Ada";
   sent.elements.namedItem("email").value = "ada@example.org";
   sent.requestSubmit();
 };
-if (sent) window.addEventListener("pageshow", sendAgain);
+if (sent) window.addEventListener("pageshow", orderAgain);
 else window.addEventListener("load", () => setTimeout(() => history.back()));
 """
 TELLS = b"""

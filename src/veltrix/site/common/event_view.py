@@ -149,8 +149,7 @@ def event_view(
     views = CategoryViewBuilder(spec, language, now_ms, pools, waiting, applied_code).views()
     tickets = [category for category in views if category.addon_to is None]
     on_sale = [category for category in tickets if category.offer in ON_SALE]
-    closed, opens, opens_ms = "", "", _opens_ms(spec, now_ms, tickets)
-    full = False
+    closed, opens, full, opens_ms = "", "", False, _opens_ms(spec, now_ms, tickets)
     if event.status is not EventStatus.OPEN or opens_ms is None:
         closed = occurrence_cancelled_text(event, language)
         closed = closed or text["not_open_closed" if opens_ms is None else f"not_open_{event.status.value}"]
@@ -161,8 +160,7 @@ def event_view(
     elif not on_sale and any(category.offer is CategoryAvailability.LOCKED for category in tickets):
         closed = text["closed_without_code"]
     elif not on_sale:
-        full = True
-        closed = text["full" if spec.waitlist is None else "full_waitlist"]
+        closed, full = text["full" if spec.waitlist is None else "full_waitlist"], True
     waits = bool(on_sale) and all(category.offer is CategoryAvailability.WAITLIST for category in on_sale)
     return EventPageView(
         id=event.id,
