@@ -229,7 +229,8 @@ class Navigation:
         if label is None or not self._may_write:
             return None
         if event["status"] == "draft":
-            return Link(self._text["event"][label], f"{base}/opening", "check", dialog=True)
+            opening = Link(self._text["event"][label], f"{base}/opening", "check", dialog=True)
+            return opening if self._page else None  # the overview's checklist ends with it
         return Link(self._text["event"][label], base, "check", dialog=True, action="open")
 
     def _event_menu(self, event: Event, base: str) -> Iterator[Link]:

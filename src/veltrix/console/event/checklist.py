@@ -15,6 +15,7 @@ from veltrix.console.common.invoice_details import invoice_details
 from veltrix.console.common.pages import Visitor
 from veltrix.console.common.provider_limits import said
 from veltrix.console.common.sale_status import sale_of
+from veltrix.domain.ticket_pools import counted_pools
 from veltrix.kit.parts import Link
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.accounts import MailState
@@ -80,7 +81,8 @@ class _Steps:
 
     async def all(self) -> AsyncIterator[Step]:
         says = self._says
-        yield self._step("tickets", says.tickets(), f"{self._base}/tickets", dialog=False)
+        tickets = f"{says.tickets()} · {self._seats()}"
+        yield self._step("tickets", tickets, f"{self._base}/tickets", dialog=False)
         if says.is_paid:
             methods, href = says.payment_methods(), f"{self._base}/settings/methods?from=overview"
             if methods:
@@ -107,6 +109,12 @@ class _Steps:
         may_follow = href and self._visitor.api.may(Scope.WRITE)
         link = Link(self._words["actions"][action], href, dialog=dialog) if may_follow else None
         return Step(self._words["steps"][name], detail, state, link)
+
+    def _seats(self) -> str:
+        event = self._event
+        counted = set(counted_pools(ticket.pools for ticket in event.categories if ticket.addon_to is None))
+        seats = sum(pool.capacity for pool in event.pools if pool.key in counted)
+        return str(self._visitor.text["new_event"]["seat_count"].format(count=seats))
 
     async def _account(self) -> Step | None:
         """What is wrong with online payment, if the member may know."""

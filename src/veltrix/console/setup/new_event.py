@@ -110,7 +110,7 @@ class NewEventPages:
     async def _drawn(self, visitor: Visitor, fields: Fields) -> HttpResponse | None:
         """The event's page. What is not typed yet has an example."""
         now = self._now()
-        examples = {"title": visitor.text["new_event"]["title"], "at_door": "1", "time_zone": "UTC"}
+        examples = {"title": visitor.text["events"]["unnamed"], "at_door": "1", "time_zone": "UTC"}
         examples["begins"] = f"{now + _SOON:%Y-%m-%dT19:00}"
         given = {name: text for name, text in fields.items() if text.strip()} | {"transfer": ""}
         try:
@@ -173,7 +173,12 @@ def _card(visitor: Visitor, fields: Fields, now: datetime) -> Card:
         if isinstance(ticket["price"]["amount_minor"], int) and ticket["price"]["currency"] in CURRENCIES
     ]
     cover = Markup(cover_svg(fields["kind"], visitor.call.branding.colour))  # noqa: S704 - it has no input
-    return Card(cover, fields.get("title", "").strip() or words["title"], list(filter(None, details)), prices)
+    return Card(
+        cover,
+        fields.get("title", "").strip() or visitor.text["events"]["unnamed"],
+        list(filter(None, details)),
+        prices,
+    )
 
 
 async def create(visitor: Visitor, body: dict[str, Any], key: str) -> str:

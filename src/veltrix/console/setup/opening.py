@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 import msgspec
 
 from veltrix.console.common.confirmation import ask, confirmed
@@ -19,7 +21,7 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
 from veltrix.web.url_repair import lenient_query
 
-_NOT_READY = 422
+_NOT_READY: Final = 422
 
 
 class OpeningPages:
@@ -32,7 +34,8 @@ class OpeningPages:
         """The event's page as it will be."""
         event = await event_of(visitor)
         body = msgspec.json.encode(copy_request_body(event))
-        return await visitor.api.send("POST", "/v1/preview", body, query={"event": event["id"]})
+        query, headers = {"event": event["id"]}, {"accept-language": visitor.language}
+        return await visitor.api.send("POST", "/v1/preview", body, query=query, headers=headers)
 
     @console_page("GET", "/events/{event}/opening", "opening", Scope.READ)
     @signed_in

@@ -159,8 +159,8 @@ async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
                 continue  # somebody was faster
             faults = {_input_of(pointer, patch): text for pointer, text in visitor.faults(problem).items()}
             return _refuse(visitor, event, part, merged, problem, faults)
-        if part and "again" in fields:
-            return _dialog(visitor, await event_of(visitor), part, {"added": "1"})
+        if part == "item" and "again" in fields:
+            return _next_item(visitor, await event_of(visitor), fields)
         is_current = fields.get(VERSION) in (None, str(event["version"]))
         return visitor.go(_back(event, part, fields), "saved" if is_current else "merged")
     raise Problem("event_busy")
@@ -208,6 +208,12 @@ async def _question(visitor: Visitor, event: _Json, fields: Fields, patch: Patch
     }
     booked = sum(date["taken"] + date["waiting"] for date in dates)
     return ask(visitor, event, fields, "later_dates", 0, who=str(booked), preview=preview)
+
+
+def _next_item(visitor: Visitor, event: _Json, saved: Fields) -> HttpResponse:
+    """An empty programme item on the day of the one that was just added."""
+    day = next((text for name, text in saved.items() if name.endswith(".day")), "1")
+    return _dialog(visitor, event, "item", {"added": "1", f"r{len(event['programme'])}.day": day})
 
 
 def _refuse(
