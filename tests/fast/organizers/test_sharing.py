@@ -90,7 +90,7 @@ async def test_organizers_share_an_event():
         event = await house.open_event(slug="summer")
         member = await browser()
         page = await member.open(f"/console/events/{event}/share")
-        assert "/e/acme/summer" in page
+        assert "/e/acme/summer" in page and "/embed.js" in page
         assert "is not a short address" in await member.send({"word": "no way"})
         assert 'value="no way"' in member.page.text
         assert "/s/summer" in await member.send({"word": "summer"})

@@ -107,6 +107,7 @@ async def _share(
         problem,
         event=event,
         url=short.url or f"{base_url}/e/{event.organizer}/{event.slug}",
+        embed_code=f'<script src="{base_url}/embed.js" data-event="{event.id}" async></script>',
         preview_url=preview.url,
         short_prefix=f"{base_url.partition('://')[2]}/s/",
         fields=typed or {"word": short.word or event.slug},
