@@ -49,6 +49,7 @@ async def test_nothing_typed_is_lost():
         assert re.findall(r'name="([^"]+)"[^>]+aria-invalid="true"', text) == ["r0.time"]
         assert "write hours and minutes" in text
         text = await member.send(form_of(text) | {"r0.time": "12:00", "again": "1"})
+        assert form_of(text)["r1.title"] == ""
         text = await member.send(form_of(text) | {"r1.title": "Talk 2", "r1.time": "09:00"})
         assert re.findall(r"Talk \d", text) == ["Talk 2", "Talk 1"]
 
