@@ -57,6 +57,7 @@ STRANGERS = ("/", "/console/sign-in", "/docs", "/door/worker.js", "/embed.js", "
 NOT_LINKED = {
     "/a/{proof}": "a mail to a new address leads there",
     "/console/events/{event}/payments/online/file": "needs a payment that its provider has charged for",
+    "/console/events/{event}/privacy": "its address in release 0.7; it is in the settings now",
     "/console/finances/unaccounted": "needs a payment that a restored backup lacks",
     "/console/legal": "a draft leads there while something about the seller is missing",
     "/console/sign-in/openid": "the identity provider leads there",
