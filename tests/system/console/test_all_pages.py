@@ -72,6 +72,7 @@ NOT_LINKED = {
     "/pay/{payer}/pay": "the page to pay loads it while many people pay",
     "/r/{link}/friend": "needs a friend whose mail came back",
     "/r/{link}/money-back": "needs a paid date of a series that was cancelled without refunds",
+    "/r/{link}/permissions": "needs an event that asks for a permission",
     "/r/{link}/wallet": "mails lead there where wallets are configured",
     "/r/worker.js": "browsers load it to keep tickets",
     "/readyz": "for operators",
