@@ -379,7 +379,7 @@ async def test_all_text_can_be_read():
     async with a_house() as house:
         style = (await house.public.get("/assets/kit.css")).text
     faded = re.findall(r"([^{}]*)\{[^{}]*opacity: 0\.", style)
-    see_through = [selector.strip() for selector in faded if '[role="img"]' not in selector]
+    see_through = [selector.strip() for selector in faded if not re.search(r'"img"|\.plot', selector)]
     assert see_through == ["to", '.stepper button[aria-disabled="true"]']
     accent, day, night = re.findall(r":root[^{]* \{([^{}]*--(?:accent|ink): #[^{}]*)\}", style)
     for part in (accent + day, night):

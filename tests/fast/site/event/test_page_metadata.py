@@ -145,7 +145,7 @@ async def test_the_page_of_a_series_has_a_preview_and_its_next_occurrences():
         page = (await house.public.get(path)).text
         preview, data = open_graph(page), data_of(page)
         assert (preview["og:title"], data["@type"]) == ("Party", "EventSeries")
-        assert preview["og:url"].endswith(path)
+        assert preview["og:url"].endswith("/series/acme/party")
         assert "Tuesday" in preview["og:description"]
         assert (await house.public.get("/e/" + preview["og:image"].partition("/e/")[2])).status_code == 200
         assert [event["startDate"][:10] for event in data["subEvent"][:2]] == ["2031-03-18", "2031-03-25"]
