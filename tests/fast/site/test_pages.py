@@ -111,7 +111,7 @@ async def test_the_form_works_without_a_script():
         assert [answer.status_code for answer in answers] == [303, 303]
         assert answers[0].headers["location"] == answers[1].headers["location"]
         shown = await house.public.get(answers[0].headers["location"])
-        assert "Confirmed" in shown.text
+        assert texts("en", "pages")["status_confirmed"] in shown.text
         assert "Byron" in shown.text
         rows = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert len(rows) == 1

@@ -105,7 +105,7 @@ def site_handlers(base: Foundation, features: Features, pages: Pages) -> list[ob
 
 def _event_pages(base: Foundation, features: Features, pages: Pages) -> list[object]:
     """The pages before registering."""
-    registrations = features.registrations
+    registrations, ports = features.registrations, base.ports
     lists = PublicEventListPages(
         base.ports.queries,
         base.ports.clock,
@@ -117,14 +117,9 @@ def _event_pages(base: Foundation, features: Features, pages: Pages) -> list[obj
         SeriesPages(base.ports.queries, base.ports.clock, base.links, pages, base.stores.series),
     )
     views = EventViews(
-        base.ports.queries,
-        base.ports.clock,
-        base.stores.series,
-        pages,
-        lists,
-        features.invoices.details,
+        ports.queries, ports.clock, base.stores.series, pages, lists, features.invoices.details,
         base.stores.payment_accounts,
-    )
+    )  # fmt: skip
     events = EventPages(
         base.ports,
         base.settings,
