@@ -16,21 +16,26 @@ from tests.support.serving import served
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
 from veltrix.formatting.formats import LANGUAGES
-from veltrix.formatting.formatter import Formatter
 from veltrix.texts import texts
 
 PROVIDERS = {"stripe": (StripeDouble, Stripe), "mollie": (MollieDouble, Mollie)}
+CONTINUE = """(async () => {
+  while (document.readyState !== "complete" || !document.getElementById("form")) {
+    await new Promise(requestAnimationFrame);
+  }
+  document.querySelector("#form button[name=step]")?.click();
+})()"""
 ORDER = """(async () => {
   while (document.readyState !== "complete" || !document.getElementById("name")) {
     await new Promise(requestAnimationFrame);
   }
   document.getElementById("name").value = "Ada Lovelace";
   document.getElementById("email").value = "ada.%s@example.org";
-  document.querySelector("#form > button[type=submit]").click();
+  document.getElementById("order").click();
 })()"""
 LINK = """(async () => {
   let link;
-  while (!(link = document.querySelector("#said a, main a.button[target=_blank]"))) {
+  while (!(link = document.querySelector("#arrived:not([hidden]) a"))) {
     await new Promise(requestAnimationFrame);
   }
   return [link.target, link.href];
@@ -74,12 +79,12 @@ async def test_a_form_on_another_website_leads_to_the_provider(tmp_path, languag
             with browser(tmp_path) as tab:
                 await tab.look(width=360, dark=False, language=language)
                 await tab.open(site)
+                double.faults.extend([Fault.BUSY] * 1000)
+                await asyncio.to_thread(in_frame, tab, CONTINUE)
                 await asyncio.to_thread(in_frame, tab, ORDER % language)
                 target, link = await asyncio.to_thread(in_frame, tab, LINK)
                 assert target == "_blank"
                 await tab.open(link)
-                double.faults.extend([Fault.BUSY] * 1000)
-                await tab.follow(t["pay_now"].format(amount=Formatter(language, 0).money(2500, "EUR")))
                 shown = await tab.run("document.querySelector('main').innerText")
                 assert t["pay_going"] in shown
                 assert t["pay_held"] in shown
