@@ -57,6 +57,7 @@ class JobPages:
         event, people = await read_event(visitor), selection_of(visitor)
         if fields.get("action") == "end_tickets":
             return visitor.page("choose_ticket_type.html", event=event, titles=titles_of(visitor, event))
+        offered = sorted(Action, key=lambda action: action is Action.CANCEL)  # the dangerous one last
         left_out = (*DISCONTINUATIONS, *(() if event.payment else _MONEY_ACTIONS))
         return visitor.page(
             "bulk_action.html",
@@ -65,7 +66,7 @@ class JobPages:
             group=describe(visitor, event, people),
             orders=(await search(visitor, people, 1)).total,
             selection=urlencode(people),
-            actions=[action.value for action in Action if action not in left_out],
+            actions=[action.value for action in offered if action not in left_out],
             fields=fields,
             faults={} if problem is None else visitor.faults(problem),
             key=new_key(visitor),

@@ -115,7 +115,9 @@ class _MoneyAlerts:
         if deadline := order.registration.hold_deadline:
             text = words["until"].format(deadline=self._visitor.fmt.deadline(deadline, order.event.time_zone))
         paid = Action(words["arrived_all"], order.dialog("paid"))
-        return Alert(self._say("due", payment.due_minor), text, (self._remind(), paid))
+        confirm = Action(self._visitor.text["person"]["confirm"], post={"action": "confirm"})
+        actions = (paid, confirm) if payment.method == "online" else (self._remind(), paid)
+        return Alert(self._say("due", payment.due_minor), text, actions)
 
     def _booking_refund(self) -> Alert | None:
         """One decision or refund for all cancelled dates of a booking. Automatic refunds need neither."""
@@ -201,7 +203,8 @@ class _MoneyAlerts:
                 datetime.fromisoformat(self._order.event.end_time).timestamp() * 1000
                 <= self._visitor.fmt.now_ms
             )
-        return payment.method == "transfer" or (payment.method == "online" and bool(payment.paid_minor))
+        is_pending = bool(payment.paid_minor) or self._order.registration.status == "held"
+        return payment.method == "transfer" or (payment.method == "online" and is_pending)
 
     def _is_automatic(self) -> bool:
         """Whether the payment provider can make the whole refund. A failed one may need another way."""

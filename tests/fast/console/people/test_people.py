@@ -768,3 +768,14 @@ async def test_every_dialog_of_a_person_opens():
             for language in LANGUAGES:
                 assert f'name="action" value="{action}"' in await member.open(f"{path}&lang={language}")
             assert 'name="action"' not in await viewer.open(path)
+
+
+async def test_whoever_is_added_and_must_pay_online_has_a_visible_deadline():
+    """Confirming keeps their ticket."""
+    async with a_console() as (house, _, browser):
+        await house.adopted()
+        event, member = await house.open_event(payment={"online": {}}), await browser()
+        await member.open(f"/console/events/{event}/add")
+        text = await member.send({"name": "Bo", "email": "bo@example.org", "category": "std"})
+        assert re.search(r"€25 has not arrived yet.</b> Reserved for \d+ more minutes", text)
+        assert ">confirmed<" in await member.send({"action": "confirm"})

@@ -93,7 +93,7 @@ async def test_a_refund_that_waits_for_balance_is_sent_only_when_it_leaves(provi
         assert (sums["refunded_minor"], sums["waiting_minor"]) == (0, 5000)
         file = await house.organizer.get(f"/v1/events/{shop.event}/payment-books/file?format=csv")
         assert sum(int(row["amount_minor"]) for row in csv.DictReader(io.StringIO(file.text))) == 5000
-        assert "top up your balance at the payment provider by €50.00" in await shop.console()
+        assert "top up your balance at the payment provider by €50 (" in await shop.console()
         assert "€25 waits until you top up" in await shop.console("/payments/online")
         person = await shop.console(f"/people/{ada.id}")
         assert "€25 waits until you top up" in person and "Refund online payment" not in person
