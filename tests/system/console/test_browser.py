@@ -19,7 +19,9 @@ CHOOSE = """{
   input.dispatchEvent(new Event("change", { bubbles: true }));
 }"""
 FOCUSED = """{
-  const at = document.activeElement, seen = getComputedStyle(at).outlineStyle !== "none";
+  const at = document.activeElement;
+  const seen = at === document.body // between the last control and the first
+    || [null, "::after"].some((part) => getComputedStyle(at, part).outlineStyle !== "none");
   const name = at.ariaLabel ?? at.labels?.[0]?.textContent ?? at.textContent;
   JSON.stringify([name.trim().split("\\n")[0], seen]);
 }"""
@@ -149,23 +151,26 @@ async def invite_and_make_key(tab, t, name):
     """Invite somebody for a single event, make a link for them and a key for a program."""
     team = t["team"]
     await tab.follow(t["nav"]["team"])
+    await tab.open_dialog(team["invite"])
     await tab.fill({team["name"]: name, team["email"]: "team@example.org"})
-    await tab.click(team["single_events"])
+    await tab.run("document.querySelectorAll('dialog [type=checkbox]').forEach((box) => box.click())")
     await look(tab)
-    await tab.run("document.querySelector('details [type=checkbox]').click()")
-    await tab.follow(team["invite_button"])
-    await tab.click(team["copy"])
+    await tab.open_dialog(team["invite_button"])
+    await tab.click(t["kit"]["copy"])
     await look(tab)
-    await tab.follow(name)
-    await tab.follow(team["new_link"])
+    await tab.follow(t["kit"]["close"])
+    await open_menu(tab, t, name)
+    await tab.open_dialog(team["new_link"])
     await look(tab)
-    await tab.follow(t["nav"]["team"])
+    await tab.follow(t["kit"]["close"])
     await tab.follow(t["api_keys"]["title"])
     await look(tab)
-    await tab.click(t["scopes"]["read"])
-    await tab.follow(t["api_keys"]["create"])
+    await tab.open_dialog(t["api_keys"]["new"])
+    await tab.run("document.querySelector('dialog [name=read]').click()")
+    await tab.open_dialog(t["api_keys"]["create"])
     await look(tab)
-    await tab.follow("Ada Lovelace")
+    await tab.follow(t["kit"]["close"])
+    await tab.follow(t["account"]["title"])
     assert t["account"]["this"] in await tab.run("document.body.textContent")
     await look(tab)
 
@@ -253,7 +258,7 @@ async def tab_to(tab, name):
     for _ in range(TABS_MAX):
         await tab.press("Tab")
         at, seen = json.loads(await tab.run(FOCUSED))
-        assert seen, at
+        assert seen, f"{at}, on the way to {name}"
         if at == name:
             return
     raise AssertionError(f"{name} cannot be reached")
@@ -275,7 +280,7 @@ async def test_the_keyboard_is_enough(tab):
         await house.register(event, person("Grace"))
         await tab.look(width=1280, dark=False, language="en")
         await tab.open(link)
-        for name in (t["sign_in"]["button"], "Party", "People", t["people"]["search"]):
+        for name in (t["sign_in"]["button"], "Party On sale", "People", t["people"]["search"]):
             await tab_to(tab, name)
             if name != t["people"]["search"]:
                 await tab.press("Enter", leaves=True)
