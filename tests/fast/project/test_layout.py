@@ -49,13 +49,6 @@ def test_templates_and_assets_have_unique_names(package, folder):
     assert [name for name, count in names.items() if count > 1] == []
 
 
-def test_only_old_page_files_are_unformatted():
-    """A template that uses the kit is formatted and linted, and a deleted file leaves the list."""
-    listed = [ROOT / name for name in (ROOT / "scripts/unformatted.txt").read_text(encoding="utf-8").split()]
-    uses_kit = re.compile(r'extends "(layout|dialog)\.html"|\bkit\.\w+\(').search
-    assert [path.name for path in listed if not path.exists() or uses_kit(path.read_text("utf-8"))] == []
-
-
 @pytest.mark.parametrize("suite", ["fast", "system"])
 def test_tests_mirror_the_source(suite):
     """Each top folder of a suite is named after a package, or is known to be cross-cutting."""

@@ -68,7 +68,7 @@ def test_a_hyphen_that_a_text_program_changed_is_one():
     assert means("/e/acme/dev\u2010days\u20132027") == ("/e/acme/dev-days-2027", "")
 
 
-@pytest.mark.parametrize("path", ["/", "/admin", "/assets/app.css", "/livez/", "/V1/events", "/e"])
+@pytest.mark.parametrize("path", ["/", "/admin", "/assets/kit.css", "/livez/", "/V1/events", "/e"])
 def test_other_addresses_stay(path):
     """Only addresses of pages are repaired."""
     assert means(path, "a=b") == (path, "a=b")

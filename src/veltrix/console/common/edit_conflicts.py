@@ -15,7 +15,7 @@ from veltrix.web.problems import Problem
 OUTDATED: Final = ("precondition_failed", Refusal.VERSION_CONFLICT.value)
 """The problems of a change that was made to an older version."""
 CHANGED: Final = Problem(OUTDATED[0])
-"""What a page shows with the fields that two people changed; `base.html` has words of its own for it."""
+"""What a page shows with the fields that two people changed; `layout.html` has words of its own for it."""
 
 
 class Contradiction(Problem):
