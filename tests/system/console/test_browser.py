@@ -292,6 +292,7 @@ async def test_the_keyboard_is_enough(tab):
         await tab_to(tab, t["person"]["record_button"])
         await tab.press("Enter", leaves=True)
         await open_with_keys(tab, f"More: {t['person']['payment']}", t["person"]["record_refund"])
+        await tab_to(tab, f"{t['person']['amount']} (EUR)")
         await tab.type("5")
         await tab_to(tab, t["person"]["record_button"])
         await tab.press(" ")
