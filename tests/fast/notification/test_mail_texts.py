@@ -271,7 +271,7 @@ def test_a_date_of_a_series_that_moved_is_named_as_people_know_it(language):
     ("language", "words", "others"),
     [
         ("en", "back to your pass", "as long as there is room"),
-        ("de", "Ihrer Karte gutgeschrieben", "solange Platz ist"),
+        ("de", "Ihrer Mehrfachkarte gutgeschrieben", "solange Platz ist"),
         ("fr", "recréditée sur votre carnet", "tant qu’il y a de la place"),
     ],
 )

@@ -107,7 +107,7 @@ async def test_an_export_for_people_has_no_keys():
         assert (row["Tickets"], row["Status"]) == ("2 × Standard, Dinner", "Reserviert")
         assert (row["Bezahlt"], row["Noch offen"]) == (12.5, 37.5)
         assert row["Zahlungsreferenz"] == ada["payment"]["reference"]
-        assert row["Zahlungen"] == "12,50\xa0€ von Hand eingetragen"
+        assert row["Zahlungen"] == "12,50\xa0€ manuell erfasst"
         assert (row["By car?"], row["Size"]) == ("Ja", "Small")
         rows, _ = await exported(house, event, "by=seat", "readable")
         assert [(each["Ticket"], each["Extras"]) for each in rows] == [

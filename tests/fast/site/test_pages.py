@@ -282,7 +282,7 @@ async def test_an_old_page_changes_only_what_somebody_changed_there():
         ]  # fmt: skip
 
 
-@pytest.mark.parametrize(("language", "words"), [("en", "couldn’t deliver"), ("de", "kam nicht an")])
+@pytest.mark.parametrize(("language", "words"), [("en", "couldn’t deliver"), ("de", "nicht zugestellt")])
 async def test_a_registrations_page_has_words_for_its_mail(language, words):
     """Its script reveals them if the mail with the tickets bounces."""
     async with a_house() as house:
