@@ -148,7 +148,7 @@ async def test_a_wrong_prefix_is_explained():
         [fault] = refused.json()["errors"]
         assert "A-Z, 0-9" in fault["remedy"]
         refused = await house.organizer.post("/v1/invoice-books", json={"month": "May"})
-        assert [each["fault"] for each in refused.json()["errors"]] == ["has the wrong form"]
+        assert [each["fault"] for each in refused.json()["errors"]] == ["has the wrong format"]
 
 
 async def test_no_two_events_share_a_prefix():
@@ -164,7 +164,7 @@ async def test_no_two_events_share_a_prefix():
         assert await chosen(other, "hc27-") == "belongs to another event of yours"
         _, link = await registered(house, event)
         assert (await invoiced(house, link))["items"][0]["number"] == "HC27-0001"
-        assert await chosen(event, "X-") == "cannot change any more"
+        assert await chosen(event, "X-") == "can no longer be changed"
         assert await chosen(other, "OTHER/") != "OTHER/"
 
 

@@ -65,7 +65,7 @@ async def test_a_mail_in_a_file_is_never_called_sent(tmp_path):
         assert "Mail doesn’t work." in await browser.open("/console")
         assert "Mail is not set up" in overview.partition("Needs you")[2].partition("</li>")[0]
         assert ">not sent<" in await browser.open(f"/console/events/{event}/messages")
-        assert "No mail was sent" in await Browser(house.client()).open("/console/sign-in?done=link_mailed")
+        assert "No e-mail was sent" in await Browser(house.client()).open("/console/sign-in?done=link_mailed")
         assert (await house.organizer.post("/v1/mail-status/catch-ups")).status_code == 409
 
 

@@ -79,7 +79,7 @@ HOSTILE: list[tuple[dict[str, str], str, str]] = [
     ({"html": "<script>alert(1)</script>"}, "/html", "'<script'"),
     ({"html": "{{ title|safe }}"}, "/html", "uses the filter 'safe'"),
     ({"subject": "{{ name }}"}, "/subject", "differs from person to person"),
-    ({"subject": "Hi\0"}, "/subject", "has a character that no mail may have"),
+    ({"subject": "Hi\0"}, "/subject", "has a character that e-mails cannot contain"),
     ({"subject": ""}, "/subject", "is empty"),
 ]
 

@@ -220,7 +220,7 @@ async def test_mails_look_like_the_organizer():
 
 
 CANCELLED_DATE = {
-    "en": ("Friday 1 October, 10:00", "The other dates are not affected", "you can take another date"),
+    "en": ("Friday 1 October, 10:00", "The other dates are not affected", "you can switch to another date"),
     "de": (
         "Freitag, 1. Oktober, 10:00 Uhr",
         "Die anderen Termine sind nicht betroffen",
@@ -270,7 +270,7 @@ def test_a_date_of_a_series_that_moved_is_named_as_people_know_it(language):
 @pytest.mark.parametrize(
     ("language", "words", "others"),
     [
-        ("en", "back to your pass", "as long as there is room"),
+        ("en", "returns to your pass", "as long as there is room"),
         ("de", "Ihrer Mehrfachkarte gutgeschrieben", "solange Platz ist"),
         ("fr", "recréditée sur votre carnet", "tant qu’il y a de la place"),
     ],
@@ -291,7 +291,7 @@ def said(kind, about=None, person=ADA, **changes):
 
 def test_mails_about_a_visit_speak_of_its_card_and_not_of_money():
     """It only goes back if the date was given back in time."""
-    visit, back = CardVisit("vis_1", "reg_card"), "visit goes back to your pass"
+    visit, back = CardVisit("vis_1", "reg_card"), "visit returns to your pass"
     assert "If you’ve paid" not in said(NoticeKind.EVENT_CANCELLED, registration(visit=visit))
     assert "with your pass" in said(NoticeKind.EVENT_CHANGED, registration(visit=visit))
     gone = [
@@ -313,7 +313,7 @@ def test_mails_promise_no_visit_to_whoever_has_transferred_the_pass(kind):
 def test_mails_about_a_date_that_moved_or_is_cancelled_name_both_ways():
     """Another date, or the money."""
     for kind in (NoticeKind.EVENT_CHANGED, NoticeKind.EVENT_CANCELLED):
-        assert re.search("take another date.* refund", said(kind))
+        assert re.search("switch to another date.* refund", said(kind))
 
 
 @pytest.mark.parametrize("kind", [NoticeKind.CONFIRMED, NoticeKind.HELD])

@@ -16,7 +16,7 @@ from veltrix.invoices.content import title_of
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 BOTH_WAYS = pytest.mark.parametrize("way", ["seat", "all"])
 MAILED_TO_PAYER = "What someone else paid is refunded to them."
-TO_PAYER = "The refund of what somebody else paid goes to them, not to you."
+TO_PAYER = "What someone else paid is refunded to them."
 
 
 async def transferred(scene, way, paid_minor=4000, *, invoice=False):
@@ -54,7 +54,7 @@ async def test_the_payer_follows_a_cancelled_occurrence_and_its_rebooking(way):
         await take(scene.house, bos, other_date)
         sent = await scene.mails()
         assert "This date replaces the one on" in sent["bo"]
-        assert ("covers tickets again" in sent["ada"], link_in(sent["ada"])) == (True, adas)
+        assert ("now covers other tickets" in sent["ada"], link_in(sent["ada"])) == (True, adas)
 
 
 @BOTH_WAYS

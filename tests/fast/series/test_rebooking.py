@@ -226,7 +226,7 @@ async def test_it_is_too_late_or_not_allowed(hours):
         link = (await house.register(events[0], person("Ada"))).json()["link"]
         if hours is not None:
             house.clock.now_ms = lambda: now_ms() + ahead_ms
-        assert "Take another date" not in (await house.public.get(f"/r/{link}")).text
+        assert not re.search("Change date|Choose another date", (await house.public.get(f"/r/{link}")).text)
         refused = await take(house, link, events[1])
         assert refused.status_code == 409
         assert (await registration(house, link))["status"] == "confirmed"
@@ -282,7 +282,7 @@ async def test_nobody_takes_two_dates_instead_of_one():
         assert (await take(house, link, events[3])).status_code == 409
         page = (await house.public.get(f"/r/{link}")).text
         assert "Your new date" in page
-        assert "Take another date" not in page
+        assert "Choose another date" not in page
 
 
 async def test_dates_with_another_price_are_not_called_full():

@@ -203,7 +203,7 @@ async def test_a_registration_is_confirmed_and_cancelled_by_its_buttons():
         seat = made["registration"]["seats"][0]["number"]
         done = await house.public.post(f"{path}/cancel", data={"key": strong_key(), "seat": str(seat)})
         page = await house.public.get(done.headers["location"])
-        assert "Ticket 1 was given back." in page.text
+        assert "Ticket 1 was cancelled." in page.text
         assert page.text.count('class="qr"') == 1
         await house.public.post(f"{path}/cancel", data={"key": strong_key()})
         page = await house.public.get(path)
@@ -211,7 +211,7 @@ async def test_a_registration_is_confirmed_and_cancelled_by_its_buttons():
         assert "<form" not in page.text
         again = await house.public.post(f"{path}/cancel", data={"key": strong_key(), "seat": "99"})
         assert again.status_code == 409
-        assert "The registration has ended" in again.text
+        assert "The order is no longer active" in again.text
 
 
 async def test_names_and_answers_are_corrected_on_a_page():

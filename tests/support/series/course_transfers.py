@@ -18,7 +18,7 @@ async def booked(house, rules=None, **more):
     series, events = await a_course(house, payment={"transfer": ACCOUNT}, **(rules or {}))
     form = {"ticket": "std"} | {f"d.{each}": "1" for each in events}
     page = f"/e/acme/{series}/dates"
-    assert "Your place is confirmed at once" in (await house.public.get(page, params=form)).text
+    assert "Your order is confirmed right away" in (await house.public.get(page, params=form)).text
     form |= {"key": strong_key(), "name": "Ada Lovelace", "email": "ada@example.org", **more}
     own = (await house.public.post(page, data=form)).headers["location"]
     link = own.split("/r/")[1].partition("?")[0]

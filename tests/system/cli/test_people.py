@@ -58,7 +58,7 @@ async def test_nobody_forgets_to_whom_money_belongs(shared_platform: Platform) -
     email = person(4731)["contact"]["email"]
     asked = await veltrix("person", "erase", email, *where, env=shared_platform.environment())
     _, question = await asked.communicate()
-    assert "€100.00 of their money have not gone back" in question.decode()
+    assert "Refund the €100.00 first" in question.decode()
     code, out = await shared_platform.run("person", "erase", email, "--yes", *where)
     assert code == 0, out
     assert f"You still owe {email} €100.00 for {registration}." in out

@@ -46,5 +46,5 @@ async def test_the_refund_follows_the_choice_of_what_to_give_back(tmp_path):
             assert ("You get €12.50 back" in text, "2 tickets" in text) == (True, False)
             assert (await tab.run(above), await tab.violations(), await tab.off_screen()) == ([True], [], [])
             await tab.follow("Give back 1 ticket")
-            assert "Ticket 2 was given back." in await tab.run("document.body.innerText")
+            assert "Ticket 2 was cancelled." in await tab.run("document.body.innerText")
             assert await tab.run("document.querySelectorAll('.qr').length") == 1

@@ -26,6 +26,11 @@ def pass_sale_title(series_title: Text) -> dict[str, Any]:
     return {"default": series_title.default, "values": values}
 
 
+def series_title_in(sale_title: str) -> str:
+    """The series' title within a title from `pass_sale_title`: our words follow the last colon."""
+    return sale_title.rsplit(":", 1)[0].rstrip()
+
+
 def pass_summary(months: int, ticket: Text | None) -> dict[str, Any]:
     """How long a pass is valid, and for which ticket if the series has several."""
     values = {}

@@ -25,7 +25,7 @@ from veltrix.records.store import Record
 from veltrix.schemas.event_parsing import parse_event_spec
 from veltrix.schemas.events import EventIn, editable_fields
 from veltrix.series.occurrence_generator import active_occurrences, series_api_key, template_title
-from veltrix.series.passes.labels import pass_sale_title, pass_text
+from veltrix.series.passes.labels import pass_sale_title, pass_text, series_title_in
 from veltrix.series.passes.operations import BEGIN_EARLY_QUESTION
 from veltrix.series.records import PassSaleSettings, Series, SeriesStore
 from veltrix.series.recurrence import LOCAL_TIME_FORMAT, is_finite
@@ -89,10 +89,13 @@ class PassSaleSync:
     async def sync_if_changed(self, record: Record[Series]) -> None:
         """Start the sync job if the series sells passes and the inherited settings have changed."""
         series = record.value
-        if not series.card or (settings := await self.current_settings(series)) == series.card_model:
+        if not series.card:
             return
+        settings = await self.current_settings(series)
         if series.card_model is None:  # created by a release that did not store the settings
             await self._store.records.change(record, msgspec.structs.replace(series, card_model=settings))
+            return
+        if _without_wording(settings) == _without_wording(series.card_model):
             return
         digest = blake2b(msgspec.json.encode(settings), digest_size=8).hexdigest()
         key, once = series_api_key(record.document.organizer, record.id), f"{series.card_changes} {digest}"
@@ -201,6 +204,16 @@ def _inherited_fields(occurrence: Mapping[str, Any]) -> dict[str, Any]:
         "languages": occurrence.get("languages") or [],
         "form": {"questions": [*questions, begin_question]},
     }
+
+
+def _without_wording(settings: PassSaleSettings) -> PassSaleSettings:
+    """The settings without our own texts, so that a release with other words changes no event."""
+    fields = settings.fields
+    titles = {tag: series_title_in(title) for tag, title in fields["title"]["values"].items()}
+    questions = [
+        question for question in fields["form"]["questions"] if question["key"] != BEGIN_EARLY_QUESTION
+    ]
+    return msgspec.structs.replace(settings, fields=fields | {"title": titles, "form": questions})
 
 
 def _with_current_tax(

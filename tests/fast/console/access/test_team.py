@@ -100,7 +100,7 @@ async def test_asking_for_links_is_limited_by_address_and_by_network():
         guest = Browser(house.client(**{"x-forwarded-for": "192.0.2.1"}))
         for email, most in (("owner@example.org", 5), ("nobody@example.org", 5)):
             for _ in range(most):
-                assert "a mail with a link is on its way" in await asked(house, guest, email)
+                assert "a sign-in link is on its way" in await asked(house, guest, email)
             await asked(house, guest, email)
             assert guest.page.status_code == 429
             assert 0 < int(guest.page.headers["retry-after"]) <= limits.SIGN_IN_WINDOW_S

@@ -26,7 +26,7 @@ async def test_door_staff_check_tickets_in_and_undo_it():
         await helper.open(path)
         await helper.send({"ticket": code})
         undone = await helper.send({"ticket": code, "undo": "1"})
-        assert "Not checked in any more" in undone
+        assert "Check-in undone" in undone
         await helper.send({"ticket": "T1NONSENSE"})
         assert helper.page.status_code == 422
 
@@ -41,7 +41,7 @@ async def test_a_typed_code_says_what_is_to_be_paid():
             member = await browser(role)
             await member.open(path)
             text = await member.send(scan)
-            assert (">Come in, and pay<" in text, "To pay: €25<" in text) == (True, True)
+            assert (">Welcome, payment due<" in text, "To pay: €25<" in text) == (True, True)
             assert (f"/people/{made['id']}" in text) == (role is Role.OWNER)
             assert "To pay" not in await member.send(scan | {"undo": "1"})
 

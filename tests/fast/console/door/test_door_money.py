@@ -68,7 +68,7 @@ async def test_cash_of_the_wrong_person_is_taken_back_later():
         owner, page = await browser_(), f"/console/events/{event}/people/{registration}"
         assert "Undo payment of €25" in await owner.open(page)
         text = await owner.send({"action": "take_back", "amount": "25.00"}, page)
-        assert owner.asked.startswith("Undo the payment of €25 by Mia? 1 person gets a mail.")
+        assert owner.asked.startswith("Undo the payment of €25 by Mia? 1 person gets an e-mail.")
         assert "Undo payment" not in text
         assert await payment_of(house, registration) == ("confirmed", 0, 2500)
         page = (await house.public.get(f"/r/{made['link']}?lang=en")).text

@@ -52,7 +52,7 @@ async def test_people_of_earlier_events_are_asked_and_invited():
         page = f"/console/events/{earlier}/messages"
         assert "Add the question" in await ada.open(page)
         text = await ada.send({}, f"{page}/news")
-        assert "From now on people are asked" in text and "Add the question" not in text
+        assert "The question was added" in text and "Add the question" not in text
         for name, agrees in (("Ada", True), ("Bob", False), ("Eve", True)):
             await house.register(earlier, person(name, answers={"news": agrees}))
         assert f'name="earlier.{earlier}"' in await ada.open(f"/console/events/{event}/messages/new")

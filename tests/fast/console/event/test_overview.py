@@ -181,11 +181,11 @@ async def test_an_event_that_is_over_moves_to_the_archive_and_back():
         assert 'value="archive"' not in await ada.open(page)
         await house.organizer.post(f"/v1/events/{event}/cancel")
         await ada.open(page)
-        assert "is in the archive" in await ada.send({"action": "archive"})
+        assert "Event archived" in await ada.send({"action": "archive"})
         assert event in await ada.open("/console?show=archived")
         assert event not in await ada.open("/console?show=past")
         await ada.open(page)
-        assert "in your list again" in await ada.send({"action": "restore"})
+        assert "Event restored" in await ada.send({"action": "restore"})
         assert event in await ada.open("/console?show=past")
 
 
@@ -202,7 +202,7 @@ async def test_stalled_work_needs_the_organizer():
         ada = await browser()
         assert "Delayed" not in await ada.open(f"/console/events/{other}")
         page, path = await ada.open(f"/console/events/{event}"), f"/console/events/{event}/jobs/{job_ids[0]}"
-        assert "Delayed: Pay or cancel a booking (2)" in plain(page)
+        assert "Delayed: Pay or cancel several dates (2)" in plain(page)
         assert f'href="{path}"' in page
         page = await ada.open(path)
         assert "do not enter it again" in page

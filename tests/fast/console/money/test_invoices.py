@@ -36,7 +36,7 @@ async def test_an_organizer_sets_up_invoices_and_writes_one():
         await owner.send({"prefix": "HC27-"})
         assert 'value="HC27-"' in await owner.open(f"/console/events/{event}/invoice-numbers")
         here = f"/console/events/{event}/people/{made}"
-        assert "Write an invoice" in await owner.open(here)
+        assert "Create invoice" in await owner.open(here)
         assert "The buyer gets an e-mail." in await owner.open(f"{here}/invoices")
         text = await owner.send({"name": "Example Engines Ltd", "country": "GB"})
         assert "HC27-0001" in text
@@ -171,8 +171,8 @@ async def test_who_writes_receipts_reads_of_receipts_and_of_their_vat():
         await paid(house, made, 11900)
         here = f"/console/events/{event}/people/{made}"
         texts = [await owner.open(here), await owner.open(f"{here}/invoices"), await owner.send({})]
-        assert ["Write a receipt" in each for each in texts] == [True, True, False]
-        assert "Receipt written" in texts[-1]
+        assert ["Create receipt" in each for each in texts] == [True, True, False]
+        assert "Receipt created" in texts[-1]
         for text in texts:
             assert not re.search(r">[^<]*[Ii]nvoice", text[text.index("<main") :].partition("</main")[0])
 
@@ -188,7 +188,7 @@ async def test_viewers_change_nothing():
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         page = await bob.open("/console/invoices?part=seller")
         assert ("Quay Street 1" in page, "part=" in page, "<form" in page) == (True, False, False)
-        assert "Write an invoice" not in await bob.open(f"/console/events/{event}/people/{made}")
+        assert "Create invoice" not in await bob.open(f"/console/events/{event}/people/{made}")
 
 
 async def test_a_treasurer_sees_where_money_goes_back():

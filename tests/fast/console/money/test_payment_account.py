@@ -20,16 +20,16 @@ async def test_the_console_leads_from_practice_to_real_payments():
         await house.public.get(f"/r/{made['link']}/paid")
         owner = await browser()
         text = await owner.open(f"/console/events/{event}")
-        assert "Online payments are in practice mode." in text
+        assert "Test mode. No real money moves." in text
         assert 'href="/console/payment-account">Go live' in text
         text = await owner.open("/console/payment-account")
         assert 'value="practice"' not in text
         text = await owner.open("/console/payment-account?provider=stripe")
-        assert "1 practice order will be deleted" in text
+        assert "1 test order will be deleted" in text
         text = await owner.send({"provider": "stripe", "secret": "rk_test_1"})
-        assert "Practice tickets" not in text
+        assert "Test tickets" not in text
         assert 'value="practice"' in text
-        assert "practice mode" not in await owner.open(f"/console/events/{event}")
+        assert "Test mode" not in await owner.open(f"/console/events/{event}")
 
 
 async def test_a_test_key_does_not_end_a_sale_by_mistake():
@@ -72,7 +72,7 @@ async def test_no_account_is_removed_without_a_question():
         for account, question in (
             (
                 {"provider": "practice"},
-                "End practice? There are no practice orders to delete.",
+                "End test mode? There are no test orders to delete.",
             ),
             (
                 {"provider": "stripe", "secret": "rk_test_1"},

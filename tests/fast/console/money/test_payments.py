@@ -82,7 +82,7 @@ async def test_a_payment_has_its_day_and_way_and_can_be_taken_back():
         today = local_today()
         paid = {"action": "paid", "amount": "25.00", "source": "transfer"}
         text = await ada.send(paid | {"day": f"{today + timedelta(days=9)}"}, path)
-        assert "is still to come" in text
+        assert "is in the future" in text
         day = today.replace(day=1) - timedelta(days=1)
         text = await ada.send(paid | {"day": f"{day}"}, path)
         assert f"by bank transfer, {day.day}\N{NO-BREAK SPACE}{day:%b}" in text
@@ -182,7 +182,7 @@ async def test_money_that_was_paid_online_goes_back_from_a_persons_page():
         assert "Up to €20<" in await ada.open(page), "no more is left to give back"
         text = await ada.open(page)
         assert "€5 is being refunded" in text
-        assert "Money given back online" in text
+        assert "Online payment refunded" in text
         found = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
         seat = found["seats"][0]["number"]
         contact = {"name": "Bo", "email": "bo@example.org"}
@@ -351,12 +351,12 @@ async def test_the_question_names_the_sum_that_goes_back():
     [
         ("expired_or_canceled_card", "the card has expired or was cancelled"),
         ("Stripe refused (400): charge_disputed", "the payment is disputed"),
-        ("the bank has taken the money back", "the bank has taken the money back"),
+        ("the bank has taken the money back", "the bank has reversed the payment"),
         (
             "the provider had already made another refund of this payment",
             "another refund of this payment had just been made at your payment provider",
         ),
-        ("a_new_code", "your payment provider knows why"),
+        ("a_new_code", "ask your payment provider why"),
         ("", ""),
     ],
 )
@@ -414,9 +414,9 @@ async def test_a_failed_refund_is_owed_to_who_paid(action, rules):
             assert whose in text and "refunded automatically" not in text
             return
         assert "Record a refund of €25?" in owner.asked
-        assert "2 people get a mail." in owner.asked
+        assert "2 people get an e-mail." in owner.asked
         assert whose not in await owner.open(page)
-        direct = [to for to, _, text in letters(house) if "€25" in text and "in another way" in text]
+        direct = [to for to, _, text in letters(house) if "€25" in text and "refunded you directly" in text]
         assert direct == (["ada@example.org"] if rules == 10 else []), "otherwise the fact notifies her"
 
 
@@ -454,7 +454,7 @@ async def test_money_goes_back_with_a_file_for_the_bank():
         assert page in await owner.open(f"/console/events/{office.event}/payments")
         assert "no account yet" in await owner.open(page)
         await owner.send({"action": "ask"}, page)
-        assert owner.asked.startswith("Ask people for their account? 1 person gets a mail.")
+        assert owner.asked.startswith("Ask people for their bank account? 1 person gets an e-mail.")
         await owner.open(page)
         text = await owner.send({"action": "make"}, page)
         assert "File with 1 transfer, €25" in text
@@ -463,7 +463,7 @@ async def test_money_goes_back_with_a_file_for_the_bank():
         assert (answer.headers["content-type"], IBAN in answer.text) == ("application/xml", True)
         await owner.open(page)
         await owner.send({"action": "sent", "file": file}, page)
-        assert owner.asked.startswith("Does the bank have the file with €25? 1 person gets a mail.")
+        assert owner.asked.startswith("Has the bank received the file for €25? 1 person gets an e-mail.")
         assert (await office.due(ada), await office.due(bo)) == (0, -2500)
         bob = await browser(Role.VIEWER)
         assert 'name="action"' not in await bob.open(page)
@@ -563,7 +563,7 @@ async def test_a_provider_that_refuses_payments_is_no_secret(monkeypatch):
         owner, page = await browser(), f"/console/events/{event}"
         text = await owner.open(page)
         assert "Your payment provider refused the last online payment." in text
-        assert "nobody pays real money, and the tickets are valid" in text
+        assert "nobody pays real money, but the tickets are valid" in text
         assert "api_key_expired" in await owner.open(f"{page}/payments/online")
         monkeypatch.undo()
         await begun(house, link)
@@ -668,7 +668,7 @@ async def test_the_end_of_practice_names_the_sales_that_it_stops():
         owner, page = await browser(), "/console/payment-account"
         await owner.open(page)
         await owner.send({"action": "remove"}, page)
-        assert "only paid online: Ball. Their sales stop until" in owner.asked
+        assert "only online payments: Ball. Their sales stop until" in owner.asked
         text = await owner.open(f"/console/events/{event}")
         assert "Nobody can pay online: no payment provider" in text
         assert "Needs you" in text
@@ -695,8 +695,8 @@ async def test_the_console_says_what_was_promised_back():
         await refund_recorded(house, provider, payments[0], 2500)
         await owner.open(f"/console/events/{event}")
         asks = await owner.client.post(f"/console/events/{event}", data=owner.hidden() | {"action": "cancel"})
-        assert "Everybody gets their money back: €25" in asks.text
-        assert "Whoever had bought before the event was moved" in asks.text, "later buyers have no promise"
+        assert "Everybody is refunded: €25" in asks.text
+        assert "Those who bought before the event was moved" in asks.text, "later buyers have no promise"
         assert 'name="return_money" hidden>\n1</textarea>' in asks.text
         await house.organizer.post(f"/v1/events/{event}/cancel")
         text = await owner.open(f"/console/events/{event}/people/{made[1][0]}")

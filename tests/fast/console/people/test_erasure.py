@@ -19,7 +19,7 @@ async def test_a_course_is_erased_on_all_dates():
             await browser(),
             f"/console/events/{course[0]}/people/{(await people(course[0]))[0]['id']}",
         )
-        assert "Other mails" in await owner.open(f"{path}/data")
+        assert "Other e-mails" in await owner.open(f"{path}/data")
         await owner.open(path)
         question = (await owner.client.post(path, data=owner.hidden() | {"action": "erase"})).text
         assert f"This includes {len(course) - 1} other dates" in question

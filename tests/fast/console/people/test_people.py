@@ -280,9 +280,9 @@ async def test_harmful_buttons_say_whom_they_concern_and_ask():
         assert (asked.status_code, 'href="' + path in asked.text) == (200, True)
         assert "Cancel ticket" in await ada.open(path)
         await ada.send({"action": "cancel", "seat": "1"}, path)
-        assert ada.asked.startswith("Cancel this ticket of Ada? 1 person gets a mail.")
+        assert ada.asked.startswith("Cancel this ticket of Ada? 1 person gets an e-mail.")
         await ada.send({"action": "cancel"}, path)
-        assert ada.asked.startswith("Cancel the order of Ada? 2 people get a mail.")
+        assert ada.asked.startswith("Cancel the order of Ada? 2 people get an e-mail.")
         await ada.send({"action": "note", "text": "calls back"}, path)
         assert not ada.asked
 
@@ -492,16 +492,16 @@ async def test_a_page_begins_with_what_is_wrong_and_its_ways_out():
         text = await ada.open(path)
         assert "€25 has not arrived yet." in text
         assert f'href="{path}?open=paid"' in text
-        assert "They get a mail" in await ada.open(f"{path}?open=paid")
+        assert "They get an e-mail" in await ada.open(f"{path}?open=paid")
         await house.organizer.post(f"/v1/registrations/{made}/payments", json={"amount_minor": 2000})
         assert "€5 is missing.</b> €20 of €25 arrived." in await ada.open(path)
         text = await ada.send({"action": "remind"}, path)
-        assert ada.asked.startswith("Remind Ada of the payment? 1 person gets a mail.")
+        assert ada.asked.startswith("Remind Ada of the payment? 1 person gets an e-mail.")
         (message,) = (await house.organizer.get(f"/v1/events/{event}/messages")).json()["items"]
         assert "€5 " in message["texts"]["en"]["text"]
         assert message["to"] == {"registrations": made}
         text = await ada.send({"action": "enough"}, path)
-        assert ada.asked.startswith("Waive €5 for Ada? 1 person gets a mail. The price is reduced")
+        assert ada.asked.startswith("Waive €5 for Ada? 1 person gets an e-mail. The price is reduced")
         assert "is missing" not in text
         await house.register(event)
         text = await ada.open(path)
@@ -571,7 +571,7 @@ async def test_the_rest_of_a_cancelled_ticket_can_be_kept():
         assert "Refund €5, or keep it?" in text
         assert 'value="keep"' in text
         text = await ada.send({"action": "keep", "amount": "5.00"}, path)
-        assert ada.asked.startswith("Keep €5 of what Ada paid? 1 person gets a mail.")
+        assert ada.asked.startswith("Keep €5 of what Ada paid? 1 person gets an e-mail.")
         assert "to refund" not in text and "or keep it" not in text
 
 
@@ -617,7 +617,7 @@ async def test_whoever_cancels_a_paid_ticket_reads_what_was_paid():
         ada, path = await browser(), f"/console/events/{event}/people/{made['id']}"
         await ada.open(path)
         await ada.send({"action": "cancel"}, path)
-        assert "€119 was paid. What was promised is refunded in any case" in ada.asked
+        assert "€119 was paid. Your refund policy applies" in ada.asked
 
 
 async def test_a_wrong_address_is_corrected_and_not_passed_on():
@@ -730,7 +730,7 @@ async def test_a_joint_mail_is_no_address_without_mail():
             ended = Result(each.notice.id, each.fence, NoticeStatus.SUPPRESSED, BOOKED_TOGETHER, 10)
             await house.notices.finish([ended])
         text = await owner.open(f"/console/events/{event}/people/{made}")
-        assert "One mail about all dates that were booked together" in text
+        assert "Included in one e-mail for all dates" in text
         assert "does not accept mail" not in text
 
 

@@ -131,7 +131,7 @@ async def test_the_page_of_a_series_says_what_cannot_be_practised():
         assert (await house.organizer.put("/v1/payment-account", json={"provider": "practice"})).is_success
         body = {"event": await a_course(house, payment={"online": {}}), "rule": "FREQ=WEEKLY;COUNT=2"}
         series = (await house.organizer.post("/v1/series", json=body)).json()["id"]
-        assert "practice passes book none" in await ada.open(f"/console/series/{series}")
+        assert "passes can’t book them" in await ada.open(f"/console/series/{series}")
 
 
 async def test_a_rule_that_the_form_cannot_show_ends_as_it_says():
@@ -270,8 +270,8 @@ async def test_later_dates_change_after_a_preview():
         path = f"/console/series/{series}/later"
         assert f'href="{path}?event={found[1]}"' in page
         page = await ada.open(f"{path}?event={found[1]}")
-        assert new_in(page) == {"Place": ("–", "Quay 12")}
-        assert "1 date changes" in page
+        assert new_in(page) == {"Venue": ("–", "Quay 12")}
+        assert "1 date will change" in page
         assert f'name="also.{found[2]}"' in page
         assert "are being changed" in await ada.send({}, path)
         await settled(house, series)
@@ -409,7 +409,7 @@ async def test_the_team_is_warned_once_of_dates_that_few_have_booked():
             await maker.reconcile(await maker.store.find("acme", series))
         ((_, mail),) = mails(house)
         text = mail.get_body(("plain",)).get_content()
-        assert (mail["subject"], f"/console/series/{series}" in text) == ("Too few people: Pottery", True)
+        assert (mail["subject"], f"/console/series/{series}" in text) == ("Low bookings: Pottery", True)
         assert text.count("19:00") == 1 + (await dates(house, series))[2]["too_few"]
 
 
@@ -596,8 +596,8 @@ async def test_a_date_and_the_later_ones_change_at_once():
         fields = {"venue": "Quay 12", "later_dates": "1"}
         form = chosen(ada) | fields | {"sure": "move_event"}
         shown = await ada.client.post(f"/console/events/{event}/settings/venue", data=form)
-        assert new_in(shown.text) == {"Place": ("–", "Quay 12")}
-        assert ("3 dates change" in shown.text, "1 of 3" in shown.text) == (True, True)
+        assert new_in(shown.text) == {"Venue": ("–", "Quay 12")}
+        assert ("3 dates will change" in shown.text, "1 of 3" in shown.text) == (True, True)
         page = await ada.send(fields)
         assert "Tickets booked for these dates: 1." in ada.asked
         assert ("mail" in ada.asked, ada.page.url.path) == (True, f"/console/series/{series}"), page

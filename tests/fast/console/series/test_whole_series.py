@@ -24,7 +24,7 @@ async def test_a_series_has_a_readable_address_that_can_change():
         ada, (series, _), (other, _) = await browser(), await pottery(house), await pottery(house)
         assert "/series/acme/toepfern-tee-2" in await ada.open(f"/console/series/{other}/share")
         await ada.open(f"/console/series/{series}/share")
-        assert "is no slug" in await ada.send({"slug": "a/b"})
+        assert "is not a valid slug" in await ada.send({"slug": "a/b"})
         assert 'href="/series/acme/clay-club"' in await ada.send({"slug": " Clay Club"})
         for path in ("/series/acme/toepfern-tee", "/series/acme/clay-club", f"/e/acme/{series}"):
             assert "Töpfern" in (await house.public.get(path)).text
@@ -90,9 +90,7 @@ async def test_a_dialog_changes_only_its_own_options():
     async with a_console() as (house, _, browser):
         ada, (series, _) = await browser(), await pottery(house)
         await ada.open(f"/console/series/{series}/options/booking")
-        assert "Changes of date until 2 days before" in await ada.send(
-            {"changeable_until": "48", "open": "1"}
-        )
+        assert "Date changes until 2 days before" in await ada.send({"changeable_until": "48", "open": "1"})
         await ada.open(f"/console/series/{series}/options/warning")
         assert 'id="people-error"' in await ada.send({"people": "0"})
         assert "Below 4, 3 days before" in await ada.send({"people": "4"})

@@ -115,14 +115,14 @@ async def test_what_is_missing_to_be_paid_online_is_said_before_anything_is_type
             "id"
         ]
         path = f"/console/events/{event}/opening"
-        assert "account at a payment provider is missing" in await ada.open(path)
+        assert "No payment provider is connected" in await ada.open(path)
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
         text = await ada.open(path)
-        assert "account at a payment provider is missing" not in text
-        assert "practice money" in text and "Go live" in text
+        assert "No payment provider is connected" not in text
+        assert "no real money moves, and tickets aren’t valid" in text and "Go live" in text
         (member,) = await sign_ins.members.members("acme")
         await sign_ins.members.save(replace(member, events=(event,)))
-        assert "practice money" not in await ada.open(path)
+        assert "no real money moves, and tickets aren’t valid" not in await ada.open(path)
         assert ada.page.status_code == 200
 
 
@@ -138,12 +138,12 @@ async def test_tickets_are_not_given_away_by_mistake():
         await ada.open(path)
         answers = SELLER | {"tax": "none", "returning": "no"}
         asks = await ada.client.post(path, data=ada.hidden() | answers)
-        assert "Give tickets away for a test?" in asks.text
+        assert "Open the sale with a test key?" in asks.text
         assert (await house.organizer.get(f"/v1/events/{event}")).json()["status"] == "draft"
         await ada.send(answers, path)
-        assert ada.asked.startswith("Give tickets away for a test?")
+        assert ada.asked.startswith("Open the sale with a test key?")
         assert (await house.organizer.get(f"/v1/events/{event}")).json()["status"] == "open"
-        assert "Test mode: no money moves." in (await house.public.get(f"/e/{event}")).text
+        assert "Test mode: no real money moves." in (await house.public.get(f"/e/{event}")).text
 
 
 async def test_a_price_that_the_provider_refuses_is_known_before_somebody_pays():

@@ -168,7 +168,7 @@ async def test_everybody_reads_that_the_only_way_to_pay_has_ended():
             event = await house.open_event(payment=payment, **times)
             text = (await house.public.get(f"/e/{event}")).text
             assert ("too late for a bank transfer" in text, "Continue" not in text) == (ended, ended)
-            assert ("transfers have ended" in await ada.open(f"/console/events/{event}")) == ended
+            assert ("too late for bank transfers" in await ada.open(f"/console/events/{event}")) == ended
 
 
 async def test_questions_are_added_moved_and_removed():

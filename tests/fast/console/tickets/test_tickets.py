@@ -341,9 +341,9 @@ async def test_tickets_that_people_have_stay():
         page = await ada.open(f"/console/events/{event}/tickets")
         ending = re.search(r'href="([^"]+/tickets/regular/end)"', page)
         assert ending
-        assert "does not take place" in await ada.open(ending[1])
+        assert "Cancel it for everybody" in await ada.open(ending[1])
         await sent(house, ada, event, t0__off="1")
-        assert ada.asked.startswith("Close registration to people without a code?")  # speakers have one
+        assert ada.asked.startswith("Require a code to register?")  # speakers have one
         assert (await house.register(event, person("Eve", category="regular"))).status_code == 409
         await sent(house, ada, event, t0__off="")
         assert (await house.register(event, person("Eve", category="regular"))).status_code == 201

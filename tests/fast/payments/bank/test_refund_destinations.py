@@ -37,10 +37,10 @@ async def test_a_file_with_a_strangers_account_says_so():
         assert await destinations(house, ada) == [(OTHER, 2500, True), (IBAN, 500, False)]
         for page in (f"people/{ada['id']}", "payments/refunds"):
             text = await member.open(f"/console/events/{office.event}/{page}")
-            assert (OTHER in text, "No longer right" in text) == (True, True)
+            assert (OTHER in text, "outdated" in text.lower()) == (True, True)
         assert "Download the file" not in text
         await member.send({"action": "sent", "file": file["id"]})
-        assert "This file is outdated" in member.asked
+        assert "This file for €25 is outdated" in member.asked
 
 
 async def test_a_refund_to_two_accounts_names_both():

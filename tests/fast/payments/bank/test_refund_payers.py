@@ -304,7 +304,7 @@ async def test_money_in_a_file_pays_for_no_other_date(made_under):
         office, ada, file, other_date = await in_a_file_of_a_cancelled_date(house)
         if made_under == 10:
             refused = await take(house, await link_of(house, ada), other_date)
-            assert (refused.status_code, "in a file for the bank" in refused.text) == (409, True)
+            assert (refused.status_code, "in a bank file" in refused.text) == (409, True)
             await adopt_journal(house)
         assert (await take(house, await link_of(house, ada), other_date)).status_code == 303
         (new,) = (await house.organizer.get(f"/v1/events/{other_date}/registrations")).json()["items"]
@@ -389,7 +389,7 @@ async def test_a_refund_for_a_registration_that_0_7_transferred(paid_from, enter
         text = await (await browser()).open(f"/console/events/{office.event}/people/{ada['id']}")
         assert ("Not the account that paid" in text) == (not paid_from)
         text = (await house.public.get(f"/r/{bo}")).text
-        assert ("… 3000" in text, "goes to them, not to you" in text) == (False, bool(paid_from))
+        assert ("… 3000" in text, "is refunded to them" in text) == (False, bool(paid_from))
         assert await office.transfers(await office.make()) == [(paid_from or OTHER, "25.00")]
 
 

@@ -132,7 +132,7 @@ async def test_the_console_asks_the_organizer():
         await restored(house)
         overview = await owner.open(f"/console/events/{office.event}")
         assert "2 refunds may have been sent" in overview
-        assert "Upload your bank statements since then again" in overview
+        assert "Import your bank files since then again" in overview
         page = await owner.open(f"/console/events/{office.event}/payments/refunds")
         assert ("Were these refunds already sent?" in page, "Create bank file" in page) == (True, False)
         assert "Refunds to send" not in page

@@ -244,7 +244,7 @@ async def test_one_cent_does_not_make_practice_tickets_valid():
         await desk.send(f"{reference};0,01")
         (question,) = await desk.questions()
         refused = await desk.answer(question)
-        assert (refused.status_code, "practice tickets" in refused.text) == (422, True)
+        assert (refused.status_code, "test tickets" in refused.text) == (422, True)
         assert (await house.organizer.get(path)).json()["registration"]["practice"] is True
         assert (await house.organizer.post(f"{path}/cancel")).is_success
         recorded = await desk.answer(question, parts=[{"registration": registration, "amount_minor": 1}])

@@ -416,7 +416,7 @@ async def test_an_event_says_that_payment_is_only_for_practice(provider, practis
     async with a_house(payment_providers={"stripe": SimulatedProvider()}) as house:
         await house.adopted()
         event = await house.open_event(payment={"online": {}, "at_door": True})
-        words = "Practice mode: no money moves"
+        words = "Test mode: no real money moves, and the tickets aren’t valid"
         assert words not in (await house.public.get(f"/e/{event}")).text
         account = {"provider": provider, "secret": "rk_test_1"}
         assert (await house.organizer.put("/v1/payment-account", json=account)).is_success
@@ -433,7 +433,7 @@ async def test_a_practice_ticket_says_what_it_is():
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await house.open_event(payment={"online": {}})
         _, link, _ = await practised(house, event)
-        for language, words in (("en", "Practice ticket"), ("de", "Testticket"), ("fr", "Billet d’essai")):
+        for language, words in (("en", "Test ticket"), ("de", "Testticket"), ("fr", "Billet d’essai")):
             page = (await house.public.get(f"/r/{link}?lang={language}")).text
             assert words in page and texts(language, "pages")["practice_ticket_note"] in page
             assert "essai:" not in page
@@ -544,4 +544,4 @@ async def test_whoever_accepts_a_practice_ticket_reads_that_it_is_one():
         made = await house.public.post(f"/v1/registrations/{link}/offers", json={"seat": seat["number"]})
         assert made.is_success, made.text
         page = await house.public.get(made.json()["url"].partition("//")[2].partition("/")[2])
-        assert "Practice ticket." in page.text
+        assert "test tickets aren’t valid at the door" in page.text

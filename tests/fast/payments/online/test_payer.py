@@ -27,7 +27,7 @@ from veltrix.notification.mail.seat_lines import balance_of
 from veltrix.registrations.transfers import follow_transfers
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
-TO_OTHER_PAYER = "The refund of what somebody else paid goes to them, not to you."
+TO_OTHER_PAYER = "What someone else paid is refunded to them."
 WITH_DINNER = STEPS | {
     "categories": [
         {"key": "std", "price": {"amount_minor": 2500}},

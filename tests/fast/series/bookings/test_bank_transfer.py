@@ -191,7 +191,7 @@ async def test_the_organizer_reminds_of_the_whole_sum_and_records_it():
         async def messages():
             return (await house.organizer.get(f"/v1/events/{desk.event}/messages")).json()["items"]
 
-        assert "€150 of your payment for all your dates" in str(await eventually(messages))
+        assert "€150 is still due for your dates" in str(await eventually(messages))
         await ada.send({"action": "paid_all", "amount": "150", "source": "transfer", "day": "2026-01-05"})
         last = (await house.organizer.get(f"/v1/registrations/{ids[-1]}")).json()["registration"]["payment"]
         assert [(each["source"], each["amount_minor"]) for each in last["money"]] == [("transfer", 2500)]

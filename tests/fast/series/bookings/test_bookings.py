@@ -245,12 +245,12 @@ async def test_people_know_the_terms_before_they_book_several_dates():
         shown = shown.replace("\xa0", " ")
         assert "50% refund until 16 March 2031, 19:00" in shown
         assert "50% refund until 23 March 2031, 19:00" in shown
-        assert "Practice mode" not in shown
+        assert "tickets aren’t valid" not in shown
         assert (await house.organizer.delete("/v1/payment-account")).status_code == 204
         answer = await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
         assert answer.status_code == 200, answer.text
         shown = (await house.public.get(f"{page}&ticket=std&d.{dates[0]}=1")).text
-        assert "Practice mode" in shown
+        assert "tickets aren’t valid" in shown
 
 
 async def test_people_book_a_course_on_its_page():

@@ -211,7 +211,7 @@ async def test_the_fee_can_be_kept_of_a_transfer_that_is_recorded_late(before, l
         assert "for all dates that were cancelled together" in ada.asked
         shown = sums((await house.public.get(own)).text)
         assert shown == {"Fee": "€75.00", "Paid": "€100.00", "You get back": "€25.00"}
-        assert "comes back by bank transfer. The organizer keeps a fee of €75." in last_mail(house)
+        assert "will be refunded by bank transfer. The organizer keeps a fee of €75." in last_mail(house)
         assert (len(mails(house)), "23 April" in last_mail(house)) == (told + 1, False)
         assert (await invoiced(house, ids[0], 7500)).ends == "2031-04-22"
         assert len(await invoices(house, ids[0])) == (5 if before else 3)
@@ -288,7 +288,7 @@ async def test_a_card_gets_everything_back_with_one_decision():
         refund = (await house.organizer.post(f"{dates}/cancel")).json()["refund"]
         assert refund == {"refund_minor": 7500, "undecided": True, "keepable_minor": 7500, "online": True}
         assert (await house.organizer.post(f"{dates}/money-returns")).is_success
-        assert "€75.00 comes back by itself" in last_mail(house)
+        assert "€75.00 will be refunded to the card" in last_mail(house)
 
         async def returned():
             return "refund" not in (await house.organizer.get(dates)).json()

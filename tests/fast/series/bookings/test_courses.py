@@ -140,7 +140,7 @@ async def test_one_mail_tells_of_all_refunds_of_a_course():
         await eventually(returned)
         assert [(len(page.refunds), page.refunded_minor) for page in provider.pages.values()] == [(1, 15000)]
         ((_, mail),) = mails(house)[before:]
-        assert "€150.00 comes back by itself" in mail.get_body(("plain",)).get_content()
+        assert "€150.00 will be refunded to the card" in mail.get_body(("plain",)).get_content()
         page = (await house.public.get(gone.headers["location"])).text
         assert sums(page) == {"Paid": "€150.00", "Refunded": "€150.00"}
         assert re.findall(r"(€\S+) was refunded", page) == ["€150"]

@@ -127,7 +127,7 @@ async def test_the_previous_holder_is_not_promised_the_visit_back(whole):
     """It returns to the pass, which is the new holder's."""
     async with a_house() as house:
         link, visit, events = await used_pass(house)
-        promises = ("To keep the visit", "goes back on your pass", "on your pass.")
+        promises = ("To keep the visit", "returns to your pass", "on your pass.")
 
         async def promised(ticket):
             page = " ".join([await read(house, f"/r/{ticket}{path}") for path in ("", "/cancel", "/date")])
@@ -142,7 +142,7 @@ async def test_the_previous_holder_is_not_promised_the_visit_back(whole):
         assert (await house.organizer.post(f"/v1/series/{series}/changes", json=change)).is_success
         await settled(house, series)
         texts = {mail["to"]: mail.get_body(("plain",)).get_content() for _, mail in mails(house)}
-        assert {to: "back to your pass" in text for to, text in texts.items()} == {
+        assert {to: "returns to your pass" in text for to, text in texts.items()} == {
             "ada@example.org": False,
             "bob@example.org": True,
         }

@@ -19,6 +19,7 @@ from tests.support.site.order_page import read
 from veltrix.domain import limits
 from veltrix.domain.event import instant_ms
 from veltrix.domain.notices import NoticeKind
+from veltrix.texts import LANGUAGES, texts
 
 
 async def left(house, link):
@@ -322,7 +323,7 @@ async def test_no_card_is_sold_for_cancelled_dates():
 
         moved = await told(event=dates[2], patch={"venue": "Quay 12"})
         assert ("Quay 12" in moved, "full price" in moved) == (True, False)
-        assert "The visit goes back to your pass." in await told(event=dates[2], what="cancel")
+        assert "The visit returns to your pass." in await told(event=dates[2], what="cancel")
         for page in (f"/e/acme/{series}", f"/e/{sale}"):
             assert "Only 2 more dates are planned" in (await house.public.get(page)).text
         await told(event=dates[0], what="cancel")
@@ -440,7 +441,7 @@ async def test_a_card_for_practice_says_what_it_does_not_do():
         account = {"provider": "practice"}
         assert (await house.organizer.put("/v1/payment-account", json=account)).is_success
         _, sale = await a_sale(house, payment={"online": {}})
-        assert "pass books no dates." in (await house.public.get(f"/e/{sale}?lang=en")).text
+        assert "pass can’t book dates." in (await house.public.get(f"/e/{sale}?lang=en")).text
         (offer,) = (await house.organizer.get(f"/v1/events/{sale}")).json()["categories"]
         link = (await house.register(sale, person(category=offer["key"]))).json()["link"]
         payment = (await begun(house, link))["id"]
@@ -448,7 +449,7 @@ async def test_a_card_for_practice_says_what_it_does_not_do():
         await house.public.get(f"/r/{link}/paid")
         page = (await house.public.get(f"/r/{link}?lang=en&all=1")).text
         assert "3 of 3 visits left" in page
-        assert ("pass books no dates." in page, 'name="event"' in page) == (True, False)
+        assert ("pass can’t book dates." in page, 'name="event"' in page) == (True, False)
 
 
 async def changed(house, series, **change):
@@ -496,6 +497,21 @@ async def test_a_card_for_drafts_is_sold_with_the_vat_that_they_open_with(all_dr
             await changed(house, series, event=first, what="open")
         sale = await sale_of(house, series)
         assert (sale["status"], taxes(sale)) == ("open", (19, (750, 7)))
+
+
+async def test_new_wording_alone_does_not_change_the_sale(monkeypatch):
+    """It arrives with the organizer's next change, so two releases do not undo each other's words."""
+    async with a_house() as house:
+        series, _ = await a_sale(house)
+        first = (await dates_of(house, series))[0]["event"]
+        before = await sale_of(house, series)
+        for language in LANGUAGES:
+            monkeypatch.setitem(texts(language, "series")["card"], "title", "{title}: reworded")
+            monkeypatch.setitem(texts(language, "series")["card"], "begin", "Reworded.")
+        now = await changed(house, series, event=first, patch={"venue": "Quay 12"})
+        assert (now["title"], now["form"]) == (before["title"], before["form"])
+        now = await changed(house, series, event=first, patch={"title": "Clay: basics"})
+        assert now["title"]["values"]["en"] == "Clay: basics: reworded"
 
 
 async def test_cards_follow_their_dates_unless_they_were_changed_by_hand():

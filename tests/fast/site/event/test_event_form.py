@@ -63,7 +63,7 @@ async def test_a_box_that_is_not_required_may_stay_empty():
     [
         ({"title": "Gala"}, "New title: Gala"),
         ({"starts_at": "2031-05-02T10:00", "ends_at": "2031-05-02T18:00"}, "New time: Friday 2 May 2031"),
-        ({"venue": "Old Town Hall"}, "New place: Old Town Hall"),
+        ({"venue": "Old Town Hall"}, "New venue: Old Town Hall"),
         ({"description": "No food."}, "The description has changed."),
         (
             {"categories": [TICKET | {"price": {"amount_minor": 4000, "currency": "EUR"}}]},
@@ -417,7 +417,7 @@ async def test_nobody_joins_the_waitlist_by_surprise(wanted):
         assert (await house.register(event, person("Eve"))).status_code == 201
         page = await house.public.post(f"/e/{event}", data=sent)
         assert page.status_code == 409
-        assert "Someone was faster." in page.text
+        assert "These tickets have just sold out." in page.text
         assert ">Join the waitlist</button>" in page.text
         assert await registered(house, event) == 1
         again = await house.public.post(f"/e/{event}", data=sent | Outline(page.text).hidden)

@@ -98,7 +98,7 @@ async def test_a_new_address_counts_once_it_is_confirmed():
         assert "E-mail address changed." in new
         assert "gmial" not in new
         before = await house.public.get(f"/r/{link}")
-        assert (before.status_code, "another e-mail address" in before.text) == (410, True)
+        assert (before.status_code, "a new e-mail address" in before.text) == (410, True)
         assert ("Find my tickets" in before.text, "copied" in before.text) == (True, False)
         _, (recipient, mail) = mails(house)
         assert recipient == "ada@gmial.com"

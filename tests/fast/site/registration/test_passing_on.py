@@ -49,7 +49,7 @@ async def test_neither_sees_anything_of_the_other(way, by):
         assert [(invoice["id"], invoice["total_minor"]) for invoice in own_invoices] == [(4, 1300)]
         page = await scene.page("bo", bos, dialog="cancel")
         assert "You get €6.50 back By bank transfer." in page
-        assert "The refund of what somebody else paid goes to them, not to you." in page
+        assert "What someone else paid is refunded to them." in page
 
         scene.seen["bo"].append(str(await scene.post(bos, "cancel")))
         mails = await scene.mails()

@@ -47,8 +47,8 @@ async def test_a_ticket_shows_its_add_ons_and_what_they_wait_for():
         assert "Rust Waitlist, number 1" in words_on(text)
         assert "€125 to pay at the door" in text
         text = await press(house, f"{path}/cancel", seat=number_of(made, "rust"))
-        assert "“Rust” was given back." in text
-        assert "cancelled" not in text
+        assert "“Rust” was cancelled." in text
+        assert text.count("cancelled") == 1, "the extra is no longer listed"
         text = await press(house, f"{path}/addons", seat=number_of(made, "conf"), category="go")
         assert "Extra added." in text
         assert "Conference · Go · Dinner" in text
@@ -67,7 +67,7 @@ async def test_tickets_are_counted_for_their_holder():
             "Ticket 2",
         ]
         assert "Pass on ticket 2" in await press(house, f"{path}/offer", seat=second)
-        assert "Ticket 1 was given back." in await press(house, f"{path}/cancel", seat=first)
+        assert "Ticket 1 was cancelled." in await press(house, f"{path}/cancel", seat=first)
 
 
 async def test_who_waits_reads_what_is_true_for_them():
@@ -111,7 +111,7 @@ async def test_a_single_ticket_has_its_own_page():
         url = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offered)
         assert url is not None
         assert "Bob has a ticket for you" in await read(house, url[1])
-        assert "Ticket given back" in await press(house, f"{own}/cancel", seat=seat)
+        assert "Ticket cancelled" in await press(house, f"{own}/cancel", seat=seat)
         assert "You’re going" in await read(house, path)
 
 
@@ -150,7 +150,7 @@ async def test_a_friend_accepts_a_ticket():
         assert "Fay" not in text
         over = await house.public.get(url[1])
         assert over.status_code == 410
-        assert "This offer is over" in over.text
+        assert "This offer has ended" in over.text
 
 
 async def test_a_place_on_the_waitlist_is_not_offered_as_a_ticket():

@@ -58,7 +58,7 @@ async def test_a_helper_takes_cash_with_one_tap(tab):
         assert (kind, "Welcome" in said, "Paid in cash: €25.00" in said) == ("yes", True, True)
         await tab.click("Undo")
         kind, said = await result_of(tab, said)
-        assert "Payment taken back" in said
+        assert "Payment undone" in said
         await tab.click("Paid in cash: €25.00")
         _, said = await result_of(tab, said)
         for name, away in (("Eve", False), ("Bob", True)):
@@ -106,9 +106,9 @@ async def test_a_guest_pays_for_a_whole_course_with_one_tap(tab):
                 _, said = await result_of(tab, said)
                 await tab.click("Next")
                 await searched(tab, name)
-                await tab.click("Cash for all dates by mistake: undo €75.00")
+                await tab.click("Undo cash payment of €75.00 for all dates")
                 _, said = await result_of(tab, said)
-                await tab.click("Yes, take it back")
+                await tab.click("Yes, undo it")
                 _, said = await result_of(tab, said)
             await tab.click("Next")
         await tab.offline(False)
@@ -137,13 +137,13 @@ async def test_paid_does_not_look_like_welcome(tab):
         assert (kind, "Welcome" in said) == ("yes", True)
         await tab.click("Next")
         await searched(tab, "Ada")
-        await tab.click("Cash by mistake: undo €50.00")
+        await tab.click("Undo cash payment of €50.00")
         kind, said = await result_of(tab, said)
         assert (kind, "Was this recorded by mistake?" in said) == ("look", True)
         assert await tab.off_screen() == []
-        await tab.click("Yes, take it back")
+        await tab.click("Yes, undo it")
         kind, said = await result_of(tab, said)
-        assert "To pay: €50.00 for 2 tickets" in said and "Came in at" in said
+        assert "To pay: €50.00 for 2 tickets" in said and "Checked in at" in said
         assert await payment_of(house, registration) == ("confirmed", 0, 5000)
 
 
@@ -154,16 +154,16 @@ async def test_a_helper_undoes_what_was_tapped_by_mistake(tab):
         event = await house.open_event(payment={"at_door": True, "transfer": ACCOUNT}, **MANY)
         held = (await house.register(event, person("Eve", payment="transfer"))).json()["registration"]["id"]
         await opened(tab, house, url, event)
-        await tab.click("Somebody without a ticket")
+        await tab.click("Add a walk-in")
         await seen(tab, "document.querySelector('[data-part=sale] button')")
         await tab.run("document.querySelector('[data-part=sale] button').click()")
         await tab.click("One more")
         assert await tab.off_screen() == []
-        await tab.click("€50.00 paid: let in")
+        await tab.click("€50.00 paid: check in")
         kind, said = await result_of(tab)
         assert (kind, "Welcome" in said) == ("yes", True)
         await tab.click("Next")  # and notices it only then
-        await tab.click("Somebody without a ticket")
+        await tab.click("Add a walk-in")
         await seen(tab, "document.querySelector('[data-part=sale] p + button')")
         await tab.run("document.querySelector('[data-part=sale] p + button').click()")
         assert await tab.off_screen() == []
@@ -190,7 +190,7 @@ async def test_nobody_is_sold_a_ticket_that_the_door_then_refuses(tab):
     async with a_console() as (house, _, _b), served(house) as url:
         event = await house.open_event(payment={"at_door": True}, check_in_lists=[monday])
         await opened(tab, house, url, event)
-        await tab.click("Somebody without a ticket")
+        await tab.click("Add a walk-in")
         await seen(tab, "document.querySelector('[data-part=sale] button')")
         offered = await tab.run("document.querySelector('[data-part=sale]').innerText")
         assert ("Standard" in offered, "VIP" in offered) == (True, False)
@@ -256,7 +256,7 @@ async def test_the_longest_names_stay_on_the_screen(tab):
         await tab.click("Practise first")
         await look(tab)
         await tab.click("End practice")
-        await tab.click("Somebody without a ticket")
+        await tab.click("Add a walk-in")
         await seen(tab, "document.querySelector('[data-part=sale] button')")
         await tab.run("document.querySelector('[data-part=sale] button').click()")
         await look(tab)
@@ -273,7 +273,7 @@ async def test_practice_uses_up_no_ticket(tab):
         await tab.leave("location.reload()")
         await seen(tab, "document.querySelector('[data-door]').dataset.ready")
         _, said = await scan(tab, ada)
-        assert ("Practice" in said, "Come in, and pay" in said) == (True, True)
+        assert ("Practice" in said, "Welcome, payment due" in said) == (True, True)
         await tab.click("Paid in cash: €25.00")
         _, said = await result_of(tab, said)
         _, said = await scan(tab, ada, said)
@@ -360,7 +360,7 @@ async def test_the_camera_has_a_light_another_lens_and_an_end(tab):
         await tab.click("Scan with the camera")
         await seen(tab, f"{label} === 'fake_device_0'")
         assert not await tab.run("document.querySelector('[data-part=light]').checkVisibility()")
-        await tab.click("Other camera")
+        await tab.click("Switch camera")
         await seen(tab, f"{label} === 'fake_device_1'")
         await seen(tab, "document.querySelector('[data-part=light]').checkVisibility()")
         await tab.click("Light")

@@ -258,8 +258,8 @@ async def test_a_ticket_that_was_used_on_an_earlier_day_says_the_day(tab):
         await seen(tab, "document.querySelector('[data-door]').dataset.ready")
         _, said = await scan(tab, ada)
         _, said = await scan(tab, ada, said)
-        assert "Came in at " in said
+        assert "Checked in at " in said
         await tab.run("{ const now = Date.now; Date.now = () => now() + 24 * 3600 * 1000; }")
         _, said = await scan(tab, ada, said)
-        assert re.search(r"Came in on \w+day.* at .*, checked by Tom", said)
+        assert re.search(r"Checked in on \w+day.* at .* by Tom", said)
         await tab.open("about:blank")
