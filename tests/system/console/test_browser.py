@@ -136,7 +136,7 @@ async def tag_and_filter(tab, t, tabs, name):
     assert "tag=press" in await tab.run("location.search")
     assert t["people"]["found"].format(count=1) in await tab.run("document.body.textContent")
     await look(tab)
-    await tab.follow(t["nav"]["team"])
+    await go_to_team(tab, t)
     await tab.follow(t["audit"]["title"])
     assert t["changes"]["openEvent"] in await tab.run("document.querySelector('main').textContent")
     await look(tab)
@@ -150,7 +150,7 @@ async def tag_and_filter(tab, t, tabs, name):
 async def invite_and_make_key(tab, t, name):
     """Invite somebody for a single event, make a link for them and a key for a program."""
     team = t["team"]
-    await tab.follow(t["nav"]["team"])
+    await go_to_team(tab, t)
     await tab.open_dialog(team["invite"])
     await tab.fill({team["name"]: name, team["email"]: "team@example.org"})
     await tab.run("document.querySelectorAll('dialog [type=checkbox]').forEach((box) => box.click())")
@@ -231,6 +231,13 @@ async def import_list(tab, t, content):
     done = f"document.body.textContent.includes({json.dumps(t['jobs']['results']['accepted'])})"
     await tab.run(WAIT.replace("DONE", done))
     await look(tab)
+
+
+async def go_to_team(tab, t):
+    """On a phone, an event's header has the way back in place of the sections."""
+    if not await tab.run("document.querySelector('.who').checkVisibility()"):
+        await tab.follow(t["nav"]["all_events"])
+    await tab.follow(t["nav"]["team"])
 
 
 async def open_menu(tab, t, label):
