@@ -137,7 +137,7 @@ MONTHLY;BYMONTHDAY=13;BYDAY=FR | Every month on day 13, if that is a Friday
 WEEKLY;INTERVAL=2;BYDAY=TH,TU,TU | Every 2 weeks on Tuesday and Thursday
   | Alle 2 Wochen am Dienstag und Donnerstag | Toutes les 2 semaines, le mardi et le jeudi
 DAILY;BYDAY=MO,TU,WE,TH,FR | Every weekday (Monday to Friday) | Montag bis Freitag
-  | Chaque jour du lundi au vendredi
+  | Du lundi au vendredi
 YEARLY;BYMONTH=5;BYMONTHDAY=1 | Every year on 1 May | Jedes Jahr am 1. Mai | Chaque année, le 1er mai
 YEARLY;BYMONTH=11;BYDAY=TH;BYSETPOS=4 | Every year in November on the fourth Thursday
   | Jedes Jahr im November am vierten Donnerstag | Chaque année en novembre, le quatrième jeudi

@@ -433,7 +433,7 @@ async def test_a_practice_ticket_says_what_it_is():
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await house.open_event(payment={"online": {}})
         _, link, _ = await practised(house, event)
-        for language, words in (("en", "Test ticket"), ("de", "Testticket"), ("fr", "Billet d’essai")):
+        for language, words in (("en", "Test ticket"), ("de", "Testticket"), ("fr", "Billet de test")):
             page = (await house.public.get(f"/r/{link}?lang={language}")).text
             assert words in page and texts(language, "pages")["practice_ticket_note"] in page
             assert "essai:" not in page
