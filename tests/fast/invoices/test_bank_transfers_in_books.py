@@ -35,13 +35,13 @@ async def test_open_questions_of_the_month_are_mentioned():
         member = await browser()
         await member.open("/console/finances/books")
         await member.send({"action": "workbook", "month": "2026-04"})
-        assert "1 bank transfer of this month waits for your decision" in member.asked
+        assert "1 bank transfer from this month needs your decision" in member.asked
 
         async def done():
             (job,) = (await house.organizer.get("/v1/jobs")).json()["items"]
             return job["status"] == "done" and job
 
         assert (await eventually(done))["open_questions"] == 1
-        assert "1 bank transfer of this month waits" in await member.open("/console/finances/books")
+        assert "1 bank transfer from this month needs" in await member.open("/console/finances/books")
         await member.send({"action": "workbook", "month": "2026-03"})
         assert member.asked == ""

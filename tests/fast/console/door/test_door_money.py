@@ -121,7 +121,7 @@ async def test_a_guest_pays_by_phone_at_the_door():
         assert back == f"{path}/paid?lang=en"
         provider.pay(opened.opening.id)
         answer = await guest.get(back, follow_redirects=True)
-        assert "Show this at the entrance" in answer.text
+        assert "Show this at the door" in answer.text
         assert await payment_of(house, registration) == ("confirmed", 2500, 0)
         for text in (page, sent.text, answer.text):
             assert "adalind" not in text.lower()

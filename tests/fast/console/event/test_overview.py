@@ -153,7 +153,7 @@ async def test_a_draft_is_deleted_after_a_question():
         draft = (await house.organizer.post("/v1/events", json=EVENT)).json()["id"]
         ada = await browser()
         page = await ada.open(f"/console/events/{draft}")
-        assert "Delete the event" in page and "Cancel the event" not in page
+        assert "Delete event" in page and "Cancel event" not in page
         text = await ada.send({"action": "delete"})
         assert "Delete the event?" in ada.asked
         assert "Its address is free again" in text and ada.page.url.path == "/console"
@@ -168,9 +168,9 @@ async def test_only_events_without_people_can_be_deleted():
             event = await house.open_event(slug=f"event-{people}")
             if people:
                 await house.register(event, person("Bo"))
-            assert "Delete the event" not in await ada.open(f"/console/events/{event}")
+            assert "Delete event" not in await ada.open(f"/console/events/{event}")
             await house.organizer.post(f"/v1/events/{event}/cancel")
-            assert ("Delete the event" in await ada.open(f"/console/events/{event}")) is (not people)
+            assert ("Delete event" in await ada.open(f"/console/events/{event}")) is (not people)
 
 
 async def test_an_event_that_is_over_moves_to_the_archive_and_back():

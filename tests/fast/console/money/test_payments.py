@@ -331,15 +331,15 @@ async def test_the_question_names_the_sum_that_goes_back():
             return await owner.open(f"/console/events/{event}/jobs/{job.json()['id']}")
 
         text = await previewed(action="return_part", percent=10)
-        assert "In total, €4.50 goes back" in text and "Another €2.50 is not sent" in text
+        assert "In total, €4.50 is refunded" in text and "Another €2.50 is not sent" in text
         await owner.open(f"/console/events/{event}")
         asked = await owner.client.post(
             f"/console/events/{event}", data=owner.hidden() | {"action": "cancel"}
         )
-        assert "€45 (registrations: 2)" in asked.text and "Another €30 is not sent" in asked.text
+        assert "€45 (orders: 2)" in asked.text and "Another €30 is not sent" in asked.text
         await house.organizer.post(f"{path}/cancel")
         text = await previewed(action="return_money")
-        assert "In total, €45.00 goes back" in text and "Another €30.00 is not sent" in text
+        assert "In total, €45 is refunded" in text and "Another €30 is not sent" in text
         await owner.send({"action": "begin"})
         await gone_back(provider, good, 2500)
         await gone_back(provider, closed, 2000)

@@ -178,12 +178,12 @@ async def test_a_single_date_is_cancelled_as_such():
     """The button, the question and the answer to it say that it is only this date."""
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await a_course(house)
-        assert "Cancel the event" in await ada.open(f"/console/events/{event}")
+        assert "Cancel event" in await ada.open(f"/console/events/{event}")
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=3"}
         series = (await house.organizer.post("/v1/series", json=body)).json()["id"]
         await settled(house, series)
         page = await ada.open(f"/console/events/{event}")
-        assert ("Cancel the event" in page, "Cancel this date" in page) == (False, True)
+        assert ("Cancel event" in page, "Cancel this date" in page) == (False, True)
         await house.register(event)
         answer = await ada.send({"action": "cancel"})
         assert "This date is cancelled." in answer
@@ -355,7 +355,7 @@ async def test_all_drafts_of_a_series_open_at_once():
         assert "3 dates go on sale" in ada.page.text
         answers = SELLER | {"tax": "included", "returning": "no", f"also.{found[3]['event']}": "1"}
         assert re.search(r'name="also[^>]* checked', await ada.send(answers)), "the rate is missing"
-        assert "being opened" in await ada.send(answers | {"percent": "19"}), "no page is left to leave"
+        assert "going on sale" in await ada.send(answers | {"percent": "19"}), "no page is left to leave"
         await settled(house, series)
         assert [each["by_hand"] for each in await dates(house, series)] == [False, False, False, True]
         events = [(await house.organizer.get(f"/v1/events/{each['event']}")).json() for each in found]

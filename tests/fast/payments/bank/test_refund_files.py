@@ -208,7 +208,7 @@ async def test_the_account_of_a_refund_in_a_file_stays():
         assert "DE89 … 3000" in page and "can’t be changed" in page and 'name="iban"' not in page
         typed = {"account_holder": "Ada", "iban": OTHER}
         answer = await house.public.post(f"/r/{link}/refund-account", data=typed)
-        assert (answer.status_code, "cannot be changed any more" in answer.text) == (409, True)
+        assert (answer.status_code, "can no longer be changed" in answer.text) == (409, True)
         path = f"/v1/registrations/{ada['id']}/refund-account"
         assert (await house.organizer.put(path, json=typed)).json()["type"].endswith("refund_in_file")
         found = await house.ledger.registration(ada["id"])

@@ -168,6 +168,6 @@ async def test_an_organizer_who_issues_invoices_is_warned_of_second_documents():
     async with a_console() as (house, _, browser):
         page, owner = f"/console/events/{await house.open_event(**TERMS)}", await browser()
         await restored(house)
-        assert "second documents" not in await owner.open(page)
+        assert "creates duplicates" not in await owner.open(page)
         assert (await house.organizer.put("/v1/invoice-details", json=SELLER)).is_success
-        assert "second documents" in await owner.open(page)
+        assert "creates duplicates" in await owner.open(page)

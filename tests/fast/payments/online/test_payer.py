@@ -260,7 +260,7 @@ async def test_practice_shows_the_mail_to_who_paid(whole):
         await eventually(lambda: told(house))
         ((to, subject, text),) = letters(house)
         assert (to, subject) == ("ada@example.org", "€10 refund: Party")
-        assert "This is a test order: no money moved" in text
+        assert "This is a test order: no real money moved" in text
 
 
 async def test_a_moved_event_promises_the_money_to_who_paid():

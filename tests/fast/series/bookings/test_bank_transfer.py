@@ -211,4 +211,4 @@ async def test_a_course_that_nobody_can_pay_for_has_no_button():
         assert "Book the course" in (await house.public.get(f"/e/acme/{series}")).text
         house.clock.now_ms = lambda: instant_ms(TIMES["starts_at"], "Europe/Berlin") - limits.DAY_MS
         page = (await house.public.get(f"/e/acme/{series}")).text
-        assert ("Book the course" in page, "Please ask the organizer" in page) == (False, True)
+        assert ("Book the course" in page, "please contact the organizer" in page) == (False, True)
