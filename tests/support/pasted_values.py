@@ -6,6 +6,7 @@ from random import Random
 
 TICKET = "T1AAAAAAOIB234567QRSTUVWX"
 AMOUNTS = [
+    *((text, "EUR", "fr", 1250) for text in ("12 euros 50", "12 Euro 50")),
     *((text, "EUR", "de", 1250) for text in ("12,50", "12.5", "12,50 €", "EUR 12.50", "12€50", "12, 50")),
     *(
         (text, "EUR", "en", 1250)

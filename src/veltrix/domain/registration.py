@@ -250,6 +250,11 @@ class Seat:
         return 0 if self.arranged is UNSET else self.arranged.covered_minor
 
     @property
+    def is_paid_elsewhere(self) -> bool:
+        """Also if a later change of its category cost more here."""
+        return self.arranged is not UNSET and self.arranged.kind is Arrangement.PAID_ELSEWHERE
+
+    @property
     def is_of_former_holder(self) -> bool:
         """Whether the registration's present holder never had it, and must not see it."""
         return not self.active and self.ended_before_transfer is True
@@ -532,6 +537,9 @@ class Registration:
         if deadline_ms is not None and deadline_ms != self.hold_deadline_ms:
             self.hold_number += 1
         self.hold_deadline_ms = deadline_ms
+
+    def has_paid_elsewhere(self) -> bool:
+        return any(seat.active and seat.is_paid_elsewhere for seat in self.seats)
 
     def active_seats(self) -> list[Seat]:
         """The seats that were not cancelled individually."""

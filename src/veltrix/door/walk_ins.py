@@ -10,7 +10,7 @@ from dataclasses import replace
 from typing import Annotated, Final
 
 import msgspec
-from msgspec import UNSET, Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.gateway import DecidedCommand, QueuedCommand
@@ -29,6 +29,7 @@ from veltrix.domain.commands import (
 )
 from veltrix.domain.event import EventSpec
 from veltrix.domain.identifiers import KEY, command_id
+from veltrix.domain.money.pricing import price_steps
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import MoneySource, PaymentMethod, Registration, RegistrationStatus, Source
 from veltrix.domain.statement import statement_of
@@ -71,6 +72,7 @@ class WalkInBody(msgspec.Struct, forbid_unknown_fields=True):
     list: Key | None = None
     undo: bool = False
     count: Annotated[int, Meta(ge=1, le=limits.SEATS_PER_REGISTRATION_MAX)] = 1
+    steps: Annotated[tuple[Key, ...], Meta(max_length=limits.SEATS_PER_REGISTRATION_MAX)] | UnsetType = UNSET
 
 
 _decoder = msgspec.json.Decoder(WalkInBody)
@@ -154,6 +156,12 @@ class WalkInOperations:
         ]
         if body.category not in offered:
             faults.append(FieldFault("/category", "wrong_value", {"expected": ", ".join(offered)}))
+        if body.steps is not UNSET:
+            steps = [step.key for step in price_steps(spec, body.category)]
+            if len(body.steps) != body.count or not set(body.steps) <= set(steps):
+                faults.append(
+                    FieldFault("/steps", "wrong_value", {"expected": f"{body.count} × {', '.join(steps)}"})
+                )
         if body.list and spec.check_in_list(body.list) is None:
             expected = ", ".join(check_in_list.key for check_in_list in spec.check_in_lists)
             faults.append(FieldFault("/list", "wrong_value", {"expected": expected}))
@@ -197,7 +205,12 @@ class _WalkInSale:
         nonce, form_version = self._submitter.random_bytes.token(NONCE_BYTES), spec.form.version
         box = encrypt_person(person, key, nonce, event.id, register_id, key_id, form_version)
         register = Register(
-            person_hash, box, (body.category,) * body.count, form_version, None, Source.ORGANIZER
+            person_hash,
+            box,
+            body.steps or (body.category,) * body.count,
+            form_version,
+            None,
+            Source.ORGANIZER,
         )
         method = _door_payment_method(spec)
         if method is not None:

@@ -27,6 +27,7 @@ _ROMAN: Final = {
     for tens in range(3)
     for value, ones in enumerate(("i", "ii", "iii", "iv", "v", "vi", "vii", "viii", "ix", "x"), 1)
 }
+_REFERENCE: Final = re.compile(r"\S\*(?!\w)")
 _DATE_REST: Final = re.compile(r"(?:\S{1,3} ?\d\d?\. ?)?(?:(?P<month>[^\W\d]+)|\d\d?\.)")
 """What follows the day in "3. Oktober", "3. 10." and "3. bis 5. Oktober"."""
 
@@ -73,11 +74,27 @@ def list_markers(lines: Sequence[str]) -> list[Marker | None]:
         elif sibling and sibling.number is not None and marker.number == sibling.number + 1:
             dates = _is_date(sibling) + _is_date(marker)
             next_line = markers[-2] is sibling
-            if (dates == 1 and next_line) or (not dates and (its_section == section or sibling.certain)):
+            is_near = its_section == section and not (_is_name(sibling) and _is_name(marker))
+            if (dates == 1 and next_line) or (not dates and (is_near or sibling.certain)):
                 marker.certain = sibling.certain = True
                 sibling.continued = its_section == section
         of_style[indent], previous = (marker, section), marker
+    _unmark_footnote(lines, markers)
     return [marker if marker and marker.certain else None for marker in markers]
+
+
+def _unmark_footnote(lines: Sequence[str], markers: Sequence[Marker | None]) -> None:
+    """A text's only `* item` is a footnote if a single star above refers to it."""
+    starred = [(index, marker) for index, marker in enumerate(markers) if marker and marker.label == "*"]
+    if len(starred) == 1:
+        index, marker = starred[0]
+        marker.certain = not any(line.count("*") == 1 and _REFERENCE.search(line) for line in lines[:index])
+
+
+def _is_name(marker: Marker) -> bool:
+    """Whether it may be an initial with a last name, as in "A. Müller (cash desk)"."""
+    words = re.split(r"[,:(]| [-–] ", marker.text, maxsplit=1)[0].split()
+    return marker.style == "A" and marker.label.endswith(".") and all(word[0].isupper() for word in words)
 
 
 def _marker(line: str, latest: dict[str, dict[int, tuple[Marker, int]]]) -> Marker | None:

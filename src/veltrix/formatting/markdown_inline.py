@@ -128,7 +128,7 @@ def _escape_text(line: str) -> str:
         if token["stars"]:
             before, after = line[token.start() - 1 : token.start()], line[token.end() : token.end() + 1]
             if text == "**":
-                closes = bold and bool(before.strip())
+                closes = bold
                 bold = not closes and bool(after.strip())
                 return _LETTER + text if closes else text + _LETTER if bold else text
             opens = bool(after.strip()) and not before.isalnum()

@@ -113,7 +113,7 @@ _LABELS: Final = frozenset(
 _TYPING_HABITS: Final = (
     (re.compile(r""""|(?<!\d)'|'(?!\d)"""), " "),  # quotes
     (re.compile(r"^ +|(?<=\S) *[.,;!]? *$"), ""),  # the end of a sentence
-    (re.compile(r"^(\d+) ?([€$£]) ?(\d\d)$"), r"\1,\3 \2"),  # 12€50
+    (re.compile(r"(?i)^(\d+) ?([€$£]|euros?|eur|francs|franken|fr) ?(\d\d)$"), r"\1,\3 \2"),  # 12€50
     (re.compile(r"(?<=\d)([.,]) (?=\d\d(?!\d))"), r"\1"),  # phones add a space after a comma
 )
 _LABELLED: Final = re.compile(r"(\D*):(.*\d.*)")

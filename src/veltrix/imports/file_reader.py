@@ -5,11 +5,13 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
+from decimal import Decimal
 from typing import BinaryIO, Final
 
 import msgspec
 
 from veltrix.domain import limits
+from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.event import EventSpec, QuestionKind, QuestionScope
 from veltrix.domain.event import Question as AskedQuestion
 from veltrix.domain.registration import Arrangement
@@ -137,6 +139,10 @@ def build_read_options(
             category.key: list(category.addon_to)
             for category in spec.categories
             if category.addon_to is not None
+        },
+        prices={
+            category.key: Decimal(category.price_minor).scaleb(-MINOR_DIGITS.get(category.currency, 2))
+            for category in spec.categories
         },
         starts=spec.starts_local[:10],
         dates=dates,

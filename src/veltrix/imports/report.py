@@ -99,6 +99,8 @@ def problem_report(number: int, problem: Problem, language: str, headings: Mappi
 def _heading_for_pointer(pointer: str, headings: Mapping[str, str]) -> str | None:
     """The column heading for a JSON pointer into a registration request body."""
     first, _, rest = pointer.removeprefix("/").partition("/")
+    if first == "unused":
+        return rest
     if first == "seats":
         _, _, rest = rest.partition("/")
         first, _, rest = rest.partition("/")

@@ -169,7 +169,7 @@ def _party(name: str, party: InvoiceParty, siren: str, electronic_address: str, 
     return _in(
         name,
         # A seller needs one of these numbers besides the tax number (BR-CO-26).
-        _is("ram:ID", other_id or ("" if vat_id or party.registration else tax_number)),
+        _is("ram:ID", other_id or ("" if vat_id or party.registration else party.tax_number)),
         _is("ram:Name", party.name),
         _in(
             "ram:SpecifiedLegalOrganization",

@@ -57,7 +57,7 @@ from veltrix.schemas.leitweg_ids import parse_leitweg_id
 from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
 from veltrix.schemas.registration_requests import Buyer, RegisterBody, check_buyer
 from veltrix.schemas.registration_responses import attendee_out
-from veltrix.schemas.vat_ids import parse_vat_id
+from veltrix.schemas.vat_ids import parse_national_number, parse_vat_id
 from veltrix.web.problems import FieldFault, Problem, invalid_body
 
 Submit = Callable[[RegistrationAccess, IssueInvoice], Awaitable[object]]
@@ -409,13 +409,15 @@ def _missing(
 
 
 def _buyer_party(details: InvoiceDetails, buyer: Buyer, contact_name: str) -> InvoiceParty:
+    vat_id = parse_vat_id(buyer.vat_id, buyer.country or details.country) or ""
     return InvoiceParty(
         buyer.name.strip() or contact_name,
         buyer.street,
         normalize_postcode(buyer.postal_code, buyer.country or details.country),
         buyer.city,
         buyer.country or details.country,
-        parse_vat_id(buyer.vat_id, buyer.country or details.country) or "",
+        vat_id,
+        tax_number="" if vat_id else parse_national_number(buyer.vat_id, buyer.country or details.country),
         order=buyer.order,
         region=buyer.region or "",
         leitweg_id=parse_leitweg_id(buyer.leitweg_id or "") or "",

@@ -164,6 +164,7 @@ class _Sheet:
             (words["service"], service),
             (words["order"], buyer.order),
             (words["buyer_vat_id"], buyer.vat_id),
+            (words["buyer_tax_number"], buyer.tax_number),
             (words["buyer_siren"], self._siren(buyer)),
             ("Leitweg-ID", buyer.leitweg_id),
         ]

@@ -32,7 +32,7 @@ from veltrix.formatting.email_addresses import (
 )
 from veltrix.formatting.sanitizing import has_encoding_error, has_visible_text
 from veltrix.schemas.leitweg_ids import parse_leitweg_id
-from veltrix.schemas.vat_ids import example_vat_id, parse_vat_id
+from veltrix.schemas.vat_ids import example_vat_id, parse_national_number, parse_vat_id
 from veltrix.web.problems import FieldFault, Problem
 
 UNANSWERED: Final = ("no_answer", "answer_yes")
@@ -232,7 +232,8 @@ def check_postal_address(pointer: str, body: msgspec.Struct) -> Iterator[FieldFa
     if country and country not in COUNTRIES:
         yield FieldFault(f"{pointer}/country", "no_choice")
     vat_id = getattr(body, "vat_id", "").strip()
-    if vat_id and parse_vat_id(vat_id, country) is None:
+    is_national = isinstance(body, Buyer) and parse_national_number(vat_id, country)
+    if vat_id and not is_national and parse_vat_id(vat_id, country) is None:
         example = example_vat_id(vat_id, country)
         code = "no_vat_id_like" if example else "no_vat_id"
         yield FieldFault(f"{pointer}/vat_id", code, {"example": example})

@@ -30,6 +30,10 @@ _LABELS: Final = Labels(
     r"\w*steuer\w* \w*nummer \w*nr n[°º] number num[ée]ro fiscale? reg(?:istration)? identification "
     r"(?<=.)(?-i:[Nn]o)(?!.*MVA) no(?=\.)"
 )
+_NATIONAL_NUMBERS: Final = {
+    "AT": ("tin",), "DE": ("stnr",), "FR": ("siret", "siren"), "GB": ("utr",), "IT": ("codicefiscale",),
+    "PL": ("regon",),
+}  # fmt: skip
 _ALSO_LABELS: Final = frozenset({"BN", "CF", "ID", "NR", "ST"})
 """Country codes that are also the last word of labels."""
 _ATTACHED_LABEL: Final = re.compile(
@@ -63,6 +67,13 @@ def parse_tax_number(text: str) -> str:
     return _LABELS.remove(plain_text(text))
 
 
+def parse_national_number(text: str, country: str) -> str:
+    """A valid tax or company number of the country that buyers give for lack of a VAT ID; otherwise empty."""
+    number = parse_tax_number(text)
+    modules = (get_cc_module(country, name) for name in _NATIONAL_NUMBERS.get(country, ()))
+    return number if any(module and module.is_valid(number) for module in modules) else ""
+
+
 def parse_vat_id(text: str, country: str) -> str | None:
     """The entered VAT ID as it is printed on invoices; None if it is invalid. `country` is that of the
     address."""
@@ -87,7 +98,7 @@ def international_vat_id(vat_id: str, country: str) -> str:
     number, written = _compact(vat_id), "".join(vat_id.split()).upper()
     prefix = number[:2]
     if prefix in _COUNTRY_PREFIXES and _checked(number, vat_id):
-        return written
+        return number
     if _checked(_prefix_of(country) + number, vat_id) or _is_national_vat_id(number, country):
         return number if prefix == country else _prefix_of(country) + number
     has_country = prefix in _COUNTRY_PREFIXES and (prefix == country or not number[:4].isalpha())

@@ -31,6 +31,7 @@ _PROPERTY: Final = re.compile(r"(DTSTART|RDATE|EXDATE)((?:;[^:]*)?):(.*)", re.IG
 _PROPERTY_START: Final = re.compile(r"(?<=\s)(?=(?:DTSTART|RRULE|RDATE|EXDATE)[;:])", re.IGNORECASE)
 _ZONE_PARAMETER: Final = re.compile(r';TZID="?([^;"]*)', re.IGNORECASE)
 _DAY_WITH_OFFSET: Final = re.compile(r"(\d{4}-\d\d-\d\d)(?:Z|[+-]\d\d:\d\d)")
+_DAY_FIRST: Final = re.compile(r"(\d\d?)\. ?(\d\d?)\. ?(\d{4})")
 _DAY_CHARS: Final = len("2031-03-18")
 
 
@@ -66,6 +67,8 @@ def read_recurrence(
     without = list[str]()
     for readings in exceptions:
         named = next((names[reading] for reading in readings if reading in names), None)
+        if named is None and parse_local_time(readings[0]):
+            named = names.get(_any_time(readings[0]))
         without += readings[:1] if named is None or readings[0] in stored_exceptions else named
     return calendar._replace(without=tuple(dict.fromkeys(without)))
 
@@ -114,6 +117,8 @@ def _readings(text: str, zone: str) -> Iterator[list[str]]:
 
 def _readings_of_value(value: str, written_zone: str, zone: str) -> list[str]:
     """Programs write a day as its midnight, and people add `Z` or the winter's offset to a local time."""
+    if match := _DAY_FIRST.fullmatch(value):
+        value = f"{match[3]}-{match[2]:0>2}-{match[1]:0>2}"
     if day := parse_day(match[1] if (match := _DAY_WITH_OFFSET.fullmatch(value)) else value):
         return [day.isoformat()]
     try:
@@ -157,7 +162,15 @@ def _occurrence_names(calendar: Recurrence, zone: str, moves: Moves, latest: str
             starts = moves.starts.get(at) or _existing_time(datetime.fromisoformat(at) + moves.offset, zone)
             for name in (starts, starts[:_DAY_CHARS]):
                 actual.setdefault(name, []).append(at)
-    return {**actual, **{name: [name] for at in planned for name in (at, at[:_DAY_CHARS])}}
+    alone = {
+        _any_time(name): ats for name, ats in actual.items() if len(name) == _DAY_CHARS and len(ats) == 1
+    }
+    return {**alone, **actual, **{name: [name] for at in planned for name in (at, at[:_DAY_CHARS])}}
+
+
+def _any_time(at: str) -> str:
+    """The name of a day's only occurrence, which any time of that day means."""
+    return f"{at[:_DAY_CHARS]}T*"
 
 
 def _existing_time(local: datetime, zone: str) -> str:

@@ -56,6 +56,7 @@ class CancelledOccurrence(NamedTuple):
     when: str
     booked_with_pass: bool
     transferred: bool = False
+    paid_elsewhere: bool = False
 
 
 @dataclass(frozen=True)
@@ -127,6 +128,7 @@ def _cancelled(occurrence: AttendeeOccurrence, fmt: Formatter) -> CancelledOccur
         fmt.when(occurrence.before, occurrence.view.event.spec.time_zone),
         occurrence.holds_pass,
         occurrence.transferred,
+        occurrence.registration.has_paid_elsewhere(),
     )
 
 

@@ -10,7 +10,8 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.spreadsheets import exported_columns
-from veltrix.spreadsheets.layouts import layout_key, ordinary_layout, recognize_layout
+from veltrix.spreadsheets.column_topics import COUNTED, Topic, are_counts, is_varied, mostly, topic_of
+from veltrix.spreadsheets.layouts import layout_key, ordinary_layout, recognize_layout, status_meaning
 from veltrix.spreadsheets.reader_protocol import ReaderFault, ReadOptions, UnreadableFile
 
 REQUIRED_COLUMNS: Final = ("name", "email", "categories")
@@ -18,42 +19,17 @@ API_COLUMNS: Final = (*REQUIRED_COLUMNS, "locale", "form_version")
 """The column names of the API's own CSV format."""
 NAME_FIELDS: Final = frozenset({"name", "first", "last", "buyer_name", "buyer_first", "buyer_last"})
 EMAIL_FIELDS: Final = frozenset({"email", "buyer_email"})
+_OWN_NAME_FIELDS: Final = frozenset({"name", "first", "last"})
 _FIELD_PREFIXES: Final = ("answers.", "metadata.")
 
 # Headings in lower case, without spaces and punctuation, as used by Excel, Outlook, Google Forms and
 # Contacts, Eventbrite, Mailchimp, and people.
 _HEADINGS_BY_FIELD: Final[dict[str, tuple[str, ...]]] = {
     "name": (
-        *(
-            "name",
-            "fullname",
-            "yourname",
-            "attendee",
-            "attendeename",
-            "participant",
-            "participantname",
-            "guest",
-        ),
-        *("guestname", "contactname", "displayname", "vollständigername", "namen", "ihrname", "teilnehmer"),
-        *(
-            "teilnehmername",
-            "teilnehmerin",
-            "teilnehmendename",
-            "gast",
-            "gastname",
-            "gäste",
-            "vorundnachname",
-        ),
-        *("vornamenachname", "vornameundnachname", "namevorname", "firstandlastname"),
-        *(
-            "nachnamevorname",
-            "nachnameundvorname",
-            "familiennamevorname",
-            "zunamevorname",
-            "lastnamefirstname",
-            "surnamefirstname",
-        ),
-        *("nom", "nomcomplet", "prénomnom", "prénometnom", "nomprénom", "nometprénom", "participante"),
+        *("name", "fullname", "yourname", "vollständigername", "namen", "ihrname", "vorundnachname"),
+        *("vornamenachname", "vornameundnachname", "namevorname", "firstandlastname", "nachnamevorname"),
+        *("nachnameundvorname", "familiennamevorname", "zunamevorname", "lastnamefirstname"),
+        *("surnamefirstname", "nom", "nomcomplet", "prénomnom", "prénometnom", "nomprénom", "nometprénom"),
     ),
     "first": ("firstname", "givenname", "forename", "attendeefirstname", "vorname", "rufname", "prénom"),
     "last": (
@@ -93,6 +69,15 @@ _HEADINGS_BY_FIELD: Final[dict[str, tuple[str, ...]]] = {
 _FIELD_BY_HEADING: Final = {
     layout_key(heading): target for target, headings in _HEADINGS_BY_FIELD.items() for heading in headings
 }
+_ATTENDEE_NAMES: Final = (
+    *("attendeename", "participantname", "teilnehmername", "teilnehmendename", "nameteilnehmerin"),
+    *("nomduparticipant", "attendee", "participant", "participante", "teilnehmer", "teilnehmerin"),
+    *("contactname", "displayname"),
+)
+_VAGUE_NAMES: Final = [
+    layout_key(heading) for heading in (*_ATTENDEE_NAMES, "guestname", "gastname", "guest", "gast", "gäste")
+]
+"""Headings of names only if a list has no better one, the best first."""
 
 
 def normalize_heading(text: str) -> str:
@@ -136,6 +121,7 @@ class HeadingMatcher:
         self._tickets = {
             normalize_heading(text) for key, texts in options.categories.items() for text in (key, *texts)
         }
+        self._meanings = ordinary_layout().meanings()
         self._questions: dict[str, str | None] = {}
         questions = options.questions
         for question in questions:
@@ -162,20 +148,21 @@ class HeadingMatcher:
     def is_ticket(self, cell: str) -> bool:
         return normalize_heading(cell) in self._tickets
 
-    def fields(self, heading: list[str], samples: Sequence[list[str]] = ()) -> list[str | None]:
-        """The field of each column. A product's layout comes first, then `field`, then the ordinary layout.
+    def is_name(self, cell: str) -> bool:
+        """Whether a cell may be a person's name, unlike "2", "yes" or a ticket."""
+        is_text = any(map(str.isalpha, cell)) and "@" not in cell
+        return is_text and not self.is_ticket(cell) and layout_key(cell) not in self._meanings
 
-        In `samples` of the rows, a column "Tickets" may turn out to count them.
-        """
+    def fields(self, heading: list[str], samples: Sequence[list[str]] = ()) -> list[str | None]:
+        """The field of each column. A product's layout comes first, then `field`, then the ordinary layout,
+        then vague headings that the cells in `samples` confirm."""
         heading = heading[: limits.SPREADSHEET_COLUMNS_MAX]
         fields = [self.field(text) for text in heading]
         if exported_columns.is_export(heading):
             return fields
         keys, layout = [layout_key(text) for text in heading], recognize_layout(heading)
-        for index, name in enumerate(fields):
-            cells = filled_cells(samples, index) if name == "categories" else ()
-            if cells and all(cell.isdigit() and not self.is_ticket(cell) for cell in cells):
-                fields[index] = None
+        columns = [filled_cells(samples, index) for index in range(len(heading))]
+        self._drop_implausible(fields, columns)
         if layout.name:
             for name, candidates in layout.columns.items():
                 if key := next((key for key in candidates if key in keys), None):
@@ -186,7 +173,58 @@ class HeadingMatcher:
             unused = {key: index for index, key in reversed(list(enumerate(keys))) if fields[index] is None}
             if name not in fields and (key := next((key for key in candidates if key in unused), None)):
                 fields[unused[key]] = name
+        if _OWN_NAME_FIELDS.isdisjoint(fields) and (index := self._name_column(heading, columns)) is not None:
+            fields[index] = "name"
+        if samples and not layout.name:
+            self._add_by_topic(fields, heading, columns, len(samples))
         return fields
+
+    def _drop_implausible(self, fields: list[str | None], columns: Sequence[list[str]]) -> None:
+        """A column "Tickets" may count them, and a second column "Mail" may say who wants some."""
+        for index, (name, cells) in enumerate(zip(fields, columns, strict=True)):
+            is_number = name == "categories" and all(
+                cell.isdigit() and not self.is_ticket(cell) for cell in cells
+            )
+            is_no_address = name == "email" and fields.count(name) > 1 and "@" not in "".join(cells)
+            if cells and (is_number or is_no_address):
+                fields[index] = None
+
+    def _name_column(self, heading: list[str], columns: Sequence[list[str]]) -> int | None:
+        """The best of the columns with names under a vague heading. A guest's comes last."""
+        ranks = {}
+        for index, (text, cells) in enumerate(zip(heading, columns, strict=True)):
+            key = layout_key(text)
+            if key in _VAGUE_NAMES and (not cells or mostly(self.is_name, cells)):
+                ranks[index] = (not cells, _VAGUE_NAMES.index(key))
+            elif mostly(self.is_name, cells) and self.field(text) is None and topic_of(text) is Topic.NAME:
+                ranks[index] = (False, len(_ATTENDEE_NAMES) - 1)
+        return min(ranks, key=ranks.__getitem__, default=None)
+
+    def _add_by_topic(
+        self, fields: list[str | None], heading: list[str], columns: Sequence[list[str]], rows: int
+    ) -> None:
+        """Numbers under a heading about people count tickets, and answers about attending are the status."""
+        counts: dict[Topic, int] = {}
+        for index, (text, cells) in enumerate(zip(heading, columns, strict=True)):
+            topic = topic_of(text) if fields[index] is None else None
+            if topic in COUNTED and are_counts(cells):
+                counts.setdefault(topic, index)
+            elif topic is Topic.ATTENDING and "status" not in fields and mostly(self._is_status, cells):
+                fields[index] = "status"
+        if "quantity" in fields:
+            return
+        if Topic.PEOPLE in counts:  # the others are among them
+            fields[counts[Topic.PEOPLE]] = "quantity"
+        elif Topic.ADULTS in counts:
+            fields[counts[Topic.ADULTS]] = "quantity"
+            if Topic.CHILDREN in counts and "guests" not in fields:
+                fields[counts[Topic.CHILDREN]] = "guests"
+        elif Topic.GUESTS in counts and "guests" not in fields:
+            cells = columns[counts[Topic.GUESTS]]  # if nobody has none, they count themselves
+            fields[counts[Topic.GUESTS]] = "guests" if "0" in cells or len(cells) < rows else "quantity"
+
+    def _is_status(self, cell: str) -> bool:
+        return status_meaning(cell, self._meanings) is not None
 
     def score(self, row: list[str]) -> int:
         """How well a row fits as the heading: its number of known columns, 0 without an e-mail column."""
@@ -272,22 +310,25 @@ def guess_fields(headings: HeadingMatcher, heading: list[str], rows: list[list[s
     fields: list[str | None] = []
     for name in headings.fields(heading, rows):
         fields.append(None if name in fields else name)
+
+    def is_full_name(cell: str) -> bool:
+        return (
+            " " in cell
+            and headings.is_name(cell)
+            and all(char.isalpha() or char in " ,.'’-" for char in cell)
+        )
+
     tests: tuple[tuple[str, Callable[[str], bool]], ...] = (
         ("email", lambda cell: "@" in cell),
         ("categories", headings.is_ticket),
-        ("name", lambda cell: all(char.isalpha() or char in " .'’-" for char in cell)),
+        ("name", is_full_name),
     )
     for name, fits in tests:
         if name in present_fields(fields):
             continue
         for index, assigned in enumerate(fields):
             cells = filled_cells(rows, index)
-            is_varied = name != "name" or len(set(cells)) > len(cells) * _MAJORITY_SHARE
-            if assigned is None and is_varied and sum(map(fits, cells)) > len(cells) * _MAJORITY_SHARE:
+            if assigned is None and (name != "name" or is_varied(cells)) and mostly(fits, cells):
                 fields[index] = name
                 break
     return fields
-
-
-_MAJORITY_SHARE: Final = 0.6
-"""The share of a column's cells that must fit for a guess."""

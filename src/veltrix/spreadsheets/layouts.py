@@ -3,16 +3,23 @@ field, and what the words in a column of statuses mean."""
 
 from __future__ import annotations
 
+import re
 import tomllib
 import unicodedata
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from enum import StrEnum
 from functools import cache
 from importlib.resources import files
+from typing import Final
 
 import msgspec
 
 from veltrix.formatting.name_matching import fold_name
+
+_ANSWER: Final = re.compile(
+    r"(?P<yes>(?:yes|ja|oui) ?[,!.–-])|(?:no|nein|non) ?[,!.–]|(?:sorry|unfortunately|leider|désolée?)\b",
+    re.IGNORECASE,
+)
 
 
 class Meaning(StrEnum):
@@ -37,6 +44,8 @@ class Layout(msgspec.Struct, forbid_unknown_fields=True):
     marks: list[list[str]] = []
     prepaid: bool = False
     method_headings: list[str] = []
+    filler_words: list[str] = []
+    topics: dict[str, list[str]] = {}
     columns: dict[str, list[str]] = {}
     words: dict[Meaning, list[str]] = {}
 
@@ -53,6 +62,14 @@ def layout_key(text: str) -> str:
     text = unicodedata.normalize("NFKC", text).strip()
     key = "".join(filter(str.isalnum, fold_name(text)))
     return key + "number" if key and text.endswith("#") else key or text
+
+
+def status_meaning(text: str, meanings: Mapping[str, Meaning]) -> Meaning | None:
+    """What a status means, also if it is an answer such as "Yes, I'll be there". None if it is unknown."""
+    meaning = meanings.get(layout_key(text)) if text else Meaning.BLANK
+    if meaning is None and (answer := _ANSWER.match(text)):
+        return Meaning.YES if answer["yes"] else Meaning.NO
+    return meaning
 
 
 def ordinary_layout() -> Layout:
@@ -74,6 +91,8 @@ def _layouts() -> list[Layout]:
     for layout in layouts:
         for texts in (
             layout.method_headings,
+            layout.filler_words,
+            *layout.topics.values(),
             *layout.marks,
             *layout.columns.values(),
             *layout.words.values(),

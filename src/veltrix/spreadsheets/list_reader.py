@@ -120,14 +120,14 @@ def _convert_file(raw: bytes, options: ReadOptions, file: FileReport, output: Bi
     strict = options.unknown_columns == "refuse" or (is_api_format and options.unknown_columns != "ignore")
     optional = {"categories"} if len(options.categories) == 1 else set()
     unnamed = [] if file.format == "csv" else _unnamed_columns(rows[header_index + 1 :], heading)
-    samples, layout = rows[header_index + 1 :][:_SAMPLE_ROWS], recognize_layout(heading)
+    samples = [row for row in rows[header_index + 1 :] if any(map(str.strip, row))][:_SAMPLE_ROWS]
     if options.columns:
         columns = explicit_mapping(heading, options.columns)
     else:
         columns = headings.map_columns(heading, samples, unnamed, optional=optional, strict=strict)
     file.header_row = skipped_lines + header_index + 1
     file.columns = {heading: name for name, heading in columns.headings.items()}
-    file.ignored_columns, file.product = columns.ignored, layout.name
+    file.ignored_columns, file.product = columns.ignored, recognize_layout(heading).name
     add_export_columns(columns, heading)
     output.write(_encoder.encode(ResultHeader(file)) + b"\n")
     filled = [
@@ -136,7 +136,7 @@ def _convert_file(raw: bytes, options: ReadOptions, file: FileReport, output: Bi
     if len(filled) > options.rows_max:
         raise UnreadableFile(ReaderFault("", "too_many", {"most": options.rows_max}))
     converter = RowConverter(
-        columns, options, [row for _, row in filled], _default_date_order(file), layout, own=is_api_format
+        columns, options, [row for _, row in filled], _default_date_order(file), heading, own=is_api_format
     )
     results = sorted(_convert_rows(filled, file, columns, converter), key=lambda result: result.row)
     output.writelines(_encoder.encode(result) + b"\n" for result in results)

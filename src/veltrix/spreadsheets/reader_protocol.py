@@ -3,6 +3,7 @@ value per line."""
 
 from __future__ import annotations
 
+from decimal import Decimal
 from typing import Any, Final
 
 import msgspec
@@ -46,7 +47,8 @@ class ReadOptions(msgspec.Struct):
 
     `tickets` has the category that the organizer chose for a ticket name; empty to leave its rows out.
     `arrangement` is for rows that say nothing about payment. `again`: people who cancelled are not left out.
-    `seats_max`: an order with more tickets becomes several registrations.
+    `seats_max`: an order with more tickets becomes several registrations. `prices` are those of the
+    categories, in major units.
     """
 
     categories: dict[str, list[str]]
@@ -63,6 +65,7 @@ class ReadOptions(msgspec.Struct):
     arrangement: Arrangement | None = None
     again: bool = False
     seats_max: int = 1
+    prices: dict[str, Decimal] = {}
 
 
 class FileReport(msgspec.Struct, omit_defaults=True):

@@ -4,7 +4,8 @@ addresses, ticket categories and answers. Runs in the reader process (`list_read
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from decimal import Decimal
 from typing import Any, Final, NamedTuple
 
 from veltrix.domain.registration import Arrangement
@@ -15,8 +16,9 @@ from veltrix.spreadsheets.answer_cells import (
     unescape_cell,
 )
 from veltrix.spreadsheets.column_mapping import ColumnMapping, normalize_heading
+from veltrix.spreadsheets.column_topics import is_noteworthy, topics_in
 from veltrix.spreadsheets.date_parsing import DayMonth
-from veltrix.spreadsheets.layouts import Layout, Meaning
+from veltrix.spreadsheets.layouts import Meaning, recognize_layout
 from veltrix.spreadsheets.reader_protocol import AMOUNT_KEY, ORDER_KEY, ParsedRow, ReaderFault, ReadOptions
 from veltrix.spreadsheets.standing import SHOWN_CHARS, Standing, StandingReader
 from veltrix.spreadsheets.ticket_names import TicketNames, ticket_name
@@ -31,6 +33,7 @@ _LAST_FIRST_HEADING: Final = re.compile(
     r"(?:name|(?:nach|familien|zu)name|last(?:name)?|surname|familyname)(?:und|and)?"
     r"(?:vorname|rufname|first(?:name)?|givennames?|forename)"
 )
+_MAY_SAY_UNPAID: Final = re.compile("type|status|statut|pay|zahl|paie", re.IGNORECASE)
 _NOTE_CHARS: Final = 200
 ENDED_STATUSES: Final = frozenset({"cancelled", "expired", "refused"})
 
@@ -58,13 +61,13 @@ class RowConverter:
         options: ReadOptions,
         rows: Sequence[list[str]],
         usual: DayMonth | None,
-        layout: Layout,
+        heading: list[str],
         *,
         own: bool,
     ) -> None:
         """`usual`: the day and month order that the file's origin suggests. `own`: the file has the API's own
         CSV format, so names are taken as written."""
-        self._columns = columns
+        self._columns, self._prices, layout = columns, options.prices, recognize_layout(heading)
         self._addons = options.addons
         questions = {question.key: question for question in options.questions}
         self._seat_questions = {key for key, question in questions.items() if question.of_seats}
@@ -85,6 +88,13 @@ class RowConverter:
         self._exported = not columns.fields.keys().isdisjoint(("id", "registration"))
         statuses = () if self._exported else (self._cells(row).get("status", "") for row in rows)
         self._standings = StandingReader(layout, options, columns.headings, statuses)
+        used = set(columns.fields.values())
+        self._unused = [
+            (index, text.strip(), topics)
+            for index, text in enumerate(() if self._exported else heading)
+            if index not in used
+            and ((topics := [] if layout.name else topics_in(text)) or _MAY_SAY_UNPAID.search(text))
+        ]
         self._swap_names = not own and not self._exported and self._last_names_first(rows)
 
     def group_orders(self, rows: Iterable[tuple[int, list[str]]]) -> list[list[ListRow]]:
@@ -94,7 +104,10 @@ class RowConverter:
         orders: dict[object, tuple[list[ListRow], int]] = {}
         for number, row in rows:
             cells = self._cells(row)
-            standing = self._standings.read(cells | {"status": ""} if self._exported else cells)
+            categories, _ = self._tickets.parse(cells)
+            price = sum((self._prices.get(category, Decimal()) for category in categories), Decimal())
+            standing = self._standings.read(cells | {"status": ""} if self._exported else cells, price)
+            standing.warnings += self._unused_cells(row)
             if self._tickets.is_left_out(cells):
                 given = {"given": ticket_name(cells)[:SHOWN_CHARS]}
                 standing.left_out = ReaderFault("/categories", "ticket_left_out", given)
@@ -103,7 +116,6 @@ class RowConverter:
                 groups.append([list_row])
                 continue
             key = (cells["order"], cells.get("buyer_email", "").casefold())
-            categories, _ = self._tickets.parse(cells)
             tickets = standing.tickets * sum(category not in self._addons for category in categories)
             group, taken = orders.get(key, ([], 0))
             if not group or (
@@ -170,6 +182,16 @@ class RowConverter:
                 has_attendee = is_guest or name != first_cells.get("contact_name", "")
                 self._add_seat(seats, key, seat_answers, attendee if has_attendee else None)
         return self._build_body(first_cells, self._person(first_cells, "contact_"), seats, answers)
+
+    def _unused_cells(self, row: list[str]) -> Iterator[ReaderFault]:
+        """A warning for each cell that looks relevant, but is in no chosen column."""
+        for index, heading, topics in self._unused:
+            cell = row[index].strip() if index < len(row) else ""
+            is_unpaid = self._standings.meaning(cell.rpartition(" - ")[2]) is Meaning.UNPAID
+            if is_unpaid or is_noteworthy(topics, cell, self._standings.meaning(cell)):
+                yield ReaderFault(
+                    f"/unused/{heading[:SHOWN_CHARS]}", "unused_column", {"given": cell[:SHOWN_CHARS]}
+                )
 
     def _last_names_first(self, rows: Sequence[list[str]]) -> bool:
         """Whether names are written "Last, First", judged by the heading or by the rows with an e-mail
@@ -261,14 +283,15 @@ def _owes(row: ListRow) -> bool:
 
 
 def _contact(buyer: _Person, attendees: Sequence[_Person]) -> _Person:
-    """The buyer. What the list lacks of them is that of the attendee who is most likely the buyer."""
+    """The buyer. What the list lacks of them is that of the attendee who is most likely the buyer.
+    Without any name, the address is the name."""
     email = buyer.email or next((person.email for person in attendees if person.email), "")
     if buyer.name and (buyer.email or not any(person.name and person.email for person in attendees)):
         return _Person(buyer.name, email)
     likely = sorted(
         attendees, key=lambda person: (person.email.casefold() != email.casefold(), bool(person.email))
     )
-    return _Person(next((person.name for person in likely if person.name), ""), email)
+    return _Person(next((person.name for person in likely if person.name), buyer.name or email), email)
 
 
 def _attendee(person: _Person, contact: _Person) -> dict[str, str] | None:

@@ -11,7 +11,7 @@ from typing import Final
 from veltrix.domain import limits
 from veltrix.domain.registration import Arrangement
 from veltrix.formatting.number_parsing import parse_count, parse_number
-from veltrix.spreadsheets.layouts import Layout, Meaning, layout_key, ordinary_layout
+from veltrix.spreadsheets.layouts import Layout, Meaning, layout_key, ordinary_layout, status_meaning
 from veltrix.spreadsheets.reader_protocol import ReaderFault, ReadOptions
 
 SHOWN_CHARS: Final = 80
@@ -51,8 +51,9 @@ class StandingReader:
         """None for an unknown word."""
         return self._meanings.get(layout_key(text)) if text else Meaning.BLANK
 
-    def read(self, cells: Mapping[str, str]) -> Standing:
-        standing, status = Standing(), self.meaning(cells.get("status", ""))
+    def read(self, cells: Mapping[str, str], price_here: Decimal) -> Standing:
+        """`price_here` is what the row's ticket costs at this event."""
+        standing, status = Standing(), status_meaning(cells.get("status", ""), self._meanings)
         ended = self._ended_by(cells, status)
         if ended and not self._options.again:
             standing.left_out = _fault(ended, "not_attending", cells)
@@ -69,6 +70,8 @@ class StandingReader:
             standing.arrangement = Arrangement.PAID_ELSEWHERE
             amounts = (cells.get(name, "") for name in ("paid", "price"))
             standing.amount = next((text for text in amounts if text != "1" and _amount(text)), "")
+            if _may_be_part_payment(cells, standing.tickets, price_here):
+                standing.warnings.append(_fault("paid", "part_payment", cells))
         elif payment is Meaning.FREE:
             standing.arrangement = Arrangement.FREE
         elif payment is None or chosen is Arrangement.PAY_LATER:
@@ -95,7 +98,7 @@ class StandingReader:
                 else:
                     params = {"given": text[:SHOWN_CHARS], "most": limits.SEATS_PER_REGISTRATION_MAX}
                     standing.faults.append(ReaderFault(f"/{name}", "no_quantity", params))
-        if not counts["quantity"]:
+        if not sum(counts.values()):
             standing.left_out = standing.left_out or _fault("quantity", "not_confirmed", cells)
         standing.tickets = max(1, sum(counts.values()))
 
@@ -121,6 +124,13 @@ class StandingReader:
         if status is Meaning.PAID or (self._is_prepaid and status is not None):
             return Meaning.FREE if price == 0 else Meaning.PAID
         return Meaning.UNPAID if "paid" in self._fields else None
+
+
+def _may_be_part_payment(cells: Mapping[str, str], tickets: int, price_here: Decimal) -> bool:
+    """Whether the amount paid covers neither the prices here nor the list's price for each ticket."""
+    text, price = cells.get("paid", ""), _amount(cells.get("price", ""))
+    paid = None if text in _DIGIT_MEANINGS or _DATE.fullmatch(text) else _amount(text)
+    return paid is not None and paid < tickets * (min(price, price_here) if price else price_here)
 
 
 def _amount(text: str) -> Decimal | None:

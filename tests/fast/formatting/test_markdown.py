@@ -149,6 +149,9 @@ def test_pasted_bullets_make_one_list(bullet, gap, end):
             "**Alle Teilnehmer*innen** *Helfer*innen*",
             "<p><b>Alle Teilnehmer*innen</b> <i>Helfer*innen</i></p>",
         ),
+        ("**Wichtig: **Schuhe", "<p><b>Wichtig: </b>Schuhe</p>"),
+        ("A. Müller\nB. Meier (Kasse)", "<p>A. Müller<br>B. Meier (Kasse)</p>"),
+        ("Eintritt 5 €*\n\n* ermäßigt", "<p>Eintritt 5 €*</p><p>* ermäßigt</p>"),
         ("**Frauen* first**, **Price:**10", "<p><b>Frauen* first</b>, <b>Price:</b>10</p>"),
         (
             "***a*** **b *c*** _d_ __e__ ~~f~~",
@@ -187,3 +190,11 @@ def test_any_text_becomes_well_formed_html_with_all_its_words():
             assert set(element.attrib) <= {"href", "target", "rel", "start", "type", "align"}, text
             assert element.get("href", "https://").startswith(("https://", "mailto:")), text
         assert html.count("word") == markdown_to_text(text).count("word") == text.count("word"), text
+
+
+@pytest.mark.parametrize(
+    "text", ["*Bring*\n\n* shoes", "5 €*\n\n* shoes\n* hat", "A. Bring shoes\nB. Come early"]
+)
+def test_lists_that_resemble_footnotes_or_names_stay_lists(text):
+    """A footnote is alone and has a star that refers to it."""
+    assert "<li>" in markdown_to_html(text)

@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
 
 from tests.support.money_stories.in_process import run_in_process
 from tests.support.money_stories.player import PRICES, Player, Setup
+from tests.support.notification.mails import CONFIRMED, event, mail_text, registration
+from veltrix.domain.notices import NoticeKind
+from veltrix.domain.registration import Arranged, Arrangement
 
 
 async def imported(transport, kind, query):
@@ -62,3 +66,39 @@ def test_an_arrangement_goes_along_to_another_date(arrangement, due_minor):
         return new.event.label, new.data["status"], new.seats[0].get("arrangement"), new.amount("due")
 
     assert run_in_process(1, scenario) == ("date 2", "confirmed", arrangement, due_minor)
+
+
+def test_what_was_paid_elsewhere_gets_no_invoice():
+    """It would say that the ticket cost nothing."""
+
+    async def scenario(transport):
+        player = await imported(transport, "event", "arrangement=paid_elsewhere")
+        (entry,) = player.snapshot.registrations
+        return (await player.act(None, f"/v1/registrations/{entry.id}/invoices", {})).problem
+
+    assert run_in_process(1, scenario) == "payment_refused"
+
+
+@pytest.mark.parametrize("kind", ["event", "series"])
+def test_the_organizer_refunds_what_was_paid_elsewhere(kind):
+    """Mail and page say so when the event is cancelled."""
+
+    async def scenario(transport):
+        player = await imported(transport, kind, "arrangement=paid_elsewhere")
+        player.sightings.clear()
+        await player.require("POST", f"/v1/events/{player.events[0].id}/cancel", {})
+        await player.observe()
+        (person,) = player.world.people
+        await player.request(person, "GET", f"/r/{person.links[-1]}?lang=en")
+        texts = [(bool(seen.address), " ".join(seen.text.split())) for seen in player.sightings]
+        return {is_mail for is_mail, text in texts if "the organizer refunds them directly" in text}
+
+    assert run_in_process(1, scenario) == {True, False}
+
+
+def test_an_organizers_own_mail_does_not_call_it_free():
+    """Such a text has the price of each ticket."""
+    about = registration(CONFIRMED)
+    seat = replace(about.seats[0], price_minor=0, arranged=Arranged(Arrangement.PAID_ELSEWHERE, 2500))
+    text = mail_text(NoticeKind.CONFIRMED, replace(about, seats=(seat,)), event(), 1, "{{ seats }}")
+    assert "already paid" in text and "free" not in text

@@ -9,7 +9,7 @@ from random import Random
 import pytest
 
 from tests.support.house import a_house
-from tests.support.imports.files import send
+from tests.support.imports.files import preview, report_of, send
 from tests.support.imports.sheets import XLSX, delimited, xlsx
 from tests.support.organizers.bulk_actions import carried_out
 from veltrix.domain import limits
@@ -140,19 +140,6 @@ LISTS = {
 
 def file_of(name):
     return "\n".join(line.lstrip(" ") for line in LISTS[name][0].splitlines()).encode()
-
-
-async def preview(house, event, content, kind="text/csv", **options):
-    """The upload and the response to its preview, with the columns as suggested."""
-    path = f"/v1/events/{event}/uploads"
-    seen = (await house.organizer.post(path, content=content, headers={"content-type": kind})).json()
-    columns = {column["column"]: column["field"] for column in seen["columns"] if column["field"]}
-    body = {"columns": columns, "category": "std"} | options
-    return seen, (await house.organizer.post(f"{path}/{seen['id']}/import", json=body)).json()
-
-
-async def report_of(house, job):
-    return (await house.organizer.get(f"/v1/jobs/{job['id']}/report")).json()["items"]
 
 
 async def registered(house, event):

@@ -56,7 +56,7 @@ async def test_french_invoices_obey_the_french_rules(rules):
     [
         ("XI123456727", "GB", "XI123456727"),
         ("EL094259216", "GR", "EL094259216"),
-        ("CHE-107.787.577 MWST", "CH", "CHE-107.787.577MWST"),
+        ("CHE-107.787.577 MWST", "CH", "CHE107787577MWST"),
         ("995 525 828 MVA", "NO", "NO995525828MVA"),
         ("51 824 753 556", "AU", "AU51824753556"),
         ("123456782 RT0001", "CA", "CA123456782RT0001"),

@@ -242,3 +242,9 @@ def test_no_space_of_a_long_subject_is_lost(before):
     sender = str(make_header(decode_header(BytesParser().parsebytes(raw)["from"])))
     assert sender.startswith(f"{name} <")
     assert max(map(len, raw.split(b"\r\n\r\n")[0].splitlines())) <= 78
+
+
+def test_a_comment_that_never_ends_is_text():
+    """Such as the anchor of a heading in Markdown."""
+    template = compiled("text", "{# note #}Plan {#plan} {{ title }} {#end}", KNOWN, html=False)
+    assert said("text", template, {"title": "A"}) == "Plan {#plan} A {#end}"

@@ -88,3 +88,18 @@ def test_the_example_is_of_the_country(text, country, begins):
 def test_the_examples_are_valid():
     """So that nobody copies a wrong form."""
     assert {country: parse_vat_id(each, country) for country, each in EXAMPLES.items()} == EXAMPLES
+
+
+@pytest.mark.parametrize(
+    ("text", "country", "is_accepted"),
+    [
+        ("SIRET 732 829 320 00074", "FR", True),
+        ("St.-Nr. 37/123/45678", "DE", True),
+        ("SIRET 732 829 320 00075", "FR", False),
+        ("123456789", "DE", False),
+        ("DE1234567890", "DE", False),
+    ],
+)
+def test_a_buyer_may_give_a_national_tax_number(text, country, is_accepted):
+    """A mistyped VAT ID is still refused."""
+    assert (not list(check_postal_address("", Buyer(vat_id=text, country=country)))) == is_accepted

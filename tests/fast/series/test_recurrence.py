@@ -49,7 +49,7 @@ def spellings(at):
     return [
         *(at, at[:10], f" {at}:00 ", at.replace("T", " "), f"{local:%Y%m%d}", f"{local:%Y%m%dT%H%M%S}"),
         *(local.isoformat(), west.isoformat(), f"{utc:%Y-%m-%dT%H:%M:%S}.000Z", f"{at[:10]}T00:00:00Z"),
-        f"{at}+01:00",
+        *(f"{at}+01:00", f"{local:%d.%m.%Y}", f"{local.day}.{local.month}.{local.year}", f"{at[:10]}T11:11"),
         f"EXDATE:{utc:%Y%m%dT%H%M%SZ}",
         f"EXDATE;VALUE=DATE:{local:%Y%m%d}",
         f"EXDATE;TZID=America/New_York:{west:%Y%m%dT%H%M%S},{west:%Y%m%dT%H%M%S}",
@@ -78,9 +78,9 @@ def test_an_exception_holds_however_it_is_written(seed):
 
 
 def test_an_exception_names_only_its_own_date():
-    """Not another one of its day. In the night in which 02:30 is skipped, it may say 03:30."""
-    other = Recurrence(FIRST, "FREQ=DAILY;COUNT=2", without=("2031-03-19T15:00",))
-    assert len(starts_of(read_recurrence(other, ZONE))) == 2
+    """Not one of several others of its day. In the night in which 02:30 is skipped, it may say 03:30."""
+    other = Recurrence(FIRST, "FREQ=DAILY;COUNT=2", ("2031-03-19T10:00",), ("2031-03-19T15:00",))
+    assert len(starts_of(read_recurrence(other, ZONE))) == 3
     night = Recurrence("2031-03-29T02:30", "FREQ=DAILY;COUNT=2", without=("2031-03-30T01:30Z",))
     assert starts_of(read_recurrence(night, ZONE)) == ["2031-03-29T02:30"]
 

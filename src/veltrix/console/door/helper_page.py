@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import Annotated, Any, Final
 from urllib.parse import parse_qsl
 
 import msgspec
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.feature_interfaces import OnlineSales
@@ -17,9 +18,9 @@ from veltrix.console.door.scans import Result, Scanner, Scans, ticket_of
 from veltrix.domain import limits
 from veltrix.domain.credentials import read_short_event, short_event
 from veltrix.domain.currencies import MINOR_DIGITS
-from veltrix.domain.event import EventStatus
+from veltrix.domain.event import Category, EventSpec, EventStatus
 from veltrix.domain.identifiers import REGISTRATION, is_id
-from veltrix.domain.money.pricing import is_past_step
+from veltrix.domain.money.pricing import TicketChoice, is_past_step, price_lines, seats_across_steps
 from veltrix.formatting.formats import language_of
 from veltrix.formatting.qr_codes import qr_code
 from veltrix.ports.queries import Queries
@@ -49,6 +50,7 @@ class Sale(msgspec.Struct):
     list: Annotated[str, Meta(max_length=64)] | None = None
     undo: bool = False
     count: Annotated[int, Meta(ge=1, le=limits.SEATS_PER_REGISTRATION_MAX)] = 1
+    steps: Annotated[tuple[str, ...], Meta(max_length=limits.SEATS_PER_REGISTRATION_MAX)] | UnsetType = UNSET
 
 
 class Namesakes(msgspec.Struct):
@@ -292,12 +294,7 @@ class HelperPages:
             if helper.may_use(each.key)
         ]
         sale = [
-            {
-                "key": each.key,
-                "price_minor": each.price_minor,
-                "currency": each.currency,
-                "free": min(free.get(pool, 0) for pool in each.pools),
-            }
+            _offer(spec, each, now_ms, free)
             for each in spec.categories
             if each.addon_to is None and not each.hidden and not is_past_step(spec, each, now_ms, free)
         ]
@@ -318,7 +315,7 @@ class HelperPages:
             "categories": {each.key: each.title.best(language) for each in spec.categories},
             "lists": lists,
             "sale": sale,
-            "most": spec.seats_per_registration,
+            "most": spec.seats_per_registration,  # for pages that were opened before an upgrade
             "cash": spec.payment is not None and spec.payment.cash_at_door,
             "online": await self._online_sales.accepts_real_payments(event),
         }
@@ -349,3 +346,24 @@ def _hinted(email: str) -> str:
 
 def _iso(ms: int | None) -> str | None:
     return None if ms is None else format_timestamp(ms)
+
+
+def _offer(spec: EventSpec, category: Category, now_ms: int, free: dict[str, int]) -> dict[str, Any]:
+    """A ticket that the door sells. `seats` are the price steps of the largest party that has room."""
+    party = [category.key] * spec.seats_per_registration
+    steps = seats_across_steps(spec, party, now_ms, free)
+    left, seats = Counter(free), []
+    for line in price_lines(
+        spec, [TicketChoice(key) for key in (steps if steps[0] == party[0] else party)], None
+    ):
+        left.subtract(line.category.pools)
+        if any(left[pool] < 0 for pool in line.category.pools):
+            break
+        seats.append({"key": line.category.key, "price_minor": line.price_minor})
+    return {
+        "key": category.key,
+        "price_minor": category.price_minor,
+        "currency": category.currency,
+        "free": min(free.get(pool, 0) for pool in category.pools),
+        "seats": seats,
+    }

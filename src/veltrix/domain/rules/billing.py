@@ -50,14 +50,15 @@ def is_invoiced(registration: Registration, order: str) -> bool:
 
 
 def charged_to(order: str, event: Event, registration: Registration, language: str) -> Charged:
-    """What an order is charged in one registration. Its holder's free seats are listed, too."""
+    """What an order is charged in one registration. Its holder's free seats are listed too, unless an
+    arrangement has replaced their price."""
     account, is_cancelled = _settled_account(event, registration), event.status is EventStatus.CANCELLED
     charges = [charge for charge in account.charges if charge.order == order]
     if order == account.order and not is_cancelled:
         charges += [
             SeatCharge(seat.number, order, Pot.PRICE, 0, seat.category, ((0, 1),))
             for seat in registration.seats
-            if not seat.price_minor and is_charged(registration, seat)
+            if not seat.price_minor and not seat.covered_minor and is_charged(registration, seat)
         ]
     downgraded = {
         seat.number

@@ -36,6 +36,7 @@ from veltrix.domain.money.orders import order_of, order_of_holder
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.passes import service_time
 from veltrix.domain.registration import (
+    ACTIVE,
     EncryptedPayload,
     Invoice,
     InvoiceLine,
@@ -85,6 +86,8 @@ def issue_invoice(context: Context, body: IssueInvoice) -> Decided:
     draft = _Draft(body.order or "", body.prefix, body.language, body.box, others, due_ms, elsewhere)
     _issue(context.event, after, context.now_ms, draft)
     if after.invoices == registration.invoices:
+        if registration.status in ACTIVE and any(seat.covered_minor for seat in registration.active_seats()):
+            return refused(Refusal.PAYMENT_REFUSED, "nothing is charged here for these tickets")
         return refused(
             Refusal.NOT_ACTIVE, f"the registration is {registration.status}, and nothing is charged"
         )

@@ -72,6 +72,7 @@ def compiled(field: str, source: str, known: Vocabulary, *, html: bool) -> Templ
     """The template, checked and compiled. Raises `TemplateFault`."""
     environment = _environment(autoescape=html)
     try:
+        source = _with_open_comments_as_text(environment, source)
         tree = environment.parse(source)  # unlike compiling, this does not compute anything
         _Checker(field, known).check(tree)
         return environment.from_string(source)
@@ -83,6 +84,16 @@ def compiled(field: str, source: str, known: Vocabulary, *, html: bool) -> Templ
         if isinstance(error, TemplateFault):
             raise
         raise TemplateFault(field, "template_unreadable", reason=error) from None
+
+
+def _with_open_comments_as_text(environment: ImmutableSandboxedEnvironment, source: str) -> str:
+    """`{#` without an end is no comment, but text such as Markdown's `{#anchor}`."""
+    try:
+        environment.parse(source)
+    except TemplateSyntaxError:
+        commented, end, rest = source.rpartition("#}")
+        return commented + end + rest.replace("{#", '{{ "{#" }}')
+    return source
 
 
 def rendered(field: str, template: Template, values: Mapping[str, Any]) -> str:

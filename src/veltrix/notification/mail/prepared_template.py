@@ -203,6 +203,7 @@ class Variant(NamedTuple):
     transferred: bool = False
     ticket_count: int = 1
     amount_label: str = ""
+    paid_elsewhere: bool = False
 
 
 @dataclass(slots=True)
@@ -269,6 +270,7 @@ class PreparedTemplate:
             sender.base_url,
             priced=not variant.single,
             by_card=variant.by_card,
+            paid_elsewhere=variant.paid_elsewhere,
             itemized=self._is_custom,
         )
         method = _calendar_method(layout, variant.status, event)
@@ -337,6 +339,7 @@ class PreparedTemplate:
             "series_date": self._series_date(variant),
             "instead_of": self._in_words(variant.instead_of) if variant.instead_of else "",
             "by_card": variant.by_card,
+            "paid_elsewhere": variant.paid_elsewhere,
             "visit_back": variant.visit_back,
             "with_others": variant.with_others,
             "transferred": variant.transferred,

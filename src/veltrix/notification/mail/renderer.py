@@ -269,6 +269,8 @@ def _variant(
     if data.previous_holder is not None:
         status = registration.status if kind is NoticeKind.HANDED_OVER else RegistrationStatus.CANCELLED
         return variant._replace(status=status, transferred=True, details=_payment_details(kind, data))
+    if any(seat.is_paid_elsewhere for seat in registration.seats):
+        variant = variant._replace(paid_elsewhere=True)
     if registration.visit:
         variant = variant._replace(by_card=True, visit_back=not single and _visit_back(data, kind))
     if person.instead_of is not None and kind in (NoticeKind.CONFIRMED, NoticeKind.HELD):

@@ -213,6 +213,7 @@ class SeatLines:
         *,
         priced: bool,
         by_card: bool,
+        paid_elsewhere: bool,
         itemized: bool,
     ) -> None:
         self._texts = texts
@@ -224,6 +225,7 @@ class SeatLines:
         self._base_url = base_url
         self._priced = priced
         self._by_card = by_card
+        self._paid_elsewhere = paid_elsewhere
         self._itemized = itemized
         self._rows: dict[tuple[object, ...], MailText] = {}
         self._sums: dict[tuple[str, int, str], Lines] = {}
@@ -381,6 +383,8 @@ class SeatLines:
             partial(self._fmt.money, currency=key.currency, column=True),
         )
         free = self._fmt.price(0, key.currency).lower() if itemized else ""
+        if free and self._paid_elsewhere and category is not None and category.may_cost:
+            free = self._texts.words(self._language).paid_elsewhere
         values: dict[str, object] = {
             "category": clean(category.title.best(self._locale)) if category is not None else key.category,
             "price": money(key.price_minor) if priced and key.price_minor else free,

@@ -108,6 +108,7 @@ class Rebookings:
             if (
                 view is not None
                 and _can_take(view, registration, now_ms)
+                and await self._has_prices(view.event, event, registration)
                 and await self._rules_can_move(registration, occurrence.event)
                 and not await self._is_registered(occurrence.event, email)
             ):
@@ -128,7 +129,28 @@ class Rebookings:
         join this event."""
         if all(seat.passed_on is UNSET and seat.arranged is UNSET for seat in registration.seats):
             return True
+        return await self._has_journal(event)
+
+    async def _has_journal(self, event: str) -> bool:
         return await self._gateway.has_journal((await self._event_cache.find(event)).partition)
+
+    async def _has_prices(self, target: Event, event: Event, registration: Registration) -> bool:
+        """Whether an occurrence sells the seats for what they cost, or for what their own occurrence asks, so
+        that a discount goes along. Without a journal, only a chosen price can keep one."""
+        for seat in registration.active_seats():
+            category, own = target.spec.category(seat.category), event.spec.category(seat.category)
+            assert category is not None, "the occurrence can take the seat"
+            if sells_at(category, seat.price_minor + min(seat.covered_minor, category.price_minor)):
+                continue
+            if own is None or not sells_at(
+                category, own.price_minor if own.minimum_minor is None else own.minimum_minor
+            ):
+                return False
+            if category.minimum_minor is None and not (
+                await self._has_journal(event.id) and await self._has_journal(target.id)
+            ):
+                return False
+        return True
 
     async def _is_registered(self, event: str, email: str) -> bool:
         """Whether this address already has an active registration for the event."""
@@ -232,7 +254,7 @@ def _may_rebook(series: Series, registration: Registration, event: Event, now_ms
 
 
 def _can_take(view: EventView, registration: Registration, now_ms: int) -> bool:
-    """Whether an occurrence takes registrations, has room for all seats, and sells them at their prices."""
+    """Whether an occurrence takes registrations, and has room for all seats."""
     spec, seats = view.event.spec, [seat for seat in registration.seats if seat.active]
     if view.event.status is not EventStatus.OPEN or spec.starts_ms() <= now_ms or view.waiting:
         return False
@@ -242,8 +264,6 @@ def _can_take(view: EventView, registration: Registration, now_ms: int) -> bool:
     for seat in seats:
         category = spec.category(seat.category)
         if category is None or category.currency != seat.currency:
-            return False
-        if not sells_at(category, seat.price_minor + min(seat.covered_minor, category.price_minor)):
             return False
         for pool in category.pools:
             free[pool] = free.get(pool, 0) - 1

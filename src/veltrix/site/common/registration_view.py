@@ -26,7 +26,6 @@ from veltrix.domain.registration import (
     ACTIVE,
     SEATED,
     AddOnStatus,
-    Arrangement,
     PaymentMethod,
     Registration,
     RegistrationStatus,
@@ -343,6 +342,8 @@ class RegistrationViewBuilder:
         status, heading = registration.status, text[f"status_{registration.status.value}"]
         if event.status is EventStatus.CANCELLED:
             lead = occurrence_cancelled_text(event, self._language) or text["lead_event_cancelled"]
+            if self._only_seat is None and status in ACTIVE and registration.has_paid_elsewhere():
+                lead = f"{lead} {text['refund_elsewhere']}"
             return RegistrationStatus.CANCELLED, text["status_called_off"], lead
         is_past = status is RegistrationStatus.CONFIRMED and event.spec.ends_ms() <= self._now_ms
         if is_past or (event.status is EventStatus.ENDED and status in ACTIVE):
@@ -549,7 +550,7 @@ class RegistrationViewBuilder:
 
 
 def _is_paid_elsewhere(seat: Seat) -> bool:
-    return bool(seat.arranged and seat.arranged.kind is Arrangement.PAID_ELSEWHERE and not seat.price_minor)
+    return seat.is_paid_elsewhere and not seat.price_minor
 
 
 def group_operations(description: dict[str, Any]) -> list[tuple[str, list[dict[str, Any]]]]:

@@ -177,3 +177,19 @@ async def test_the_door_does_not_offer_an_early_price_that_is_over():
         phone, _ = await a_phone(house, browser_, event)
         settings = (await phone.get(f"/door/{event}/settings")).json()
         assert [ticket["key"] for ticket in settings["sale"]] == ["std"]
+
+
+async def test_the_door_is_quoted_the_price_steps_of_a_party():
+    """As far as there is room."""
+    pools = [{"key": "room", "capacity": 3}, {"key": "early", "capacity": 1}]
+    steps = [
+        {"key": "early", "pools": ["room", "early"], "price": {"amount_minor": 1500}},
+        {"key": "std", "pools": ["room"], "price": {"amount_minor": 2000}, "after": "early"},
+    ]
+    async with a_console() as (house, _, browser_):
+        event = await house.open_event(pools=pools, categories=steps, payment={"at_door": True})
+        phone, _ = await a_phone(house, browser_, event)
+        seats = (await phone.get(f"/door/{event}/settings")).json()["sale"][0]["seats"]
+        assert [seat["price_minor"] for seat in seats] == [1500, 2000, 2000]
+        sale = {"category": "early", "count": 3, "scan_id": "1", "steps": [seat["key"] for seat in seats]}
+        assert (await phone.post(f"/door/{event}/sales", json=sale)).json()["result"] == "in"

@@ -79,7 +79,8 @@ def test_saving_an_unchanged_form_changes_nothing(seed):
         shown = plan_of(fields, calendar).dates
         saved = plan_of(fields | {f"on.{at}": "1" * ticked for at, ticked in shown}, calendar)
         assert saved.body == {"rule": rule, "dates": list(further), "without": list(without)}
-        assert [at for at, ticked in shown if ticked] == starts_of(read_recurrence(calendar, ZONE))
+        stored = read_recurrence(calendar, ZONE, stored_exceptions=without)
+        assert [at for at, ticked in shown if ticked] == starts_of(stored)
 
 
 def test_a_change_keeps_what_the_form_does_not_show():

@@ -298,6 +298,7 @@ async def test_vat_is_asked_once():
         assert "Workshop Rust keeps its own rate" in await ada.open(f"/console/events/{event}/vat")
         for mistake in ("", "much", "120"):
             assert "aria-invalid" in await ada.send({"tax": "included", "percent": mistake})
+        assert "too many decimals" in await ada.send({"tax": "included", "percent": "14.975"})
         await ada.send({"tax": "included", "percent": "8,1"})
         assert await rates() == [8.1, 8.1, 8.1, 8.1, 7]
         await ada.open(f"/console/events/{event}/vat")

@@ -138,3 +138,37 @@ async def test_an_early_ticket_moves_only_to_an_early_ticket():
         assert (await house.public.post(path, json={"event": events[1]})).status_code == 409
         assert (await house.public.post(path, json={"event": events[2]})).is_success
         assert await prices(house, events[2]) == [1500]
+
+
+@pytest.mark.parametrize(
+    ("seat", "percent", "price_minor"), [({"price_minor": 600}, 50, 300), ({}, 100, 0), (None, 50, 1000)]
+)
+async def test_a_discount_goes_along_to_other_dates(seat, percent, price_minor):
+    """On a chosen price and on a fixed one, and more than once."""
+    async with a_house() as house:
+        await house.adopted()
+        codes = {"access_codes": [{"code": "FRIENDS", "discount": {"percent": percent}}]}
+        _, events = await a_course(
+            house, **CHOSEN | codes | ({"categories": [REGULAR]} if seat is None else {})
+        )
+        body = person(access_code="FRIENDS") | {"seats": [{"category": "std"} | (seat or {})]}
+        link = (await house.register(events[0], body)).json()["link"]
+        for event in events[1:3]:
+            moved = await house.public.post(f"/v1/registrations/{link}/other-dates", json={"event": event})
+            assert moved.is_success, moved.text
+            link = moved.json()["link"]
+            assert await prices(house, event) == [price_minor]
+
+
+async def test_a_party_at_the_door_gets_each_price_step():
+    """And pays their sum. Other categories are refused."""
+    async with a_house() as house:
+        event = await house.open_event(**STEPS)
+        path = f"/v1/events/{event}/walk-ins"
+        sale = {"category": "early", "count": 3, "scan_id": "1", "paid": True}
+        door = house.client(await house.new_key("door"))
+        for wrong in (["early", "std"], ["early", "std", "hat"]):
+            assert (await door.post(path, json=sale | {"steps": wrong})).status_code == 422
+        assert (await door.post(path, json=sale | {"steps": ["early", "std", "std"]})).is_success
+        assert await prices(house, event) == [1500, 2000, 2000]
+        assert (await registrations(house, event))[0]["payment"]["paid_minor"] == 5500

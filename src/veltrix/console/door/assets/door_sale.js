@@ -55,7 +55,7 @@ export function setUpSales(part, texts, door) {
     offers[0]?.focus();
   }
 
-  function confirm(each, { cash, online, categories, most }) {
+  function confirm(each, { cash, online, categories }) {
     const label = element("label", texts.name);
     const name = document.createElement("input");
     name.maxLength = 200;
@@ -86,8 +86,9 @@ export function setUpSales(part, texts, door) {
       sell.dataset.text = text;
       ways.push(sell);
     };
-    if (each.price_minor && cash) add(texts.paid, true);
-    if (each.price_minor && online) add(texts.by_phone, false);
+    const costs = each.seats.some((seat) => seat.price_minor);
+    if (costs && cash) add(texts.paid, true);
+    if (costs && online) add(texts.by_phone, false);
     if (!ways.length) add(texts.register, false);
     // People who come together are one sale.
     const count = element("strong", "");
@@ -95,8 +96,10 @@ export function setUpSales(part, texts, door) {
       sale.count += by;
       count.textContent = sale.count;
       less.disabled = sale.count <= 1;
-      more.disabled = sale.count >= Math.min(most, each.free);
-      const amount = door.amount(each.price_minor * sale.count, each.currency);
+      more.disabled = sale.count >= each.seats.length;
+      const seats = each.seats.slice(0, sale.count);
+      sale.steps = seats.map((seat) => seat.key);
+      const amount = door.amount(seats.reduce((sum, seat) => sum + seat.price_minor, 0), each.currency);
       for (const one of ways) one.textContent = fill(one.dataset.text, { amount });
     };
     const less = button("−", () => change(-1), "button plain");

@@ -1,0 +1,146 @@
+"""Columns are recognized by their headings and their values, and what stays unused is mentioned."""
+
+from __future__ import annotations
+
+import json
+from io import BytesIO
+from random import Random
+
+import msgspec
+import pytest
+
+from tests.support.house import a_house
+from tests.support.imports.files import preview, report_of
+from tests.support.imports.sheets import delimited
+from veltrix.spreadsheets.list_reader import inspect_import_file, read_import_file
+from veltrix.spreadsheets.reader_protocol import FileOverview, ParsedRow, ReadOptions
+
+INA, TOM = ("Ina Berg", "ina@example.org"), ("Tom Wolf", "tom@example.org")
+
+
+def run(task, rows, **options):
+    options = ReadOptions({"std": ["Regular"], "low": ["Ermäßigt"]}, [], 100, category="std", **options)
+    output = BytesIO()
+    task(BytesIO(msgspec.json.encode(options) + b"\n" + delimited(rows).encode()), output, "")
+    return output.getvalue().splitlines()
+
+
+def imported(rows):
+    """The name, address and number of tickets of each registration, with the columns as suggested."""
+    overview = msgspec.json.decode(run(inspect_import_file, rows)[0], type=FileOverview)
+    columns = {column.column: column.field for column in overview.columns if column.field}
+    lines = run(read_import_file, rows, columns=columns, seats_max=10)[1:]
+    parsed = [msgspec.json.decode(line, type=ParsedRow) for line in lines]
+    bodies = [json.loads(bytes(row.body)) for row in parsed if not row.left_out and not row.faults]
+    return [(body["contact"]["name"], body["contact"]["email"], len(body["seats"])) for body in bodies]
+
+
+def table(text):
+    return [line.split(";") for line in text.split("|")]
+
+
+LISTS = [
+    "First name;Last name;Email|Ina;Berg;ina@example.org|Tom;Wolf;tom@example.org",
+    "Name;Vorname;E-Mail|Berg;Ina;ina@example.org|Wolf;Tom;tom@example.org",
+    "Nom;Courriel|Ina Berg;ina@example.org|Tom Wolf;tom@example.org",
+    "Teilnehmer;E-Mail|Ina Berg;ina@example.org|Tom Wolf;tom@example.org",
+    "What is your name?;Where can we reach you?|Ina Berg;ina@example.org|Tom Wolf;tom@example.org",
+]
+OTHER_HEADINGS = [
+    "Guest",
+    "Gast",
+    "Gäste",
+    "Guest name",
+    "Participant #",
+    "Teilnehmer-Nr.",
+    "Variante",
+    "Ort",
+    "Company name",
+    "Name des Vereins",
+    "Will you attend the dinner?",
+    "Newsletter",
+    "Alter der Kinder",
+    "Bemerkung",
+    "Table",
+]
+OTHER_CELLS = [("ja", "nein"), ("Yes", ""), ("2", "1"), ("Ermäßigt", "Normal"), ("Kai Wolf", "Eva Lind")]
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_unrelated_columns_never_change_who_is_imported(seed):
+    """Wherever they are, and whatever they contain."""
+    random = Random(seed)
+    for _ in range(100):
+        rows = table(random.choice(LISTS))
+        for heading in random.sample(OTHER_HEADINGS, random.randint(1, 4)):
+            index = random.randint(0, len(rows[0]))
+            for row, cell in zip(rows, (heading, *random.choice(OTHER_CELLS)), strict=True):
+                row.insert(index, cell)
+        assert [person[:2] for person in imported(rows)] == [INA, TOM], rows
+
+
+@pytest.mark.parametrize(
+    ("columns", "tickets"),
+    [
+        ("Teilnehmer|2|1", (2, 1)),
+        ("Personen|3|", (3, 1)),
+        ("How many people are coming?|3|0", (3, 0)),
+        ("Combien de personnes ?|2|2", (2, 2)),
+        ("Erwachsene;Kinder|2;2|0;1", (4, 1)),
+        ("Personen;Kinder|4;2|1;0", (4, 1)),
+        ("Guests|2|0", (3, 1)),
+        ("Teilnehmer-Nr.;Alter der Kinder|2;5|3;7", (1, 1)),
+        ("Présent|oui|non", (1, 0)),
+        ("Will you attend?|Yes, I'll be there|Sorry, can't make it", (1, 0)),
+        ("Bist du dabei?|Leider nicht|Ja, gerne", (0, 1)),
+    ],
+)
+def test_counts_and_answers_are_recognized_by_their_values(columns, tickets):
+    """Under headings that are about people or about attending."""
+    rows = [row + more for row, more in zip(table(LISTS[0]), table(columns), strict=True)]
+    expected = [(*person, count) for person, count in zip((INA, TOM), tickets, strict=True) if count]
+    assert imported(rows) == expected
+
+
+def test_somebody_without_a_name_is_imported():
+    """Under the buyer's name, or else the address."""
+    rows = table("Name;Email;Buyer|;ina@example.org;Ina Berg|;tom@example.org;")
+    assert imported(rows) == [(*INA, 1), (TOM[1], TOM[1], 1)]
+
+
+def test_pretix_positions_need_no_column_of_positions():
+    """A variation is no name."""
+    rows = table(
+        "Bestellnummer;Status;E-Mail;Produkt;Variante;Name Teilnehmer*in|"
+        "A;ausstehend;ina@example.org;Ticket;Ermäßigt;Ina Berg|"
+        "B;bezahlt;tom@example.org;Ticket;Regular;Tom Wolf"
+    )
+    assert imported(rows) == [(*INA, 1), (*TOM, 1)]
+
+
+@pytest.mark.parametrize(
+    ("headings", "cells", "warning"),
+    [
+        ("Anzahl;Preis;Bezahlt", "3;25,00;25,00", "Bezahlt: '25,00' is less"),
+        ("Tickets;Amount paid", "2;£10.00", "Amount paid: '£10.00' is less"),
+        ("Anzahl;Preis;Bezahlt", "2;50,00;50,00", ""),
+        ("Preis;Bezahlt", "20,00;20,00", ""),
+        ("Guest", "Kai Wolf", "Guest: says 'Kai Wolf', but this column is not used"),
+        ("Guest", "no", ""),
+        ("Personen;Kinder", "2;1", "Kinder: says '1'"),
+        ("Anzahlung bezahlt", "ja", "Anzahlung bezahlt: says 'ja'"),
+        ("Attendee #;Order Type", "5;Pay at the Door - Payment Not Received", "Order Type: says"),
+        ("Attendee #;Order Type;Ort", "5;Eventbrite Completed;Bonn", ""),
+    ],
+)
+async def test_the_preview_mentions_part_payments_and_unused_columns(headings, cells, warning):
+    """The row is imported all the same."""
+    async with a_house() as house:
+        await house.adopted()
+        ticket = {"key": "std", "price": {"amount_minor": 2500}}
+        event = await house.open_event(categories=[ticket], payment={"at_door": True})
+        content = f"Name;Email;{headings}\nIna Berg;ina@example.org;{cells}\n".encode()
+        (row,) = await report_of(house, (await preview(house, event, content))[1])
+        explanation = row.get("explanation", "")
+        assert row["result"] == "accepted"
+        assert explanation.startswith(warning) and bool(explanation) == bool(warning)
