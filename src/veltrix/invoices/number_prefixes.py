@@ -31,7 +31,7 @@ from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _PREFIX: Final = r"^[A-Za-z0-9][A-Za-z0-9._-]*$"
 _TRIES: Final = 50
-_WHOLE_NAME_CHARS: Final = 8
+_STEM_MAX_CHARS: Final = limits.INVOICE_PREFIX_MAX_CHARS - len("-49-")
 _ABBREVIATION_CHARS: Final = 4
 
 
@@ -168,13 +168,13 @@ class InvoicePrefixOperations:
 
 
 def default_stem(slug: str, starts_local: str) -> str:
-    """The beginning of an event's numbers, made of its address: `gala` gives `GALA`, and in 2027
-    `harbour-conference` gives `HC27`. Occurrences keep their day, as in `POTTERY-310318`."""
+    """The beginning of an event's numbers, made of its address: `gala` gives `GALA`. A long one is
+    abbreviated: in 2027 `harbour-conference` gives `HC27`. Occurrences keep their day: `POTTERY-310318`."""
     name = re.sub("[^A-Z0-9]+", "-", slug.upper()).strip("-") or "R"
     if dated := re.fullmatch(r"(.+)-\d\d(\d\d)-(\d\d)-(\d\d)(?:-.*)?", name):
-        short_name = dated[1] if len(dated[1]) <= _WHOLE_NAME_CHARS else _abbreviation(dated[1])
-        return f"{short_name}-{''.join(dated.groups()[1:])}"
-    return name if len(name) <= _WHOLE_NAME_CHARS else _abbreviation(name) + starts_local[2:4]
+        day = f"-{''.join(dated.groups()[1:])}"
+        return (dated[1] if len(dated[1] + day) <= _STEM_MAX_CHARS else _abbreviation(dated[1])) + day
+    return name if len(name) <= _STEM_MAX_CHARS else _abbreviation(name) + starts_local[2:4]
 
 
 def _abbreviation(name: str) -> str:

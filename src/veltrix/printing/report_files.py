@@ -101,7 +101,7 @@ class ReportFileOperations:
     def _template_data(
         self, event: Event, report: Report, questions: list[QuestionTotals], language: str
     ) -> dict[str, Any]:
-        words, spec = texts(language, "console")["reports"], event.spec
+        words, spec = texts(language, "documents")["report"], event.spec
         titles = {sales.category: sales.label for sales in report.tickets}
         now = format_instant(self._clock.now_ms(), spec.time_zone, language)
         return {
@@ -134,7 +134,7 @@ def _answer_rows(question: QuestionTotals, words: Mapping[str, str]) -> Iterator
 
 def _sheets(report: Report, event: Event, language: str) -> Iterator[xlsx_export.Sheet]:
     """The three sheets: answers, sales by ticket, and sales by day."""
-    words = texts(language, "console")["reports"]
+    words = texts(language, "documents")["report"]
     count_columns = [
         Column(name, ColumnType.NUMBER, words[title])
         for name, title in zip(_COUNT_COLUMNS, ("places", "not_paid", "on_waitlist"), strict=True)

@@ -11,22 +11,25 @@ from veltrix.invoices.number_prefixes import default_stem
     [
         ("gala", "GALA"),
         ("harbour-conference-2027", "HC27"),
-        ("conference", "CONF27"),
+        ("pottery-card", "POTTERY-CARD"),
+        ("weihnachtsmarktfest", "WEIH27"),
         ("a-long-night-about-the-tides", "ALNA27"),
-        ("2027-2028", "202727"),
+        ("2027-2028-2029-2030", "202727"),
         ("pottery-2027-05-20", "POTTERY-270520"),
         ("pottery-for-beginners-2027-05-20-2", "PFB-270520"),
     ],
 )
 def test_the_default_is_short(slug, expected):
-    """No word is cut off in the middle of a long name."""
+    """A name that fits stays as in release 0.7. No word is cut off in the middle of a long one."""
     assert default_stem(slug, "2027-05-20T09:00") == expected
 
 
 async def test_events_with_the_same_initials_get_different_prefixes():
     """Each keeps its own."""
     async with a_house() as house:
-        events = [await house.open_event(slug=slug) for slug in ("harbour-conference", "harbour-concert")]
+        events = [
+            await house.open_event(slug=slug) for slug in ("harbour-conference", "harbour-concert-2031")
+        ]
         responses = [await house.organizer.get(f"/v1/events/{event}/invoice-prefix") for event in events * 2]
         first, *others = (response.json()["prefix"] for response in responses)
         assert (first[:2], others) == ("HC", [f"{first}2-", first, f"{first}2-"])
