@@ -1,12 +1,11 @@
-"""Formats amounts, numbers, days and times for display, by the patterns in each language's `formats.toml`.
+"""Formats amounts, numbers, days and times in full, by the patterns in each language's `formats.toml`.
 
-That is much faster than a locale library, and none has `Europe/Berlin, UTC+02:00` or a word for a free
-ticket. Instants are in ms since the epoch, amounts in minor units.
+This is for documents, exports, the API and the variables of organizers' mails, whose output must not change.
+Pages and built-in mails use `Formatter`. Instants are in ms since the epoch, amounts in minor units.
 """
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Mapping
 from datetime import date, datetime, timedelta
 from decimal import Decimal
@@ -32,14 +31,8 @@ def language_of(*tags: str) -> str:
     return best_tag(tags, LANGUAGES) or LANGUAGES[0]
 
 
-def format_price(minor: int, currency: str, language: str) -> str:
-    """A price in minor units, e.g. `€1,234.50` or `1.234,50 €`; zero is the word for "free" in the
-    language."""
-    return amount(minor, currency, language) if minor else str(_patterns(language)["free"])
-
-
 def amount(minor: int, currency: str, language: str) -> str:
-    """Like `format_price`, but zero is a number."""
+    """An amount with all its decimals, e.g. `€1,234.50` or `1.234,50 €`."""
     patterns, digits, symbol = (
         _patterns(language),
         MINOR_DIGITS.get(currency, 2),
@@ -53,22 +46,10 @@ def amount(minor: int, currency: str, language: str) -> str:
     return str(pattern.format(minus="-" if minor < 0 else "", number=number, sign=symbol, code=currency))
 
 
-def format_round_amount(minor: int, currency: str, language: str) -> str:
-    """Like `format_amount`, without the decimals if all are zero: `€24,310`."""
-    digits = MINOR_DIGITS.get(currency, 2)
-    text = amount(minor, currency, language)
-    return text if not digits or minor % 10**digits else re.sub(rf"[.,]0{{{digits}}}(?=\D*$)", "", text)
-
-
 def format_amount_input(minor: int, currency: str, language: str) -> str:
     """An amount for an input field: `1234.50` or `1234,50`."""
     digits = MINOR_DIGITS.get(currency, 2)
     return format_number_input(Decimal(minor).scaleb(-digits), digits, language)
-
-
-def format_count(value: int, language: str) -> str:
-    """An integer with thousands separators, e.g. `3,206`."""
-    return f"{value:,}".replace(",", _patterns(language)["group"])
 
 
 def format_number_input(value: Decimal, digits: int, language: str) -> str:
@@ -97,45 +78,6 @@ def format_instant(ms: int, zone: str, language: str) -> str:
     return f"{day_and_time} ({_offset(moment)})"
 
 
-def format_short_instant(ms: int, zone: str, language: str) -> str:
-    """An instant for lists: `7 Mar 2030, 18:00` or `7.3.2030, 18:00`; in UTC it says so."""
-    moment = local_datetime(ms, zone)
-    patterns = _patterns(language)
-    month = patterns["months"][moment.month - 1]
-    day = patterns["short_day"].format(day=moment.day, month=month, number=moment.month, year=moment.year)
-    return f"{day}, {moment:%H:%M}" + (f"{NO_BREAK}UTC" if zone == "UTC" else "")
-
-
-def format_time_of_day(ms: int, zone: str, language: str) -> str:
-    """The time of day of an instant: `18:00`."""
-    return _clock(local_datetime(ms, zone), language)
-
-
-def format_relative_day(
-    ms: int, now_ms: int, zone: str, language: str, *, ends: bool = False, dated: bool = False
-) -> str:
-    """A day and time relative to now: `tomorrow`, `Sunday, 18:00`, `1 March`, `1 March 2030`.
-
-    Midnight is left out. With `ends` it is the end of the day before. `dated`: always with the date, for
-    readers in other time zones, whose today may be another day.
-    """
-    moment, now, patterns = local_datetime(ms, zone), local_datetime(now_ms, zone), _patterns(language)
-    last_minute = moment.hour == 23 and moment.minute == 59
-    clock = _clock(moment, language) if moment.hour or moment.minute else ""
-    if ends and (last_minute or not clock):
-        moment, clock = local_datetime(ms - 60_000, zone) if not clock else moment, ""
-    days = (moment.date() - now.date()).days
-    if dated:
-        days = -1
-    if 0 <= days < len(patterns["near"]):
-        day = patterns["near"][days]
-    elif 0 <= days < len(patterns["weekdays"]):
-        day = patterns["weekdays"][moment.weekday()]
-    else:
-        day = _day_and_month(moment, language) if moment.year == now.year else format_day(moment, language)
-    return _join_day_and_time(day, clock, language) if clock else str(day)
-
-
 def format_day(day: date, language: str) -> str:
     """A day without its weekday: `1 March 2030`."""
     return str(_patterns(language)["with_year"].format(day=_day_and_month(day, language), year=day.year))
@@ -145,25 +87,6 @@ def format_local_datetime(local: str, language: str) -> str:
     """A local time such as `2030-03-01T18:00`: `Friday, 1 March 2030, 18:00`."""
     moment = datetime.fromisoformat(local)
     return _join_day_and_time(_weekday_and_day(moment, language), _clock(moment, language), language)
-
-
-def format_short_weekday_instant(at_ms: int, zone: str, language: str) -> str:
-    """An instant for a selection list on a phone: `Fri, 1 Mar 2030, 18:00`."""
-    patterns = _patterns(language)
-    weekday = patterns["weekdays"][local_datetime(at_ms, zone).weekday()]
-    return str(
-        patterns["short_weekday"].format(weekday=weekday, day=format_short_instant(at_ms, zone, language))
-    )
-
-
-def format_month(day: date, language: str) -> str:
-    """A month with its year: `March 2030`."""
-    return f"{_patterns(language)['months'][day.month - 1]} {day.year}"
-
-
-def format_long_day(day: date, language: str) -> str:
-    """A day with its weekday: `Friday, 1 March 2030`."""
-    return _weekday_and_day(datetime(day.year, day.month, day.day), language)  # noqa: DTZ001 - only its day matters
 
 
 @lru_cache(maxsize=2_048)
@@ -211,16 +134,6 @@ def zone_label(starts_ms: int, ends_ms: int, zone: str) -> str:
     if name in ("UTC", "Etc/UTC"):
         return offset
     return f"{name}, {offset}" if offset == end_offset else name
-
-
-def short_month(ms: int, zone: str, language: str) -> tuple[str, int]:
-    """The abbreviated month and the day of an instant, for a calendar icon."""
-    moment, months = local_datetime(ms, zone), _patterns(language)["months"]
-    month = months[moment.month - 1]
-    is_unambiguous = (
-        sum(name.startswith(month[:3]) for name in months) == 1
-    )  # not so in French: juin, juillet
-    return month[: 3 if is_unambiguous else 4], moment.day
 
 
 @lru_cache(maxsize=2_048)

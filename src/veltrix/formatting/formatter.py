@@ -5,6 +5,7 @@ Documents such as invoices need full dates and take them from `formats`.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
@@ -12,6 +13,7 @@ from functools import lru_cache
 from typing import Any, Final, Literal
 from zoneinfo import ZoneInfo
 
+from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.formatting import formats
 from veltrix.texts import texts
 
@@ -39,8 +41,10 @@ class Formatter:
 
     def money(self, minor: int, currency: str, *, column: bool = False) -> str:
         """`€149` or `€12.50`. In a column, always with cents: `€89.00`."""
-        write = formats.amount if column else formats.format_round_amount
-        return write(minor, currency, self.language).replace("-", "\N{MINUS SIGN}")
+        text, digits = formats.amount(minor, currency, self.language), MINOR_DIGITS.get(currency, 2)
+        if digits and not column and not minor % 10**digits:
+            text = re.sub(rf"[.,]0{{{digits}}}(?=\D*$)", "", text)
+        return text.replace("-", "\N{MINUS SIGN}")
 
     def price(self, minor: int, currency: str) -> str:
         """Like `money`, but zero is `Free`."""
@@ -52,7 +56,7 @@ class Formatter:
 
     def count(self, number: int) -> str:
         """`3,206`."""
-        return formats.format_count(number, self.language)
+        return f"{number:,}".replace(",", texts(self.language, "formats")["group"])
 
     def day(
         self, at: Instant | date, zone: str = "UTC", *, weekday: bool = False, short: bool = False
@@ -65,6 +69,11 @@ class Formatter:
         """`May`, or in another year `May 2026`."""
         name = str(texts(self.language, "formats")["months"][day.month - 1])
         return name if day.year == _local(self.now_ms, "UTC").year else f"{name} {day.year}"
+
+    def tile(self, at: Instant, zone: str) -> tuple[str, int]:
+        """The short month and the day, for a calendar tile."""
+        moment = _local(at, zone)
+        return self._words["short_months"][moment.month - 1], moment.day
 
     def time(self, at: Instant, zone: str) -> str:
         """`09:00`."""

@@ -51,9 +51,8 @@ def event_card(spec: EventSpec, locale: str, fmt: Formatter) -> EventCard:
     card = EventCard(spec.title.best(locale), "", address[1] if address else venue, venue if address else "")
     if spec.sells_cards:
         return card
-    start = _start(spec)
-    month = texts(fmt.language, "formats")["spoken"]["short_months"][start.month - 1]
-    return card._replace(when=event_time(spec, fmt), month=month, day=str(start.day))
+    month, day = fmt.tile(spec.starts_ms(), spec.time_zone)
+    return card._replace(when=event_time(spec, fmt), month=month, day=str(day))
 
 
 def dates_card(dates: Sequence[tuple[EventSpec, str]], fmt: Formatter) -> EventCard:

@@ -9,11 +9,11 @@ from veltrix.domain.event import instant_ms
 from veltrix.formatting.formats import (
     amount,
     format_instant,
-    format_price,
     format_time_span,
     language_of,
     zone_label,
 )
+from veltrix.formatting.formatter import Formatter
 
 
 @pytest.mark.parametrize(
@@ -27,14 +27,13 @@ from veltrix.formatting.formats import (
         (4900, "JPY", "JPY 4,900", "4.900 JPY"),
         (12345, "KWD", "KWD 12.345", "12,345 KWD"),
         (12345, "CLF", "CLF 1.2345", "1,2345 CLF"),
-        (0, "EUR", "free", "kostenlos"),
         (-150, "EUR", "-€1.50", "-1,50 €"),
     ],
 )
 def test_prices(minor, currency, english, german):
-    """Minor units become the currency's own decimals, with the language's marks; nothing is 'free'."""
-    assert format_price(minor, currency, "en").replace("\u00a0", " ") == english
-    assert format_price(minor, currency, "de").replace("\u00a0", " ") == german
+    """Minor units become the currency's own decimals, with the language's marks."""
+    assert amount(minor, currency, "en").replace("\u00a0", " ") == english
+    assert amount(minor, currency, "de").replace("\u00a0", " ") == german
 
 
 def test_french_forms():
@@ -44,13 +43,13 @@ def test_french_forms():
         format_time_span(*at, "Europe/Paris", "fr"),
         format_instant(at[0], "Europe/Paris", "fr"),
         amount(123456789, "EUR", "fr"),
-        format_price(0, "EUR", "fr"),
+        Formatter("fr", 0).price(0, "EUR"),
     ]
     assert [each.replace("\u00a0", " ") for each in said] == [
         "vendredi 1er octobre 2027, de 10:00 à 18:00",
         "vendredi 1er octobre 2027 à 10:00 (UTC+02:00)",
         "1 234 567,89 €",
-        "gratuit",
+        "Gratuit",
     ]
 
 

@@ -5,7 +5,8 @@ import random
 import pytest
 
 from veltrix.domain.currencies import MINOR_DIGITS
-from veltrix.formatting.formats import amount, format_amount_input, format_percent, format_price
+from veltrix.formatting.formats import amount, format_amount_input, format_percent
+from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.number_parsing import (
     ParseFailure,
     detect_decimal_separator,
@@ -116,8 +117,11 @@ def test_what_we_print_can_be_typed():
     for currency in MINOR_DIGITS:
         for language in LANGUAGES:
             for minor in (0, 1, 1250, 125000, 1250000, draw.randrange(10**12)):
-                for shown in (amount, format_price, format_amount_input):
-                    text = shown(minor, currency, language)
+                for text in (
+                    amount(minor, currency, language),
+                    format_amount_input(minor, currency, language),
+                    Formatter(language, 0).price(minor, currency),
+                ):
                     assert parse_amount(text, currency, language) == minor, (text, currency, language)
     for language in LANGUAGES:
         assert [parse_percent(format_percent(share, language), language) for share in range(10_001)] == list(

@@ -377,7 +377,7 @@ async def _at_the_door(platform: Platform, event: str, guest: dict[str, Any]) ->
         await platform.api("checker", "POST", f"{at}/check-ins", scan | {"scan_id": f"scan-{number}"})
     walk_in = {"category": "vip", "scan_id": "walk-1", "name": "Walt Walk", "paid": True}
     await platform.api("door", "POST", f"{at}/walk-ins", walk_in)
-    link = (await platform.api("acme", "POST", f"{at}/doors", {"label": "Main entrance"}))["url"]
+    link = (await platform.api("acme", "POST", f"{at}/doors", {"label": "North gate"}))["url"]
     await platform.api("acme", "POST", f"{at}/doors", {"label": "Workshop only", "lists": ["rust"]})
     seat = guest["seats"][0]["number"]
     tickets = (await platform.api("door", "GET", f"{at}/check-ins"))["tickets"]

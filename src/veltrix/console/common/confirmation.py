@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any, Final
 
+from veltrix.console.common.navigation import typed_event
 from veltrix.console.common.pages import Fields, Visitor
 from veltrix.schemas.events import EventOut
 from veltrix.web.requests import HttpResponse
@@ -60,11 +61,11 @@ def ask(  # noqa: PLR0913 - each is a part of the page that some question has
     )
 
 
-async def people_of(visitor: Visitor, event: dict[str, Any]) -> int:
+async def people_of(visitor: Visitor, event: EventOut) -> int:
     """The registrations whose people are told when something happens to the event."""
-    if event["status"] == "draft":
+    if event.status == "draft":
         return 0
-    counts = (await visitor.api.get(f"/v1/events/{event['id']}/summary"))["registrations"]
+    counts = (await visitor.api.get(f"/v1/events/{event.id}/summary"))["registrations"]
     return sum(counts.get(status, 0) for status in _ACTIVE)
 
 
@@ -75,7 +76,7 @@ async def settings_question(
     those that were answered already."""
     if event["status"] == "draft":
         return None
-    people = await people_of(visitor, event)
+    people = await people_of(visitor, typed_event(event))
     now_ms = visitor.console.clock.now_ms()
     windows = changes.get("windows", event["windows"])
     closes = _open_at(event["windows"], now_ms) and not _open_at(windows, now_ms)

@@ -8,8 +8,10 @@ from typing import Any
 
 import msgspec
 
+from veltrix.console.common.navigation import typed_event
 from veltrix.console.common.pages import Visitor
 from veltrix.domain.event import Text
+from veltrix.payments.online.accounts import AccountOut
 from veltrix.schemas.events import EventOut
 from veltrix.schemas.payment_methods import TextOut
 from veltrix.texts import LANGUAGES
@@ -40,7 +42,7 @@ def text_of(text: TextOut, visitor: Visitor) -> str:
 
 def titles_of(visitor: Visitor, event: EventOut | dict[str, Any]) -> dict[str, str]:
     """The tickets' names by their keys; with the price, where it changes and the name does not."""
-    categories = _typed(event).categories
+    categories = typed_event(event).categories
     names = {category.key: text_of(category.title, visitor) for category in categories}
     often = Counter(names.values())
     for category in categories:
@@ -51,44 +53,39 @@ def titles_of(visitor: Visitor, event: EventOut | dict[str, Any]) -> dict[str, s
     return names
 
 
-def _typed(event: EventOut | dict[str, Any]) -> EventOut:
-    return event if isinstance(event, EventOut) else msgspec.convert(event, EventOut)
-
-
 def best(text: dict[str, Any], visitor: Visitor) -> str:
     """A text of the API in the member's language."""
     return Text(text["default"], text["values"]).best(visitor.language)
 
 
-def is_paid(event: dict[str, Any]) -> bool:
+def is_paid(event: EventOut) -> bool:
     """Whether something costs money."""
-    return any(each["price"]["amount_minor"] for each in event["categories"])
+    return any(category.price.amount_minor for category in event.categories)
 
 
 def languages_of(event: EventOut | dict[str, Any]) -> list[str]:
     """The languages to write in: the event's. If it has not chosen any, also all those of our pages."""
-    event = _typed(event)
+    event = typed_event(event)
     return list(dict.fromkeys((event.title.default, *event.title.values, *(event.languages or LANGUAGES))))
 
 
-async def payment_account(visitor: Visitor, event: dict[str, Any]) -> dict[str, Any] | None:
+async def payment_account(visitor: Visitor, event: EventOut) -> AccountOut | None:
     """The account at a payment provider to which people pay for an event. None if there is none, or if the
     member may not see it."""
-    if visitor.member.events or event["payment"] is None or event["payment"]["online"] is None:
+    if visitor.member.events or event.payment is None or event.payment.online is None:
         return None
     try:
-        found: dict[str, Any] = await visitor.api.get("/v1/payment-account")
+        return await visitor.api.read(AccountOut, "/v1/payment-account")
     except Problem as problem:
         if problem.code != "no_payment_account":
             raise
         return None
-    return found
 
 
-async def practises(visitor: Visitor, event: dict[str, Any]) -> bool:
+async def practises(visitor: Visitor, event: EventOut) -> bool:
     """Whether people only practise to pay online."""
     account = await payment_account(visitor, event)
-    return account is not None and account["provider"] == "practice"
+    return account is not None and account.provider == "practice"
 
 
 async def names_of(visitor: Visitor, event: str, registrations: Collection[str]) -> dict[str, str | None]:
@@ -100,9 +97,9 @@ async def names_of(visitor: Visitor, event: str, registrations: Collection[str])
     return {each["id"]: (each.get("contact") or {}).get("name") for each in people}
 
 
-async def summary_of(visitor: Visitor, event: dict[str, Any]) -> dict[str, Any]:
+async def summary_of(visitor: Visitor, event_id: str) -> dict[str, Any]:
     """The event's summary, in which money that banks have taken back is not to be refunded."""
-    path = f"/v1/events/{event['id']}"
+    path = f"/v1/events/{event_id}"
     summary: dict[str, Any] = await visitor.api.get(f"{path}/summary")
     if (sums := summary["payments"]) is None:
         return summary

@@ -9,7 +9,7 @@ from typing import Any, Final
 import msgspec
 
 from veltrix.console.common.api import SCOPES
-from veltrix.console.common.sale_status import Event, sale_of
+from veltrix.console.common.sale_status import sale_of
 from veltrix.console.common.whole_series import WholeSeries
 from veltrix.domain.event import Text
 from veltrix.formatting.formatter import Formatter
@@ -18,6 +18,7 @@ from veltrix.ports.access import Scope
 from veltrix.ports.members import Member, Role
 from veltrix.ports.notification.accounts import MailState
 from veltrix.schemas.events import EventOut
+from veltrix.schemas.payment_methods import TextOut
 from veltrix.series.slugs import series_path
 from veltrix.texts import texts
 
@@ -67,6 +68,11 @@ class Header:
     parent: Link | None = None
 
 
+def typed_event(event: EventOut | dict[str, Any]) -> EventOut:
+    """Pages that build patches read the event as JSON."""
+    return event if isinstance(event, EventOut) else msgspec.convert(event, EventOut)
+
+
 class Navigation:
     """The links of one member on the page at `path`."""
 
@@ -99,10 +105,10 @@ class Navigation:
             links.append(Link(words["organizer"], tabs[0].href, current=any(tab.current for tab in tabs)))
         return links
 
-    def header(self, event: EventOut | Event | None) -> Header | None:
+    def header(self, event: EventOut | dict[str, Any] | None) -> Header | None:
         """The header of the event, or else of the path's section, if that has tabs."""
         if event is not None:
-            return self._event_header(msgspec.to_builtins(event) if isinstance(event, EventOut) else event)
+            return self._event_header(typed_event(event))
         if self._section in _TEAM_PAGES:
             return Header(self._text["nav"]["team"], self._team_tabs())
         tabs = self._organization_tabs()
@@ -152,11 +158,10 @@ class Navigation:
             if base:
                 yield Link(words[f"{page}_tab"], f"{base}/{page}", current=page == current)
 
-    def status(self, event: EventOut | Event) -> Badge:
+    def status(self, event: EventOut) -> Badge:
         """The state of an event's sale."""
-        plain = msgspec.to_builtins(event) if isinstance(event, EventOut) else event
-        sale = sale_of(plain, self._fmt.now_ms)
-        opens = self._fmt.when(sale.opens_ms, plain["time_zone"], short=True) if sale.opens_ms else ""
+        sale = sale_of(event, self._fmt.now_ms)
+        opens = self._fmt.when(sale.opens_ms, event.time_zone, short=True) if sale.opens_ms else ""
         return Badge(self._text["status"][sale.state].format(time=opens), _TONES.get(sale.state, "plain"))
 
     def standing_notice(self, mail_state: MailState) -> Notice | None:
@@ -168,12 +173,12 @@ class Navigation:
         may_open = not self._member.events and self._member.role is not Role.DOOR
         return Notice(words["broken"], words["consequence"][mail_state], "bad", way_out if may_open else None)
 
-    def apply_to_later(self, event: EventOut | Event | None) -> Link | None:
+    def apply_to_later(self, event: EventOut | dict[str, Any] | None) -> Link | None:
         """The link that gives later occurrences what was changed about this one."""
-        plain = msgspec.to_builtins(event) if isinstance(event, EventOut) else event
-        if not (plain and plain["series"] and self._may_write) or plain["categories"][0].get("card"):
+        event = None if event is None else typed_event(event)
+        if not (event and event.series and self._may_write) or event.categories[0].card:
             return None
-        href = f"/console/series/{plain['series']}/later?event={plain['id']}"
+        href = f"/console/series/{event.series}/later?event={event.id}"
         return Link(self._text["later"]["change"], href, "copy", dialog=True)
 
     def _section_tab(self, label: str, section: str) -> Link:
@@ -191,16 +196,16 @@ class Navigation:
             tabs.append(self._section_tab(self._text["audit"]["title"], "changes"))
         return tabs
 
-    def _event_header(self, event: Event) -> Header:
-        base = f"/console/events/{event['id']}"
-        days = self._fmt.days(event["start_time"], event["end_time"], event["time_zone"])
-        series = Link(self._text["series"]["of_series"], f"/console/series/{event['series']}")
-        parent = series if event["series"] and self._member.role is not Role.DOOR else None
+    def _event_header(self, event: EventOut) -> Header:
+        base = f"/console/events/{event.id}"
+        days = self._fmt.days(event.start_time, event.end_time, event.time_zone)
+        series = Link(self._text["series"]["of_series"], f"/console/series/{event.series}")
+        parent = series if event.series and self._member.role is not Role.DOOR else None
         return Header(
-            self._translated(event["title"]),
+            self._translated(event.title),
             list(self._event_tabs(base)),
             self.status(event),
-            f"{days} · {self._translated(event['venue'])}" if event["venue"] else days,
+            f"{days} · {self._translated(event.venue)}" if event.venue else days,
             parent or self.all_events,
             list(self._event_buttons(event, base)),
             self._main_action(event, base),
@@ -215,46 +220,46 @@ class Navigation:
             if self._may_write or (self._member.role is Role.DOOR) == (name == "door"):
                 yield Link(tab["name"], base + tab["path"], current=name == current)
 
-    def _event_buttons(self, event: Event, base: str) -> Iterator[Link]:
+    def _event_buttons(self, event: EventOut, base: str) -> Iterator[Link]:
         is_staff = self._member.role is not Role.DOOR
         if is_staff:
             yield Link(self._text["share"]["title"], f"{base}/share", "link", dialog=True)
-        if event["status"] != "draft":
-            yield Link(self._text["nav"]["view_page"], event["url"], "external")
+        if event.status != "draft":
+            yield Link(self._text["nav"]["view_page"], event.url, "external")
         elif is_staff:
             yield Link(self._text["new_event"]["preview"], f"{base}/preview", "external")
 
-    def _main_action(self, event: Event, base: str) -> Link | None:
-        label = {"draft": "open", "closed": "reopen"}.get(event["status"])
+    def _main_action(self, event: EventOut, base: str) -> Link | None:
+        label = {"draft": "open", "closed": "reopen"}.get(event.status)
         if label is None or not self._may_write:
             return None
-        if event["status"] == "draft":
+        if event.status == "draft":
             opening = Link(self._text["event"][label], f"{base}/opening", "check", dialog=True)
             return opening if self._page else None  # the overview's checklist ends with it
         return Link(self._text["event"][label], base, "check", dialog=True, action="open")
 
-    def _event_menu(self, event: Event, base: str) -> Iterator[Link]:
+    def _event_menu(self, event: EventOut, base: str) -> Iterator[Link]:
         if self._member.role is Role.DOOR:
             return
         if apply_to_later := self.apply_to_later(event):
             yield apply_to_later
         if self._may_write and not self._member.events:
             yield Link(self._text["nav"]["duplicate"], f"{base}/copy", "copy", dialog=True)
-            sells_passes = event["categories"][0].get("card")
-            if not (event["series"] or sells_passes or event["status"] in _FINISHED):
+            sells_passes = event.categories[0].card
+            if not (event.series or sells_passes or event.status in _FINISHED):
                 yield Link(self._text["series"]["repeat"], f"{base}/repeat", "calendar", dialog=True)
-        if event["status"] != "draft":
+        if event.status != "draft":
             yield Link(self._text["reports"]["title"], f"{base}/reports", "document")
-        if event["status"] == "open":
+        if event.status == "open":
             yield Link(self._text["live"]["title"], f"{base}/live", "clock")
         yield Link(self._text["files"]["title"], f"{base}/files", "download", dialog=True)
         if self._may_write:
             yield from self._ending_actions(event, base)
 
-    def _ending_actions(self, event: Event, base: str) -> Iterator[Link]:
-        words, status = self._text["event"], event["status"]
+    def _ending_actions(self, event: EventOut, base: str) -> Iterator[Link]:
+        words, status = self._text["event"], event.status
         if status in _FINISHED:
-            action = "restore" if event["archived"] else "archive"
+            action = "restore" if event.archived else "archive"
             yield Link(words[action], base, "document", action=action)
             return
         if status == "draft":
@@ -262,12 +267,12 @@ class Navigation:
             return
         if status == "open":
             yield Link(words["close"], base, "minus", dialog=True, action="close")
-        is_date = event["series"] and not event["categories"][0].get("card")
+        is_date = event.series and not event.categories[0].card
         label = self._text["later"]["cancel_one"] if is_date else words["cancel"]
         yield Link(label, base, "close", dialog=True, action="cancel", danger=True)
         if is_date:
-            later = f"/console/series/{event['series']}/later?event={event['id']}&what=cancel"
+            later = f"/console/series/{event.series}/later?event={event.id}&what=cancel"
             yield Link(self._text["later"]["cancel"], later, "close", dialog=True, danger=True)
 
-    def _translated(self, text: Mapping[str, Any]) -> str:
-        return Text(text["default"], text["values"]).best(self._fmt.language)
+    def _translated(self, text: TextOut) -> str:
+        return Text(text.default, text.values).best(self._fmt.language)

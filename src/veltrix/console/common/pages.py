@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
-from datetime import date, datetime
 from functools import partial, wraps
 from typing import Any, Final, TypeVar
 from urllib.parse import parse_qsl, quote, unquote
@@ -18,25 +17,14 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import RandomBytes
 from veltrix.console.common.api import MemberApi
 from veltrix.console.common.cookies import cookies_of
-from veltrix.console.common.failed_refunds import why_failed
 from veltrix.console.common.navigation import Header, Navigation
-from veltrix.console.common.sale_status import sale_of
 from veltrix.console.common.sessions import COOKIE, SESSION_S, SignIns, Visit
 from veltrix.console.common.whole_series import SERIES_WIDE_PAGES, SeriesAsEventApi, WholeSeries, load_series
 from veltrix.domain import limits
 from veltrix.domain.event import Text
 from veltrix.domain.identifiers import SERIES
 from veltrix.formatting.formats import (
-    amount,
-    format_amount_input,
-    format_day,
-    format_instant,
-    format_local_datetime,
     format_percent,
-    format_relative_day,
-    format_round_amount,
-    format_short_instant,
-    format_time_span,
     language_of,
 )
 from veltrix.formatting.formatter import Formatter
@@ -324,39 +312,20 @@ class ConsolePages:
         """Render a page in the member's language."""
         language = self.language(request)
         words = texts(language, "console")
-        given, now_ms = lenient_query(request.scope), self.clock.now_ms()
+        given = lenient_query(request.scope)
         html = self._files.render(
             template,
             language,
             {
                 "t": words,
                 "formats": texts(language, "formats"),
-                "fmt": Formatter(language, now_ms),
+                "fmt": Formatter(language, self.clock.now_ms()),
                 "colon": texts(language, "formats")["colon"],
-                "weekdays": texts(language, "formats")["weekdays"],
                 "language_names": language_names(),
                 "query": given,
                 "done": _confirmation(words, given.get("done", ""), request.mail_state),
                 "path": request.scope["path"],
-                "money": lambda minor, currency="EUR": amount(minor, currency, language),
-                "round_money": lambda minor, currency: format_round_amount(minor, currency, language),
-                "plain_amount": lambda minor, currency: format_amount_input(minor, currency, language),
                 "percent": lambda share: format_percent(round(share * 100), language),
-                "price": lambda it: (
-                    amount(it["amount_minor"], it["currency"], language)
-                    if it["amount_minor"]
-                    else words["event"]["no_price"]
-                ),
-                "minute": lambda time, zone="UTC": format_instant(_ms(time), zone, language),
-                "short_minute": lambda time, zone="UTC": format_short_instant(_ms(time), zone, language),
-                "span": lambda it: format_time_span(
-                    _ms(it["start_time"]), _ms(it["end_time"]), it["time_zone"], language
-                ),
-                "local_time": lambda local: format_local_datetime(local, language),
-                "why_failed": lambda detail: why_failed(detail, language),
-                "calendar_day": lambda day: format_day(date.fromisoformat(day), language),
-                "near": lambda time, zone: format_relative_day(_ms(time), now_ms, zone, language),
-                "sale": lambda it: sale_of(it, now_ms),
                 "words": lambda text: _in_language(text, language),
                 "problem": None,
                 "member": None,
@@ -392,10 +361,6 @@ def _address(request: HttpRequest) -> str:
     """The path and query of a request."""
     query = request.scope["query_string"].decode("ascii", "ignore")
     return str(request.scope["path"]) + (f"?{query}" if query else "")
-
-
-def _ms(time: str | int) -> int:
-    return time if isinstance(time, int) else round(datetime.fromisoformat(time).timestamp() * 1000)
 
 
 def _in_language(text: TextOut | dict[str, Any] | None, language: str) -> str:

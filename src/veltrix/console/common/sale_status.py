@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from datetime import datetime
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from veltrix.domain.ticket_pools import counted_pools
-
-Event = dict[str, Any]
-"""An event as the API has it."""
+from veltrix.schemas.events import CategoryOut, EventOut, Seats, WindowOut
 
 
 class Sale(NamedTuple):
@@ -28,36 +26,38 @@ class Room(NamedTuple):
     capacity: int
 
 
-def sale_of(event: Event, now_ms: int) -> Sale:
+def sale_of(event: EventOut, now_ms: int) -> Sale:
     """Where the sale of an event stands now."""
-    if event["status"] != "open":
-        return Sale(event["status"])
-    tickets = [each for each in event["categories"] if each["addon_to"] is None]
-    spans = [*event["windows"], *tickets]
-    times = {now_ms, *(opens for opens, _ in map(_times, spans) if opens > now_ms)}
+    if event.status != "open":
+        return Sale(event.status)
+    windows, tickets = _periods(event.windows), _periods(_tickets(event))
+    times = {now_ms, *(opens for opens, _ in (*windows, *tickets) if opens > now_ms)}
     for time in sorted(times):
-        if open_at(event["windows"], time) and open_at(tickets, time):
+        if _is_open(windows, time) and _is_open(tickets, time):
             return Sale("open") if time == now_ms else Sale("planned", round(time))
     return Sale("over")
 
 
-def open_at(spans: Iterable[Event], now_ms: float) -> bool:
-    """Whether one of these spans has begun and not ended, or there are none."""
-    times = [_times(each) for each in spans]
-    return not times or any(opens <= now_ms < closes for opens, closes in times)
-
-
-def room_of(event: Event, seats: Event) -> Room:
+def room_of(event: EventOut, seats: Seats) -> Room:
     """The places for tickets. Pools that limit only some of the tickets of another one are not counted again,
     nor are those of extras."""
-    wanted = set(counted_pools(each["pools"] for each in event["categories"] if each["addon_to"] is None))
-    counted = {each["key"]: each for each in seats["pools"] if each["key"] in wanted}
-    return Room(*(sum(each[name] for each in counted.values()) for name in ("taken", "capacity")))
+    keys = set(counted_pools(ticket.pools for ticket in _tickets(event)))
+    pools = [pool for pool in seats.pools if pool.key in keys]
+    return Room(sum(pool.taken for pool in pools), sum(pool.capacity for pool in pools))
 
 
-def _times(span: Event) -> tuple[float, float]:
+def _tickets(event: EventOut) -> list[CategoryOut]:
+    return [category for category in event.categories if category.addon_to is None]
+
+
+def _periods(spans: Iterable[CategoryOut | WindowOut]) -> list[tuple[float, float]]:
     """From when to when, in milliseconds."""
-    return _ms(span["opens_at"], 0), _ms(span["closes_at"], float("inf"))
+    return [(_ms(span.opens_at, 0), _ms(span.closes_at, float("inf"))) for span in spans]
+
+
+def _is_open(periods: list[tuple[float, float]], at_ms: float) -> bool:
+    """Whether one of these periods has begun and not ended, or there are none."""
+    return not periods or any(opens <= at_ms < closes for opens, closes in periods)
 
 
 def _ms(time: str | None, default: float) -> float:

@@ -13,8 +13,9 @@ from veltrix.console.common.events import payment_account
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.invoice_details import invoice_details
 from veltrix.console.common.pages import Visitor
-from veltrix.console.common.provider_limits import said
+from veltrix.console.common.provider_limits import refused_price_text
 from veltrix.console.common.sale_status import sale_of
+from veltrix.domain.event import EventStatus
 from veltrix.domain.ticket_pools import counted_pools
 from veltrix.kit.parts import Link
 from veltrix.ports.access import Scope
@@ -57,9 +58,8 @@ class Checklist:
 
 
 async def checklist_of(visitor: Visitor, event: EventOut) -> Checklist:
-    plain = msgspec.to_builtins(event)
     steps = _Steps(visitor, event)
-    sale = sale_of(plain | {"status": "open"}, visitor.fmt.now_ms)
+    sale = sale_of(msgspec.structs.replace(event, status=EventStatus.OPEN), visitor.fmt.now_ms)
     opens = visitor.fmt.when(sale.opens_ms, event.time_zone) if sale.opens_ms else ""
     return Checklist(event, [step async for step in steps.all()], opens, steps.is_test, new_key(visitor))
 
@@ -121,17 +121,16 @@ class _Steps:
         visitor, payment, words = self._visitor, self._event.payment, self._words
         if visitor.member.events or payment is None or payment.online is None:
             return None
-        plain = msgspec.to_builtins(self._event)
-        account = await payment_account(visitor, plain)
+        account = await payment_account(visitor, self._event)
         if account is None:
             return self._step(
                 "account", words["no_account"], _PAYMENT_ACCOUNT, "to_do", "connect", dialog=False
             )
-        is_practice = account["provider"] == "practice"
-        self.is_test = account["test"] and not is_practice
-        if refused := said(visitor, plain, account["provider"]):
+        is_practice = account.provider == "practice"
+        self.is_test = account.test and not is_practice
+        if refused := refused_price_text(visitor, self._event, account.provider):
             return self._step("account", refused, f"{self._base}/tickets", "warning", dialog=False)
-        if not account["test"]:
+        if not account.test:
             return None
         detail = words["practice" if is_practice else "test"]
         return self._step("account", detail, _PAYMENT_ACCOUNT, "warning", "go_live", dialog=False)

@@ -11,7 +11,7 @@ from zoneinfo import ZoneInfo
 
 import msgspec
 
-from veltrix.console.common.events import text_of
+from veltrix.console.common.events import is_paid, text_of
 from veltrix.console.common.pages import ANY_ROLE, ConsolePages, Visitor, console_page, signed_in
 from veltrix.console.common.sale_status import Room, room_of
 from veltrix.domain import limits
@@ -113,9 +113,9 @@ class EventListPages:
                 cards.append(await _series_card(visitor, event.series))
                 continue
             seats = await visitor.api.read(Seats, f"/v1/events/{event.id}/seats")
-            room = room_of(msgspec.to_builtins(event), msgspec.to_builtins(seats))
+            room = room_of(event, seats)
             figure = visitor.text["event"]["waiting"].format(count=seats.waiting) if seats.waiting else ""
-            if any(category.price.amount_minor for category in event.categories) and room.taken and sums_left:
+            if is_paid(event) and room.taken and sums_left:
                 sums_left -= 1
                 path = f"/v1/events/{event.id}/summary"
                 totals = None if now_s() > until_s else await visitor.api.read(EventSummary, path)

@@ -5,17 +5,17 @@ from __future__ import annotations
 import asyncio
 import re
 from datetime import datetime
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.console.common.confirmation import ask, confirmed, people_of
 from veltrix.console.common.cookies import cookies_of
-from veltrix.console.common.events import event_of, is_paid, read_event, summary_of, text_of, titles_of
+from veltrix.console.common.events import is_paid, read_event, summary_of, text_of, titles_of
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.console.common.sale_status import Event, Room, room_of
+from veltrix.console.common.sale_status import Room, room_of
 from veltrix.console.common.ticket_types import is_over
 from veltrix.console.event.checklist import checklist_of
 from veltrix.console.event.event_list import all_events, earlier_dates
@@ -59,7 +59,7 @@ class OverviewPages:
         self._documents = documents
         self._event_cache = event_cache
         self.console = console
-        self._counting: set[asyncio.Task[Event]] = set()
+        self._counting: set[asyncio.Task[dict[str, Any]]] = set()
 
     @console_page("GET", "/events/{event}", "event", Scope.READ)
     @signed_in
@@ -87,8 +87,8 @@ class OverviewPages:
         if action not in _ACTIONS:
             raise Problem("not_found")
         if not confirmed(fields):
-            shown = await event_of(visitor)
-            if action == "open" and shown["status"] == "draft" and is_paid(shown):
+            shown = await read_event(visitor)
+            if action == "open" and shown.status == "draft" and is_paid(shown):
                 return visitor.go(f"/console/events/{event}/opening")
             if action == "cancel":
                 return await _ask_to_cancel(visitor, shown, fields, self.console.clock.now_ms())
@@ -153,12 +153,12 @@ class OverviewPages:
         """The event's summary; None if it takes long, such as after a start. The page is then loaded again
         until everybody is counted."""
 
-        def counted(task: asyncio.Task[Event]) -> None:
+        def counted(task: asyncio.Task[dict[str, Any]]) -> None:
             self._counting.discard(task)
             if not task.cancelled():
                 task.exception()  # the next look tells it, if it lasts
 
-        counting: asyncio.Task[Event] = asyncio.create_task(summary_of(visitor, msgspec.to_builtins(event)))
+        counting: asyncio.Task[dict[str, Any]] = asyncio.create_task(summary_of(visitor, event.id))
         self._counting.add(counting)
         counting.add_done_callback(counted)
         done, _ = await asyncio.wait([counting], timeout=_PATIENCE_S)
@@ -168,7 +168,7 @@ class OverviewPages:
 
 async def _seats(visitor: Visitor, event: EventOut) -> tuple[Seats, Room]:
     seats = await visitor.api.read(Seats, f"/v1/events/{event.id}/seats")
-    return seats, room_of(msgspec.to_builtins(event), msgspec.to_builtins(seats))
+    return seats, room_of(event, seats)
 
 
 def _sold(visitor: Visitor, event: EventOut, totals: EventSummary) -> list[Sold]:
@@ -211,9 +211,9 @@ async def _chart(visitor: Visitor, event: EventOut, ours: Curve, beside: EventOu
     return chart_of(ours, theirs, event.time_zone, visitor.fmt)
 
 
-async def _ask_to_cancel(visitor: Visitor, event: Event, fields: Fields, now_ms: int) -> HttpResponse:
+async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_ms: int) -> HttpResponse:
     """The question before a cancellation, with the money that goes back then, and what is not sent."""
-    path, question = f"/v1/events/{event['id']}", _CANCEL_DATE if _is_date(event) else "cancel_event"
+    path, question = f"/v1/events/{event.id}", _CANCEL_DATE if _is_date(event) else "cancel_event"
     people, sums = await people_of(visitor, event), (await visitor.api.get(f"{path}/summary"))["payments"]
     if sums is None or not sums["payers"]:
         return ask(visitor, event, fields, question, people)
@@ -231,15 +231,15 @@ async def _ask_to_cancel(visitor: Visitor, event: Event, fields: Fields, now_ms:
     return ask(visitor, event, fields, question, people, str(payers), money, choice, note=note)
 
 
-def _is_promised(event: Event, now_ms: int) -> bool:
+def _is_promised(event: EventOut, now_ms: int) -> bool:
     """Whether people can have the full price back at this time, because the event was moved."""
-    until: str | None = event["full_refund_until"]
+    until = event.full_refund_until
     return until is not None and now_ms < datetime.fromisoformat(until).timestamp() * 1000
 
 
-def _is_date(event: Event) -> bool:
+def _is_date(event: EventOut) -> bool:
     """Whether it is a date of a series, and not the sale of cards for its dates."""
-    return bool(event["series"]) and not event["categories"][0]["card"]
+    return bool(event.series) and not event.categories[0].card
 
 
 def _beside(visitor: Visitor, event: EventOut, choices: list[EventOut]) -> EventOut | None:

@@ -5,11 +5,9 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Iterator
 from typing import Final, NamedTuple
 
-import msgspec
-
 from veltrix.console.common.events import payment_account
 from veltrix.console.common.pages import Visitor
-from veltrix.console.common.provider_limits import said
+from veltrix.console.common.provider_limits import refused_price_text
 from veltrix.console.common.sale_status import sale_of
 from veltrix.console.common.ticket_types import ticket_types
 from veltrix.console.money.unaccounted_payments import UNACCOUNTED_PAGE, count_unaccounted
@@ -44,13 +42,14 @@ _URGENCY: Final[tuple[Tone, ...]] = ("bad", "warn", "good")
 
 class Task(NamedTuple):
     text: str
-    link: Link
+    link: Link | None
     tone: Tone
 
 
 class _Need(NamedTuple):
-    """`name` is that of its texts. `path` is a page of the event, unless it begins with `/console`. `said` is
-    what only this event has to say. With a `number` of 0 there is nothing to do."""
+    """`name` is that of its texts. `path` is a page of the event, unless it begins with `/console`; empty
+    if the member cannot solve it. `said` is what only this event has to say. With a `number` of 0 there is
+    nothing to do."""
 
     name: str
     path: str
@@ -80,13 +79,13 @@ async def tasks_of(
         words = visitor.text["tasks"][need.name]
         href = need.path if need.path.startswith("/console") else f"/console/events/{event.id}{need.path}"
         text = words["text"].format(count=need.number, said=need.said)
-        tasks.append(Task(text, Link(words["link"], href), need.tone))
+        tasks.append(Task(text, Link(words["link"], href) if need.path else None, need.tone))
     return tasks
 
 
 async def _mail(visitor: Visitor) -> list[_Need]:
     if (state := visitor.call.mail_state) is not MailState.WORKING:
-        return [_Need(f"mail_{state}", _MAIL_ACCOUNT, "bad")]
+        return [_Need(f"mail_{state}", "" if visitor.member.events else _MAIL_ACCOUNT, "bad")]
     if visitor.member.events:
         return []
     waiting = (await visitor.api.read(MailStatusOut, "/v1/mail-status")).waiting
@@ -145,14 +144,13 @@ def _of_sale(visitor: Visitor, event: EventOut, spec: EventSpec) -> Iterator[_Ne
     if event.status == "open" and _costs(event) and only_transfer:
         has_ended = not only_transfer.offered(fmt.now_ms, spec.starts_ms())
         yield _Need("transfers_ended", "/settings#payment", "bad", has_ended)
-    if (sale := sale_of(msgspec.to_builtins(event), fmt.now_ms)).state == "planned":
+    if (sale := sale_of(event, fmt.now_ms)).state == "planned":
         yield _Need("planned", "/live", "good", said=fmt.when(sale.opens_ms, event.time_zone, short=True))
 
 
 async def _online(visitor: Visitor, event: EventOut) -> AsyncIterator[_Need]:
     """Online money that waits or is unaccounted for, and why nobody pays real money online."""
-    plain = msgspec.to_builtins(event)
-    account = await payment_account(visitor, plain)
+    account = await payment_account(visitor, event)
     if account is None:
         needs_account = event.payment and event.payment.online and _costs(event) and not visitor.member.events
         if needs_account and event.status not in ("ended", "cancelled"):
@@ -163,9 +161,9 @@ async def _online(visitor: Visitor, event: EventOut) -> AsyncIterator[_Need]:
             money = f"{visitor.fmt.money(minor, waiting.currency)} ({waiting.provider.capitalize()})"
             yield _Need(name, "/payments/online", "bad", bool(minor), money)
     yield _Need("unaccounted", UNACCOUNTED_PAGE, "warn", await count_unaccounted(visitor))
-    if account["test"]:
-        yield _Need("practice" if account["provider"] == "practice" else "test_account", _ACCOUNT)
-    if refusal := said(visitor, plain, account["provider"]):
+    if account.test:
+        yield _Need("practice" if account.provider == "practice" else "test_account", _ACCOUNT)
+    if refusal := refused_price_text(visitor, event, account.provider):
         yield _Need("refused_price", "/tickets", "bad", said=refusal)
     if event.status == "open":
         latest = await visitor.api.read(PaymentList, f"/v1/events/{event.id}/online-payments", limit=_LATEST)

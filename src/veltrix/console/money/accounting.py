@@ -5,16 +5,14 @@ from __future__ import annotations
 from typing import Final
 from urllib.parse import quote
 
-import msgspec
 from babel.numbers import get_decimal_symbol
 
-from veltrix.console.common.events import event_of, names_of, practises
+from veltrix.console.common.events import names_of, practises, read_event
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page, signed_in
 from veltrix.console.money.views import query_of
 from veltrix.payments.online.accounting import EventBooks, PayoutList, PayoutShown
 from veltrix.payments.online.operations import PaymentList
 from veltrix.ports.access import Scope
-from veltrix.schemas.events import EventOut
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
 
@@ -30,14 +28,14 @@ class BookPages:
     @signed_in
     async def of_event(self, visitor: Visitor) -> HttpResponse:
         """Sums, and the payments behind them."""
-        event, cursor = await event_of(visitor), query_of(visitor).get("cursor", "")
-        path = f"/v1/events/{event['id']}"
+        event, cursor = await read_event(visitor), query_of(visitor).get("cursor", "")
+        path = f"/v1/events/{event.id}"
         page = await visitor.api.read(PaymentList, f"{path}/online-payments", cursor=cursor, limit=_LISTED)
         return visitor.page(
             "online_payments.html",
-            event=msgspec.convert(event, EventOut),
+            event=event,
             practising=await practises(visitor, event),
-            names=await names_of(visitor, event["id"], [payment.registration for payment in page.items]),
+            names=await names_of(visitor, event.id, [payment.registration for payment in page.items]),
             sums=(await visitor.api.read(EventBooks, f"{path}/payment-books")).items,
             page=page,
         )

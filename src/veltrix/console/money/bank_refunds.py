@@ -6,9 +6,9 @@ from typing import Any, Final
 from urllib.parse import quote
 
 from veltrix.console.common.confirmation import ask, confirmed
-from veltrix.console.common.events import event_of
+from veltrix.console.common.events import event_of, read_event
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.console.money.views import query_of, read_event
+from veltrix.console.money.views import query_of
 from veltrix.payments.bank.refund_file_operations import (
     FileTransfer,
     FileTransferList,

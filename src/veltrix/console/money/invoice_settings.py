@@ -8,10 +8,11 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from veltrix.console.common.events import text_of
 from veltrix.console.common.invoice_details import document_words, invoice_details
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.money.books import make_books
-from veltrix.console.money.views import country_options, field_faults, query_of, translated
+from veltrix.console.money.views import country_options, field_faults, query_of
 from veltrix.domain import limits
 from veltrix.formatting.postal_addresses import needs_postcode
 from veltrix.invoices.content import Profile
@@ -212,7 +213,7 @@ async def _ticket(visitor: Visitor, fits: Callable[[CategoryOut], bool], *status
     for event in (await visitor.api.read(EventPage, "/v1/events", limit=limits.PAGE_MAX_ROWS)).items:
         for category in event.categories if event.status in statuses else ():
             if category.price.amount_minor and fits(category):
-                return f"{translated(visitor, category.title)}, {translated(visitor, event.title)}"
+                return f"{text_of(category.title, visitor)}, {text_of(event.title, visitor)}"
     return ""
 
 

@@ -7,17 +7,11 @@ from urllib.parse import quote
 
 import msgspec
 
+from veltrix.console.common.events import read_event
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.invoice_details import document_words
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.console.money.views import (
-    country_options,
-    field_faults,
-    payments_page,
-    person_page,
-    query_of,
-    read_event,
-)
+from veltrix.console.money.views import country_options, field_faults, payments_page, person_page, query_of
 from veltrix.invoices.number_prefixes import Prefix
 from veltrix.invoices.operations import InvoiceList
 from veltrix.ports.access import Scope

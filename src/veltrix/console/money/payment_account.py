@@ -6,12 +6,11 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-import msgspec
-
 from veltrix.console.common.confirmation import ask, confirmed
+from veltrix.console.common.events import text_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.console.common.provider_limits import said
-from veltrix.console.money.views import field_faults, query_of, translated
+from veltrix.console.common.provider_limits import refused_price_text
+from veltrix.console.money.views import field_faults, query_of
 from veltrix.formatting.codes import parse_secret
 from veltrix.kit.parts import Link, Notice
 from veltrix.payments.online.accounts import AccountOut
@@ -142,13 +141,11 @@ async def _refused_prices(visitor: Visitor, provider: str) -> list[Notice]:
     """One for each event or series with a price that the provider does not take."""
     notices = {}
     for event in await _sold_online(visitor, "open", "draft"):
-        if text := said(visitor, msgspec.to_builtins(event), provider):
+        if text := refused_price_text(visitor, event, provider):
             link = Link(
                 visitor.text["payment_account"]["change_price"], f"/console/events/{event.id}/tickets"
             )
-            notices[event.series or event.id, text] = Notice(
-                translated(visitor, event.title), text, "bad", link
-            )
+            notices[event.series or event.id, text] = Notice(text_of(event.title, visitor), text, "bad", link)
     return list(notices.values())
 
 
@@ -166,4 +163,4 @@ async def _sold_online(visitor: Visitor, *statuses: str) -> list[EventOut]:
 
 def _titles(visitor: Visitor, events: Sequence[EventOut]) -> str:
     """Each once: the occurrences of a series have the same."""
-    return ", ".join(dict.fromkeys(translated(visitor, event.title) for event in events))
+    return ", ".join(dict.fromkeys(text_of(event.title, visitor) for event in events))

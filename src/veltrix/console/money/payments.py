@@ -9,7 +9,7 @@ from urllib.parse import quote
 import msgspec
 
 from veltrix.console.common.confirmation import ask, confirmed
-from veltrix.console.common.events import event_of, names_of, practises, summary_of
+from veltrix.console.common.events import names_of, practises, read_event, summary_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.money.questions import (
     Question,
@@ -85,24 +85,24 @@ async def _ask_returned(visitor: Visitor, fields: Fields) -> HttpResponse | None
             people = len({refund.registration for refund in owed})
             people += any(refund.owed_to and refund.owed_to.email for refund in owed)
             money = visitor.fmt.money(sum(refund.amount_minor for refund in owed), payment.currency)
-            return ask(visitor, await event_of(visitor), fields, "returned_otherwise", people, money=money)
+            return ask(visitor, await read_event(visitor), fields, "returned_otherwise", people, money=money)
     return None
 
 
 async def _page(visitor: Visitor, refused: Fields, problem: Problem | None = None) -> HttpResponse:
     if dialog := await question_dialog(visitor, refused, problem):
         return dialog
-    plain_event, cursor = await event_of(visitor), query_of(visitor).get("cursor", "")
-    event, transfers = msgspec.convert(plain_event, EventOut), await read_questions(visitor)
+    event, cursor = await read_event(visitor), query_of(visitor).get("cursor", "")
+    transfers = await read_questions(visitor)
     page = await visitor.api.read(
         PaymentPage, f"/v1/events/{event.id}/payments", cursor=cursor, limit=_LISTED
     )
-    sums = (await summary_of(visitor, plain_event))["payments"]
+    sums = (await summary_of(visitor, event.id))["payments"]
     return visitor.page(
         "payments.html",
         problem,
         event=event,
-        practising=sums and sums["received"].get("provider") and await practises(visitor, plain_event),
+        practising=sums and sums["received"].get("provider") and await practises(visitor, event),
         fault_texts=fault_texts(visitor, problem),
         figures=await _figures(visitor, event, sums) if sums else [],
         questions=[

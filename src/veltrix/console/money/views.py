@@ -4,15 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
-import msgspec
-
-from veltrix.console.common.events import event_of
+from veltrix.console.common.events import read_event, text_of
 from veltrix.console.common.pages import Visitor
 from veltrix.domain import limits
-from veltrix.domain.event import Text
 from veltrix.schemas.countries import country_names
 from veltrix.schemas.events import EventOut, EventPage
-from veltrix.schemas.payment_methods import TextOut
 from veltrix.web.problems import OtherEvent, Problem
 from veltrix.web.url_repair import lenient_query
 
@@ -29,16 +25,8 @@ def payments_page(visitor: Visitor) -> str:
     return f"/console/events/{event}/payments" if event else FINANCES_PAGE
 
 
-async def read_event(visitor: Visitor) -> EventOut:
-    return msgspec.convert(await event_of(visitor), EventOut)
-
-
 async def event_in_path(visitor: Visitor) -> EventOut | None:
     return await read_event(visitor) if "event" in visitor.call.params else None
-
-
-def translated(visitor: Visitor, text: TextOut) -> str:
-    return Text(text.default, text.values).best(visitor.language)
 
 
 def event_name(visitor: Visitor, event: OtherEvent) -> str:
@@ -76,7 +64,7 @@ async def paid_events(visitor: Visitor) -> list[EventOut]:
 def event_options(visitor: Visitor, events: list[EventOut]) -> list[tuple[str, str]]:
     def label(event: EventOut) -> str:
         starts = visitor.fmt.when(event.start_time, event.time_zone, short=True)
-        return f"{translated(visitor, event.title)}, {starts}"
+        return f"{text_of(event.title, visitor)}, {starts}"
 
     return [(event.id, label(event)) for event in events]
 

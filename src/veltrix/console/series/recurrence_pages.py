@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from veltrix.console.common.course_prices import events_of_course, prices_for
-from veltrix.console.common.events import event_of
+from veltrix.console.common.events import read_event
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.common.whole_series import WholeSeries
@@ -82,7 +82,7 @@ class RecurrencePages:
     @console_page("GET", "/events/{event}/repeat", "newSeries", Scope.WRITE)
     @signed_in
     async def new(self, visitor: Visitor) -> HttpResponse:
-        event = msgspec.convert(await event_of(visitor), EventOut)
+        event = await read_event(visitor)
         if event.series:
             return visitor.go(f"/console/series/{event.series}")
         subject = _event_subject(visitor, event)
@@ -93,7 +93,7 @@ class RecurrencePages:
     @signed_in
     async def create(self, visitor: Visitor) -> HttpResponse:
         """Show the dates, or create the series once they have been seen."""
-        fields, event = await visitor.form(), msgspec.convert(await event_of(visitor), EventOut)
+        fields, event = await visitor.form(), await read_event(visitor)
         subject = _event_subject(visitor, event)
         plan = subject.plan(visitor, fields)
         if not _is_confirmed(fields, plan):

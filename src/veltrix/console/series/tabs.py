@@ -9,8 +9,6 @@ from datetime import date, timedelta
 from typing import Final, NamedTuple
 from urllib.parse import urlencode
 
-import msgspec
-
 from veltrix.console.common.events import practises
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page, signed_in
 from veltrix.console.common.whole_series import WholeSeries
@@ -77,7 +75,7 @@ class SeriesTabs:
             rows=[_date_row(visitor, whole, occurrence) for occurrence in page.items],
             more=_next_page(page.next_cursor, is_past),
             settings=await settings_of(visitor, whole, sale),
-            practising=model is not None and await practises(visitor, msgspec.to_builtins(model)),
+            practising=model is not None and await practises(visitor, model),
         )
 
     @console_page("GET", "/series/{series}/attendees", "seriesAttendees", Scope.READ)

@@ -8,6 +8,7 @@ import msgspec
 
 from veltrix.console.common.confirmation import ask, confirmed
 from veltrix.console.common.events import event_of, is_paid, read_event
+from veltrix.console.common.navigation import typed_event
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.event.checklist import checklist_of
 from veltrix.console.setup.opening_answers import save_answers
@@ -53,7 +54,7 @@ class OpeningPages:
         if checklist.is_test and not confirmed(fields):
             return ask(visitor, event, fields, "open_test", 0)
         try:
-            if "tax" in fields and is_paid(event):
+            if "tax" in fields and is_paid(typed_event(event)):
                 await save_answers(visitor, event, fields)
                 checklist = await checklist_of(visitor, await read_event(visitor))
             if checklist.to_do:

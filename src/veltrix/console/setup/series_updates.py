@@ -9,6 +9,7 @@ import msgspec
 
 from veltrix.console.common.events import is_paid
 from veltrix.console.common.forms import new_key
+from veltrix.console.common.navigation import typed_event
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.setup.occurrence_diff import new_values
 from veltrix.payments.online.operations import UnsentRefunds
@@ -39,7 +40,7 @@ class LaterDatePages:
         fields = lenient_query(visitor.call.scope)
         if _what(fields) == "open":
             event = await visitor.api.get(f"/v1/events/{fields.get('event', '')}")
-            if event["status"] == "draft" and is_paid(event):
+            if event["status"] == "draft" and is_paid(typed_event(event)):
                 return visitor.go(f"/console/events/{event['id']}/opening?all=1")
         return await self._page(visitor, fields)
 

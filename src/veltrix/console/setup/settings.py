@@ -15,6 +15,7 @@ from veltrix.console.common.confirmation import ask, confirmed, settings_questio
 from veltrix.console.common.edit_conflicts import CHANGED, OUTDATED, faults_of
 from veltrix.console.common.events import event_of, is_paid, read_event
 from veltrix.console.common.forms import new_key
+from veltrix.console.common.navigation import typed_event
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.setup import question_rows
 from veltrix.console.setup.event_patches import Patch, fields_of, patch_of
@@ -194,7 +195,7 @@ async def _question(visitor: Visitor, event: _Json, fields: Fields, patch: Patch
     answered = fields.get("sure", "")
     if question := await settings_question(visitor, event, patch.body, answered):
         moves = question[0] == "move_event"
-        choice = "full_refund" if moves and is_paid(event) else ""
+        choice = "full_refund" if moves and is_paid(typed_event(event)) else ""
         return ask(visitor, event, fields, *question, choice=choice, later=moves and bool(event["series"]))
     if not (fields.get("later_dates") and event["series"]) or "later_dates" in answered:
         return None

@@ -135,17 +135,16 @@ async def _ask(
     visitor: Visitor, event: EventOut, sent: Fields, patch: Patch, sales: Sales
 ) -> HttpResponse | None:
     """The question before the sale closes, or before a row is deleted. What will be refused needs none."""
-    plain = msgspec.to_builtins(event)
     if not patch.is_readable:
         return None
     if patch.question:
-        return ask(visitor, plain, sent, patch.question, await people_of(visitor, plain))
+        return ask(visitor, event, sent, patch.question, await people_of(visitor, event))
     if sent.get("action") != "delete":
         return None
     letter = sent["row"][0]
     rows = TicketsView(visitor, event, sales).rows[letter]
     title = next((row.title for row in rows if row.name == sent["row"]), "")
-    return ask(visitor, plain, sent, "delete_ticket" if letter in "tx" else "delete_code", 0, title)
+    return ask(visitor, event, sent, "delete_ticket" if letter in "tx" else "delete_code", 0, title)
 
 
 async def _page(
@@ -172,7 +171,6 @@ async def _page(
     if dialog:
         values |= {"dialog": dialog, "currencies": CURRENCIES}
         return visitor.page("ticket_limits.html", problem, unplaced=unplaced, **values)
-    plain = msgspec.to_builtins(event)
     editor = row and view.editor(row, fields, faults)
     return visitor.page(
         "tickets.html",
@@ -180,8 +178,8 @@ async def _page(
         unplaced=unplaced,
         editor=editor,
         added=added,
-        refused=await refused_price_of(visitor, plain),
-        course=await course_prices(visitor, plain),
+        refused=await refused_price_of(visitor, event),
+        course=await course_prices(visitor, msgspec.to_builtins(event)),
         tax_hint=await receipts_hint(visitor) if editor else "",
         **values,
     )

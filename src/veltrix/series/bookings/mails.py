@@ -262,7 +262,7 @@ class BookingMails:
             amount_label=("at_door" if at_door else "due") if due_minor else "",
             paid=_amount(paid_minor, booked, fmt) if paid_minor else "",
             practice=first.is_practice,
-            bank_transfer=bank_transfer_view(occurrences, due_minor, fmt.language, fmt.now_ms),
+            bank_transfer=bank_transfer_view(occurrences, due_minor, fmt),
             url=self._page_url(first),
             calendar=await self._calendar(booked, RegistrationStatus.CONFIRMED),
         )
@@ -303,7 +303,7 @@ def _refund_summary(cancelled: Sequence[BookedOccurrence], fmt: Formatter) -> Re
     return RefundSummary(
         kept=fmt.money(statement.fee_minor, currency) if statement.fee_minor else "",
         amount=fmt.money(sum(by_method.values()), currency) if by_method else "",
-        methods=describe_refunds_due(by_method, currency, fmt.language),
+        methods=describe_refunds_due(by_method, currency, fmt),
     )
 
 

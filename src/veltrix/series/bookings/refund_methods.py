@@ -10,7 +10,7 @@ from typing import Final
 from veltrix.commands.booked_occurrences import BookedOccurrence
 from veltrix.domain.registration import MoneySource
 from veltrix.domain.statement import holder_statement
-from veltrix.formatting.formats import amount
+from veltrix.formatting.formatter import Formatter
 from veltrix.texts import texts
 
 _METHODS: Final = {MoneySource.PROVIDER: "online", MoneySource.TRANSFER: "transfer"}
@@ -25,10 +25,9 @@ def refundable_by_method(occurrences: Iterable[BookedOccurrence]) -> Mapping[str
     return +amounts
 
 
-def describe_refunds_due(amounts: Mapping[str, int], currency: str, language: str) -> str:
+def describe_refunds_due(amounts: Mapping[str, int], currency: str, fmt: Formatter) -> str:
     """One sentence for each refund method and its amount."""
-    words = texts(language, "pages")
+    words = texts(fmt.language, "pages")
     return " ".join(
-        words[f"back_{method}"].format(amount=amount(minor, currency, language))
-        for method, minor in amounts.items()
+        words[f"back_{method}"].format(amount=fmt.money(minor, currency)) for method, minor in amounts.items()
     )

@@ -1,4 +1,4 @@
-"""Formats an event's date, time, venue and programme for its public page, for tickets and for posters."""
+"""Formats an event's venue and programme for its public page, for tickets and for posters."""
 
 from __future__ import annotations
 
@@ -7,11 +7,6 @@ from typing import Final, NamedTuple
 from urllib.parse import quote_plus
 
 from veltrix.domain.event import EventSpec
-from veltrix.formatting.formats import (
-    format_day_and_hours,
-    short_month,
-    zone_label,
-)
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.venues import Attendance, attendance_at, may_attend_remotely
 
@@ -19,36 +14,21 @@ _MAP_SEARCH_URL: Final = "https://www.google.com/maps/search/?api=1&query="
 """A map search that finds venues by name or address, and opens the map app on phones."""
 
 
-class EventTimeAndVenue(NamedTuple):
-    """When and where an event is: a calendar icon (`month`, `day`), the time in two lines, and the venue.
+class EventVenue(NamedTuple):
+    """`map` is a map link if people may attend in person; `is_remote`: they may attend from elsewhere."""
 
-    `zone` is set if people may attend remotely, and `map` is a map link if they may attend in person.
-    """
-
-    month: str
-    day: int
-    date: str
-    hours: str
-    zone: str
     place: str
     address: str
     map: str
+    is_remote: bool
 
 
-def event_time_and_venue(spec: EventSpec, language: str) -> EventTimeAndVenue:
-    times = spec.starts_ms(), spec.ends_ms(), spec.time_zone
+def event_venue(spec: EventSpec, language: str) -> EventVenue:
     venue = spec.venue.best(language) if spec.venue else ""
     place, _, address = venue.partition(", ")
     has_place = venue and attendance_at(spec.venue) is not Attendance.ONLINE
-    remote = may_attend_remotely(spec.venue)
-    return EventTimeAndVenue(
-        *short_month(spec.starts_ms(), spec.time_zone, language),
-        *format_day_and_hours(*times, language),
-        zone=zone_label(*times) if remote else "",
-        place=place,
-        address=address,
-        map=_MAP_SEARCH_URL + quote_plus(venue) if has_place else "",
-    )
+    map_url = _MAP_SEARCH_URL + quote_plus(venue) if has_place else ""
+    return EventVenue(place, address, map_url, may_attend_remotely(spec.venue))
 
 
 class ProgrammeDay(NamedTuple):

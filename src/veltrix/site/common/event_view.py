@@ -29,7 +29,7 @@ from veltrix.domain.event import (
 from veltrix.domain.money.pricing import AppliedCode
 from veltrix.domain.money.refunds import Course, promised_now, promised_until
 from veltrix.domain.registration import PaymentMethod
-from veltrix.formatting.formats import format_event_time, format_local_datetime, format_percent
+from veltrix.formatting.formats import format_percent
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.markdown import markdown_to_html
 from veltrix.ports.queries import PoolView
@@ -86,7 +86,6 @@ class EventPageView(NamedTuple):
     title: str
     description: Markup
     venue: str
-    when: str
     tickets: list[CategoryView]
     on_sale: list[CategoryView]
     addons: list[CategoryView]
@@ -151,7 +150,7 @@ def event_view(
     on_sale = [category for category in tickets if category.offer in ON_SALE]
     closed, opens, full, opens_ms = "", "", False, _opens_ms(spec, now_ms, tickets)
     if event.status is not EventStatus.OPEN or opens_ms is None:
-        closed = occurrence_cancelled_text(event, language)
+        closed = occurrence_cancelled_text(event, Formatter(language, now_ms))
         closed = closed or text["not_open_closed" if opens_ms is None else f"not_open_{event.status.value}"]
         tickets = [category._replace(note="", live=False) for category in tickets]
     elif opens_ms > now_ms:
@@ -168,7 +167,6 @@ def event_view(
         title=spec.title.best(language),
         description=markdown_to_html(spec.description.best(language)) if spec.description else Markup(""),
         venue=spec.venue.best(language) if spec.venue else "",
-        when=format_event_time(spec, language),
         tickets=tickets,
         on_sale=on_sale,
         addons=[
@@ -196,12 +194,12 @@ def event_view(
     )
 
 
-def occurrence_cancelled_text(event: Event, language: str) -> str:
+def occurrence_cancelled_text(event: Event, fmt: Formatter) -> str:
     """The sentence that this occurrence of a series was cancelled; empty for other events."""
     if event.status is not EventStatus.CANCELLED or not event.spec.is_date:
         return ""
-    template: str = texts(language, "pages")["date_cancelled"]
-    return template.format(date=format_local_datetime(event.spec.starts_local, language))
+    template: str = texts(fmt.language, "pages")["date_cancelled"]
+    return template.format(date=fmt.when(event.spec.starts_ms(), event.spec.time_zone))
 
 
 def cancellation_policy_text(

@@ -67,13 +67,6 @@ SECURITY_HEADERS: Final[Headers] = [
 ]
 EMBED_PATH_PREFIX: Final = "/embed/"
 """The path prefix of pages that other websites may embed in a frame."""
-_INPUT_ATTRIBUTES: Final = {
-    "number": ' inputmode="decimal"',
-    "date": ' type="date"',
-    "email": ' type="email"',
-    "phone": ' type="tel" autocomplete="tel"',
-}
-"""HTML attributes of the input element for each kind of question."""
 
 
 class Pages:
@@ -105,7 +98,6 @@ class Pages:
         self._environment = self._files.environment
         self._environment.filters["marked"] = render_inline_code
         self._environment.globals["countries"] = country_options
-        self._environment.globals["inputs"] = _INPUT_ATTRIBUTES
         self._environment.globals["mail_domains"] = " ".join(DOMAINS)
         self._environment.globals["sends_mail"] = sends_mail
 

@@ -341,7 +341,7 @@ class RegistrationViewBuilder:
         registration, event, text = self._registration, self._event, self._text
         status, heading = registration.status, text[f"status_{registration.status.value}"]
         if event.status is EventStatus.CANCELLED:
-            lead = occurrence_cancelled_text(event, self._language) or text["lead_event_cancelled"]
+            lead = occurrence_cancelled_text(event, self._fmt) or text["lead_event_cancelled"]
             if self._only_seat is None and status in ACTIVE and registration.has_paid_elsewhere():
                 lead = f"{lead} {text['refund_elsewhere']}"
             return RegistrationStatus.CANCELLED, text["status_called_off"], lead

@@ -40,7 +40,7 @@ from veltrix.ports.registration import Ports
 from veltrix.ports.system import Clock
 from veltrix.registrations.register import RegisterHandler
 from veltrix.site.common.cover_images import cover_svg
-from veltrix.site.common.event_summary import event_time_and_venue, programme
+from veltrix.site.common.event_summary import event_venue, programme
 from veltrix.site.common.event_view import (
     EventPageView,
     cancellation_policy_text,
@@ -185,6 +185,7 @@ class EventViews:
         details = await self._details.offered(view.event.organizer)
         request.invoices = None if details is None else details.buyer_form
         request.course = course
+        request.series_path = await self._lists.series.path_of(view.event)
         request.few_dates = await self._lists.series.remaining_if_too_few(view.event)
         terms = view.event.spec.payment
         if terms is not None and terms.online is not None:
@@ -333,6 +334,7 @@ class EventPages:
             request.caution,
             request.course,
             request.few_dates,
+            request.series_path,
             is_framed(request),
             forces_light_theme(request),
             _shows_seats_only(request),
@@ -496,14 +498,13 @@ class EventPages:
             event=page_view,
             checkout=checkout,
             has_form=has_form or is_details,
-            **self._event_context(request, event, page_view),
+            **self._event_context(request, event, page_view, is_preview=notice == _PREVIEW_NOTICE),
             terms=terms_fingerprint(view.event.spec),
             locale=self._pages.mail_locale(request, view.event),
             key=placeholder("key") if everybody else self._idempotency_key(values),
             opens=_opens_placeholder(page_view, fmt.now_ms) if everybody else page_view.opens_in_ms,
             waiting=view.waiting,
             is_posted=request.method == "POST",
-            is_preview=notice == _PREVIEW_NOTICE,
             applied=code.applied,
             values=checkout.values,
             errors=errors,
@@ -520,13 +521,16 @@ class EventPages:
         response.headers.append((b"cache-control", b"private, no-cache"))
         return response
 
-    def _event_context(self, request: HttpRequest, event: Event, page_view: EventPageView) -> dict[str, Any]:
+    def _event_context(
+        self, request: HttpRequest, event: Event, page_view: EventPageView, *, is_preview: bool
+    ) -> dict[str, Any]:
         """Template variables that do not depend on the selection."""
+        public_path = f"{EMBED_PATH_PREFIX if is_framed(request) else '/e/'}{event.id}"
         language, branding = self._pages.language(request), request.branding
-        series = event.spec.series
         return {
             "spec": event.spec,
-            "path": f"{EMBED_PATH_PREFIX if is_framed(request) else '/e/'}{event.id}",
+            "path": request.scope["path"] if is_preview else public_path,
+            "is_preview": is_preview,
             "seats_only": _shows_seats_only(request),
             "few_left": limits.FEW_TICKETS_LEFT,
             "caution": ""
@@ -534,8 +538,8 @@ class EventPages:
             else request.caution,
             "few_dates": request.few_dates,
             "of_course": request.course is not None,
-            "others": "" if series is None else f"/e/{event.organizer}/{series.id}",
-            "facts": event_time_and_venue(event.spec, language),
+            "others": request.series_path,
+            "venue": event_venue(event.spec, language),
             "programme": programme(event.spec, self._pages.formatter(request)),
             "head": event_head(event, page_view, language, branding, self._links),
             "invoices": request.invoices,

@@ -16,7 +16,7 @@ from veltrix.formatting.formats import format_iso_local
 from veltrix.formatting.markdown import markdown_to_text
 from veltrix.formatting.venues import Attendance, attendance_at
 from veltrix.ports.branding import Branding
-from veltrix.site.common.event_summary import event_time_and_venue
+from veltrix.site.common.event_summary import event_venue
 from veltrix.site.common.event_view import EventPageView
 from veltrix.site.common.ticket_types import CategoryAvailability, CategoryView
 from veltrix.web.links import Links
@@ -91,7 +91,7 @@ def _head(event: Event, data: dict[str, Any], language: str, branding: Branding,
 
 def _json_ld(event: Event, page_view: EventPageView, language: str, url: str) -> dict[str, Any]:
     """The schema.org Event: time, location and ticket offers."""
-    spec, facts = event.spec, event_time_and_venue(event.spec, language)
+    spec, venue = event.spec, event_venue(event.spec, language)
     attendance = attendance_at(spec.venue)
     status = "Cancelled" if event.status is EventStatus.CANCELLED else "Scheduled"
     data: dict[str, Any] = {
@@ -104,7 +104,7 @@ def _json_ld(event: Event, page_view: EventPageView, language: str, url: str) ->
         "url": url,
     }
     online = {"@type": "VirtualLocation", "url": url}
-    place = {"@type": "Place", "name": facts.place, "address": facts.address or facts.place}
+    place = {"@type": "Place", "name": venue.place, "address": venue.address or venue.place}
     if page_view.venue:
         locations = {
             Attendance.IN_PERSON: place,

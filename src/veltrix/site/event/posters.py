@@ -13,7 +13,7 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.events.operations import load_own_event
-from veltrix.formatting.formats import language_of
+from veltrix.formatting.formats import format_day_and_hours, language_of
 from veltrix.formatting.qr_codes import poster_qr_file
 from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.organizers.images import ImageOperations
@@ -26,7 +26,7 @@ from veltrix.printing.typesetting import PDF, pdf_response, render_pdf, render_p
 from veltrix.records.brandings import BrandingStore
 from veltrix.records.store import RecordStore
 from veltrix.site.common.cover_images import cover_svg
-from veltrix.site.common.event_summary import event_time_and_venue
+from veltrix.site.common.event_summary import event_venue
 from veltrix.site.common.pages import url_language
 from veltrix.web.authorization import Audience
 from veltrix.web.disconnects import cancel_on_disconnect
@@ -153,13 +153,14 @@ class PosterOperations:
 
 def poster_data(event: Event, branding: Branding, language: str) -> dict[str, object]:
     """The template data of a poster or link preview image."""
-    spec, facts = event.spec, event_time_and_venue(event.spec, language)
-    comma = "" if facts.hours.startswith("–") else ","
+    spec, venue = event.spec, event_venue(event.spec, language)
+    day, hours = format_day_and_hours(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language)
+    comma = "" if hours.startswith("–") else ","
     return {
         "language": language,
         "title": sanitize_multiline(spec.title.best(language)),
         "organizer": sanitize_multiline(branding.name or event.organizer),
-        "when": f"{facts.date}{comma} {facts.hours}",
-        "venue": sanitize_multiline(", ".join(filter(None, (facts.place, facts.address)))),
+        "when": f"{day}{comma} {hours}",
+        "venue": sanitize_multiline(", ".join(filter(None, (venue.place, venue.address)))),
         "picture": cover_svg(event.id, branding.colour),
     }

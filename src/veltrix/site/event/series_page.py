@@ -20,7 +20,7 @@ from veltrix.domain.codes import locked_categories
 from veltrix.domain.event import Event, EventSpec, EventStatus
 from veltrix.domain.identifiers import SERIES
 from veltrix.domain.money.pricing import Quote, TicketChoice, first_step, quote
-from veltrix.formatting.formats import format_month, local_day
+from veltrix.formatting.formats import local_day
 from veltrix.formatting.formatter import Formatter
 from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
@@ -181,7 +181,7 @@ class SeriesPages:
         month = _month_or_default(lenient_query(request.scope).get("month", ""), default_month)
         first_day = datetime.strptime(month, "%Y-%m").replace(tzinfo=UTC).date()
         return {
-            "month": format_month(first_day, language),
+            "month": self._pages.formatter(request).month(first_day),
             "days": _calendar_days(first_day),
             "by_day": await self._by_day(
                 request,
@@ -199,6 +199,13 @@ class SeriesPages:
         if not view or view.event.status is EventStatus.DRAFT:
             raise Problem("unknown_event")
         return view
+
+    async def path_of(self, event: Event) -> str:
+        """The public page of the event's series; empty if it has none."""
+        if event.spec.series is None:
+            return ""
+        series = await self.store.get_cached(event.organizer, event.spec.series.id)
+        return "" if series is None else series_path(event.organizer, event.spec.series.id, series.slug)
 
     async def remaining_if_too_few(self, sale: Event) -> int | None:
         """The number of remaining occurrences, if this event sells passes with more visits than that;
@@ -388,14 +395,12 @@ class SeriesPages:
             note = words["series_full"]
         if view.event.status is EventStatus.CANCELLED:
             note = words["several_called_off"]
-        starts = datetime.fromisoformat(spec.starts_local)
         fmt, zone = self._pages.formatter(request), spec.time_zone
         venue = spec.read_by(self._pages.preferred_languages(request)).venue
         venue_name = "" if venue is None else venue.best(language)
         return OccurrenceView(
             view.event.id,
-            texts(language, "formats")["spoken"]["short_months"][starts.month - 1],
-            starts.day,
+            *fmt.tile(spec.starts_local, zone),
             fmt.day(spec.starts_local, zone, weekday=True, short=True),
             fmt.time(spec.starts_local, zone),
             fmt.when(spec.starts_local, zone, short=True),

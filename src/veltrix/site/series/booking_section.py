@@ -157,7 +157,7 @@ class BookingPart:
             fee,
             is_course and not moved,
             terms,
-            _bank_transfer(order, language, now_ms),
+            _bank_transfer(order, self._fmt(language)),
             others_stay,
             signer.link(payer.id, payer.holder),
             _expired_occurrences(registration, occurrences, self._fmt(language)),
@@ -248,7 +248,7 @@ def format_start(event: Event, fmt: Formatter) -> str:
     return fmt.when(event.spec.starts_ms(), event.spec.time_zone)
 
 
-def _bank_transfer(order: OrderOccurrences, language: str, now_ms: int) -> BankTransferView | None:
-    transfer = bank_transfer_view(order.held, order.due_minor, language, now_ms)
+def _bank_transfer(order: OrderOccurrences, fmt: Formatter) -> BankTransferView | None:
+    transfer = bank_transfer_view(order.held, order.due_minor, fmt)
     currency = order.held[0].registration.seats[0].currency
     return transfer and with_transfer_code(BankTransferView(*transfer), order.due_minor, currency)

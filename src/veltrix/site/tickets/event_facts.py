@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from veltrix.domain.event import EventSpec
 from veltrix.formatting.formatter import Formatter
-from veltrix.site.common.event_summary import event_time_and_venue
+from veltrix.site.common.event_summary import event_venue
 from veltrix.texts import texts
 
 
@@ -23,11 +23,11 @@ class EventFacts(NamedTuple):
 
 
 def event_facts(spec: EventSpec, fmt: Formatter) -> EventFacts:
-    summary = event_time_and_venue(spec, fmt.language)
+    venue = event_venue(spec, fmt.language)
     starts_ms, ends_ms, zone = spec.starts_ms(), spec.ends_ms(), spec.time_zone
     date, hours = fmt.days(starts_ms, ends_ms, zone, weekday=True), fmt.hours(starts_ms, ends_ms, zone)
     if date != fmt.day(starts_ms, zone, weekday=True):
         hours = texts(fmt.language, "pages")["first_day_from"].format(time=fmt.time(starts_ms, zone))
-    if summary.zone:
+    if venue.is_remote:
         hours += f" {fmt.zone(starts_ms, zone)}"
-    return EventFacts(summary.month, summary.day, date, hours, summary.place, summary.address, summary.map)
+    return EventFacts(*fmt.tile(starts_ms, zone), date, hours, venue.place, venue.address, venue.map)

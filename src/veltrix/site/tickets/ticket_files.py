@@ -8,6 +8,7 @@ from typing import Any, Final
 from veltrix.commands.calendar_sequence import entry_identity, latest_sequence
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
+from veltrix.formatting.formats import format_event_time
 from veltrix.formatting.ical import build_calendar_entry, new_calendar, utc_datetime
 from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.observability.logging import get_logger
@@ -141,7 +142,7 @@ class TicketDownloads:
             "title": sanitize_multiline(page_view.title),
             "language": language,
             "organizer": sanitize_multiline(request.branding.name),
-            "when": page_view.when,
+            "when": format_event_time(tickets.event.spec, language),
             "venue": sanitize_multiline(page_view.venue or ""),
             "people": [
                 {

@@ -1,14 +1,15 @@
 """The start page: which events it shows, and what it says about them."""
 
 from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
 
 from tests.support.console.browsing import a_console
 from tests.support.house import person
 from tests.support.series.series import a_series
 from veltrix.console.common.sale_status import room_of, sale_of
 from veltrix.domain import limits
+from veltrix.schemas.events import PoolSeats, WindowOut
 
-TICKET = {"addon_to": None, "opens_at": None, "closes_at": None}
 NOW = datetime(2031, 3, 1, 12, tzinfo=UTC)
 NOW_MS = round(NOW.timestamp() * 1000)
 
@@ -76,33 +77,34 @@ async def test_a_series_is_one_card():
         assert ada.page.headers["content-type"].startswith("image/")
 
 
+def ticket(**fields):
+    """What the sale's status reads of a category."""
+    return SimpleNamespace(**{"addon_to": None, "opens_at": None, "closes_at": None} | fields)
+
+
 def test_a_planned_sale_is_not_open():
     """It says when it opens. The event and its tickets each have their times; extras do not count."""
-    event = {"status": "open", "windows": [], "categories": [TICKET]}
-    assert sale_of(event, NOW_MS) == ("open", 0)
-    assert sale_of(event | {"status": "closed"}, NOW_MS) == ("closed", 0)
-    planned = event | {"windows": [{"opens_at": at(2), "closes_at": at(9)}]}
-    assert sale_of(planned, NOW_MS) == ("planned", NOW_MS + 2 * 3_600_000)
-    later = planned | {
-        "categories": [TICKET | {"opens_at": at(5)}, TICKET | {"addon_to": []}, TICKET | {"closes_at": at(1)}]
-    }
-    assert sale_of(later, NOW_MS) == ("planned", NOW_MS + 5 * 3_600_000)
-    assert sale_of(event | {"windows": [{"opens_at": None, "closes_at": at(-1)}]}, NOW_MS) == ("over", 0)
+
+    def sale(status="open", windows=(), categories=()):
+        event = SimpleNamespace(status=status, windows=windows, categories=categories or [ticket()])
+        return sale_of(event, NOW_MS)
+
+    assert sale() == ("open", 0)
+    assert sale("closed") == ("closed", 0)
+    planned = [WindowOut(at(2), at(9))]
+    assert sale(windows=planned) == ("planned", NOW_MS + 2 * 3_600_000)
+    later = [ticket(opens_at=at(5)), ticket(addon_to=[]), ticket(closes_at=at(1))]
+    assert sale(windows=planned, categories=later) == ("planned", NOW_MS + 5 * 3_600_000)
+    assert sale(windows=[WindowOut(None, at(-1))]) == ("over", 0)
 
 
 def test_places_are_counted_once():
     """If a pool limits all tickets, it has their places. Otherwise those of several pools add up."""
-    seats = {
-        "pools": [
-            {"key": key, "taken": taken, "capacity": capacity}
-            for key, taken, capacity in (("all", 5, 100), ("vip", 2, 10), ("dinner", 3, 30))
-        ]
-    }
+    pools = [PoolSeats("all", 100, 5, 95), PoolSeats("vip", 10, 2, 8), PoolSeats("dinner", 30, 3, 27)]
 
-    def room(*tickets):
-        return room_of({"categories": [TICKET | {"pools": pools} for pools in tickets]}, seats)
+    def room(*categories):
+        return room_of(SimpleNamespace(categories=categories), SimpleNamespace(pools=pools))
 
-    assert room(["all"], ["all", "vip"]) == (5, 100)
-    assert room(["all"], ["vip"]) == (7, 110)
-    extra = {"categories": [TICKET | {"pools": ["all"]}, TICKET | {"pools": ["dinner"], "addon_to": ["x"]}]}
-    assert room_of(extra, seats) == (5, 100)
+    assert room(ticket(pools=["all"]), ticket(pools=["all", "vip"])) == (5, 100)
+    assert room(ticket(pools=["all"]), ticket(pools=["vip"])) == (7, 110)
+    assert room(ticket(pools=["all"]), ticket(pools=["dinner"], addon_to=["x"])) == (5, 100)

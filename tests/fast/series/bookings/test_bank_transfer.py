@@ -26,12 +26,12 @@ async def test_page_mail_and_invoice_ask_for_the_same_transfer():
         page = (await house.public.get(own)).text
         reference = reference_on(page)
         assert "Scan with your banking app" in page
-        assert re.findall(r"Please transfer (\S+)", page) == ["€150.00"]
+        assert re.findall(r"Please transfer (\S+)", page) == ["€150"]
         last = house.service.base.links.page(house.service.base.signer.link(ids[-1], 1))
         assert reference_on((await house.public.get(last[last.index("/r/") :])).text) == reference
         ((_, mail),) = mails(house)
         text = " ".join(mail.get_body(("plain",)).get_content().split())
-        assert ("Please transfer €150.00" in text, reference in text) == (True, True)
+        assert ("Please transfer €150 " in text, reference in text) == (True, True)
         pdf = await house.organizer.get(f"/v1/registrations/{ids[0]}/invoices/1/pdf")
         said = words(pdf.content)
         assert ("Please pay €150.00 before" in said, reference in said) == (True, True)
@@ -57,7 +57,7 @@ async def test_a_banks_file_pays_for_all_dates_once():
         first, second = f"{reference} first;60,00", f"{reference} rest;90,00"
         assert [each["result"] for each in (await desk.send(first))["payments"]] == ["recorded"]
         assert await balances(house, ids) == [2500, 2500, 1000, 0, 0, 0]
-        assert "Please transfer €90.00" in (await house.public.get(own)).text
+        assert "Please transfer €90 " in (await house.public.get(own)).text
         assert "To pay: €90" in mails(house)[-1][1].get_body(("plain",)).get_content()
         for results in (["known", "recorded"], ["known", "known"]):
             assert [each["result"] for each in (await desk.send(first, second))["payments"]] == results

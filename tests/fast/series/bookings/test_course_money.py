@@ -288,7 +288,7 @@ async def test_a_card_gets_everything_back_with_one_decision():
         refund = (await house.organizer.post(f"{dates}/cancel")).json()["refund"]
         assert refund == {"refund_minor": 7500, "undecided": True, "keepable_minor": 7500, "online": True}
         assert (await house.organizer.post(f"{dates}/money-returns")).is_success
-        assert "€75.00 will be refunded to the card" in last_mail(house)
+        assert "€75 will be refunded to the card" in last_mail(house)
 
         async def returned():
             return "refund" not in (await house.organizer.get(dates)).json()

@@ -140,7 +140,7 @@ async def test_one_mail_tells_of_all_refunds_of_a_course():
         await eventually(returned)
         assert [(len(page.refunds), page.refunded_minor) for page in provider.pages.values()] == [(1, 15000)]
         ((_, mail),) = mails(house)[before:]
-        assert "€150.00 will be refunded to the card" in mail.get_body(("plain",)).get_content()
+        assert "€150 will be refunded to the card" in mail.get_body(("plain",)).get_content()
         page = (await house.public.get(gone.headers["location"])).text
         assert sums(page) == {"Paid": "€150.00", "Refunded": "€150.00"}
         assert re.findall(r"(€\S+) was refunded", page) == ["€150"]
@@ -206,7 +206,7 @@ async def test_a_cancelled_date_is_no_part_of_the_course_any_more():
         ]
         assert (await house.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
         for page in (f"/r/{links[0]}", f"/e/{events[0]}"):
-            assert "cancelled the date on Tuesday, 18\xa0March 2031" in (await house.public.get(page)).text
+            assert "cancelled the date on Tuesday 18\xa0March 2031" in (await house.public.get(page)).text
         assert "Your other dates are not affected." in (await house.public.get(f"/r/{links[0]}")).text
         page = (await house.public.get(f"/r/{links[1]}")).text
         assert re.findall(r"(\d+ \w+) 2031, 19:00 Cancelled", words_on(page)) == ["18 March"]

@@ -41,7 +41,7 @@ async def test_the_total_of_the_invoice_pays_all_of_it(whole, index, by_hand):
         holding = await transfer(house, ids, index, whole=whole)
         page = (await house.public.get(f"/r/{link}")).text
         assert sums(page)["To pay"] == "€150.00"
-        assert re.findall(r"Please transfer (\S+)", page) == ["€150.00"]
+        assert re.findall(r"Please transfer (\S+)", page) == ["€150"]
         if by_hand:
             path = f"/v1/registrations/{ids[0]}/dates"
             assert (await house.organizer.get(path)).json()["due_minor"] == 15000
