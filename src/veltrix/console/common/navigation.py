@@ -132,9 +132,9 @@ class Navigation:
             words["dissolve"], f"{whole.path}/options/dissolve", "close", dialog=True, danger=True
         )
         export = Link(words["export"], f"{whole.path}/people", "download")
-        venue = [self._translated(msgspec.to_builtins(model.venue))] if model and model.venue else []
+        venue = [self._translated(model.venue)] if model and model.venue else []
         return Header(
-            self._translated(msgspec.to_builtins(series.title)),
+            self._translated(series.title),
             list(self._series_tabs(whole)),
             Badge(self._text["status"][state], _TONES.get(state, "plain")),
             " · ".join([whole.describe(self._fmt.language), *venue]),

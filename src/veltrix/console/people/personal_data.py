@@ -39,7 +39,7 @@ class PersonalDataPages:
         events have."""
         path, query = api_path(visitor), {}
         event, contact = await read_event(visitor), (await visitor.api.read(RegistrationView, path)).contact
-        if contact is not None and not visitor.member.events:
+        if contact is not None and contact.email and not visitor.member.events:
             path, query = "/v1/people", {"email": contact.email}
         if lenient_query(visitor.call.scope).get("format") == "json":
             return await visitor.api.send("GET", f"{path}/export", query=query)

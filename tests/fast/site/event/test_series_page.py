@@ -29,7 +29,7 @@ async def test_the_page_shows_free_dates_and_a_month():
         april = (await house.public.get(f"/e/acme/{series}?month=2031-04&lang=de")).text
         assert re.findall(r'href="/e/(evt_\w+)', april.split('id="month"')[1]) == [*found[2:], found[0]]
         assert "Jeden Dienstag, 19:00" in april
-        assert 'href="/series/acme/pottery?lang=en"' in (await house.public.get(f"/e/{found[2]}?lang=en")).text
+        assert 'href="/series/acme/party?lang=en"' in (await house.public.get(f"/e/{found[2]}?lang=en")).text
         assert (await house.public.get(f"/e/other/{series}")).status_code == 404
 
 
