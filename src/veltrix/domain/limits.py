@@ -160,6 +160,7 @@ SETTINGS_HISTORY_MAX: Final = 100
 # -- an event ------------------------------------------------------------------------------------
 TEXT_MAX_CHARS: Final = 200
 DESCRIPTION_MAX_CHARS: Final = 10_000
+TEXT_REFERENCES_MAX: Final = 100  # links like [text][label], each of which repeats an address
 TEXT_NESTING_MAX: Final = 6  # levels of lists, and of quotes, in formatted text
 LANGUAGES_MAX: Final = 30
 PROGRAMME_MAX: Final = 100

@@ -13,6 +13,7 @@ from typing import Final
 
 from markupsafe import Markup, escape
 
+from veltrix.domain import limits
 from veltrix.formatting.markdown_blocks import Block, Item, ItemList, Quote, Table, parse_blocks
 from veltrix.formatting.markdown_inline import inline_to_html, inline_to_text
 
@@ -53,7 +54,7 @@ def _resolve_references(text: str) -> str:
         used.add(label)
         return f"[{reference[1]}]({urls[label]})" if label in urls else reference[0]
 
-    text = _REFERENCE.sub(link, text)
+    text = _REFERENCE.sub(link, text, limits.TEXT_REFERENCES_MAX)
     return _DEFINITION.sub(lambda definition: "" if definition[1].lower() in used else definition[0], text)
 
 

@@ -10,9 +10,11 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
+from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
 from veltrix.formatting.email_addresses import mailable_email
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import DirectMailer
@@ -111,6 +113,7 @@ class MailAccountOperations:
         self,
         clock: Clock,
         settings: LiveSettings,
+        gateway: CommandGateway,
         accounts: MailAccountStore,
         states: MailStates,
         unsent: UnsentMails,
@@ -120,6 +123,7 @@ class MailAccountOperations:
     ) -> None:
         self._clock = clock
         self._settings = settings
+        self._gateway = gateway
         self._accounts = accounts
         self._states = states
         self._unsent = unsent
@@ -188,13 +192,14 @@ class MailAccountOperations:
         scope=Scope.ADMIN,
         body=(BodySchema(MailAccountIn, example=_EXAMPLE),),
         answers=_ACCOUNT,
-        problems=("too_many_requests",),
+        problems=("too_many_requests", "upgrade_in_progress"),
     )
     async def save(self, request: HttpRequest) -> HttpResponse:
         request.query()
         settings, organizer = self._settings.current, request.organizer_key.organizer
         body = await request.json(_account_decoder, settings.body_max_bytes)
         account = _parse_account(body, await self._accounts.find(organizer), settings.private_domains)
+        await self._gateway.require_rules(0, JOURNAL_RULES)  # release 0.7.0 would not send its queue
         await self._check(organizer, account)
         if not await self._accounts.save(organizer, account):
             raise Problem(Refusal.VERSION_CONFLICT.value, status=409)

@@ -23,6 +23,7 @@ from veltrix.ports.branding import absolute_link
 from veltrix.records.brandings import BrandingStore, StoredBranding, image_path
 from veltrix.records.legal_texts import LEGAL_TEXTS, legal_path
 from veltrix.schemas.registration_requests import check_email, check_line
+from veltrix.web.authentication import has_scope
 from veltrix.web.authorization import Audience
 from veltrix.web.links import Links
 from veltrix.web.operations import WEBSITE, BodySchema, Operation
@@ -196,8 +197,12 @@ class BrandingOperations:
             if getattr(body, name) == self._links.file(legal_path(organizer, name)):
                 setattr(body, name, legal_path(organizer, name))
         stored = StoredBranding(**msgspec.structs.asdict(body))
+        before = await self._brandings.stored(organizer, event)
         if not await self._brandings.save(organizer, event, stored):
             raise Problem("overloaded").retry_after(1)
+        may_change_invoices = not event and has_scope(request.organizer_key, Scope.ADMIN)
+        if may_change_invoices and stored.contact not in ("", before.contact):
+            await self._brandings.share_contact(organizer, stored.contact)
         return await self._response(request, event)
 
     async def _response(self, request: HttpRequest, event: str) -> HttpResponse:

@@ -8,8 +8,10 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
+from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
+from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
 from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.organizers.branding import WebAddress, is_web_address
 from veltrix.ports.access import Scope
@@ -61,8 +63,11 @@ _EXAMPLE: Final = {
 
 
 class LegalTextOperations:
-    def __init__(self, settings: LiveSettings, brandings: BrandingStore, texts: LegalTextStore) -> None:
+    def __init__(
+        self, settings: LiveSettings, gateway: CommandGateway, brandings: BrandingStore, texts: LegalTextStore
+    ) -> None:
         self._settings = settings
+        self._gateway = gateway
         self._brandings = brandings
         self._texts = texts
 
@@ -89,6 +94,7 @@ class LegalTextOperations:
         scope=Scope.WRITE,
         body=(BodySchema(LegalTextsIn, example=_EXAMPLE),),
         answers=_RESPONSE,
+        problems=("upgrade_in_progress",),
     )
     async def change(self, request: HttpRequest) -> HttpResponse:
         request.query()
@@ -99,6 +105,8 @@ class LegalTextOperations:
             change.text = sanitize_multiline(change.text).strip()
         if faults := list(_validate(changes)):
             raise invalid_body(*faults)
+        if any(change.text for change in changes.values()):  # release 0.7.0 has no page for it
+            await self._gateway.require_rules(0, JOURNAL_RULES)
         links = {
             name: legal_path(organizer, name) if change.text else change.url
             for name, change in changes.items()

@@ -2,7 +2,7 @@
 and one for each event that overrides it.
 
 The seller's contact and postal address exist once: where the branding has none, those of the invoices apply,
-and a change of the contact in either place holds for both.
+and an owner's change of the contact in either place holds for both.
 """
 
 from __future__ import annotations
@@ -97,12 +97,13 @@ class BrandingStore:
         now_ms = self._clock.now_ms()
         saved = await self._records.put(organizer, record_id, existing, branding, now_ms, event=event)
         self._recent.invalidate(organizer, record_id)
-        is_new_contact = branding.contact not in ("", existing.value.contact if existing else "")
-        if saved and is_new_contact and not event:
-            details = await self._invoice_details.get(organizer, INVOICE_DETAILS_ID)
-            if details is not None and details.value.get("email") != branding.contact:
-                await self._invoice_details.change(details, details.value | {"email": branding.contact})
         return saved
+
+    async def share_contact(self, organizer: str, contact: str) -> None:
+        """Make it the e-mail address in the invoice details, if there are any."""
+        details = await self._invoice_details.get(organizer, INVOICE_DETAILS_ID)
+        if details is not None and details.value.get("email") != contact:
+            await self._invoice_details.change(details, details.value | {"email": contact})
 
     async def follow_seller(self, organizer: str, before: dict[str, Any], after: dict[str, Any]) -> None:
         """The invoice details were saved: drop the branding's own versions of what changed in them. A brand

@@ -112,7 +112,7 @@ class SeriesOperations:
         scope=Scope.WRITE,
         body=(BodySchema(SeriesIn, example=_EXAMPLE),),
         answers={201: _SERIES_RESPONSE},
-        problems=("unknown_event",),
+        problems=("unknown_event", "upgrade_in_progress"),
     )
     async def create(self, request: HttpRequest) -> HttpResponse:
         """Store a series. Its id is derived from the request, so that a repeated request finds the same
@@ -222,7 +222,7 @@ class SeriesOperations:
             BodySchema(dict[str, Any], "application/json", "The changes", SeriesSettings, _PATCH),
         ),
         answers={200: _SERIES_RESPONSE},
-        problems=("unknown_series",),
+        problems=("unknown_series", "upgrade_in_progress"),
     )
     async def change(self, request: HttpRequest) -> HttpResponse:
         request.query()

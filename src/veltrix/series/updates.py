@@ -26,12 +26,13 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.commands import ReturnMoney
-from veltrix.domain.event import EventSpec, EventStatus, OfSeries, Told
+from veltrix.domain.event import Event, EventSpec, EventStatus, OfSeries, Told
 from veltrix.domain.money.orders import buyer_link
 from veltrix.domain.notices import paying_previous_holders
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
-from veltrix.encoding.encryption import Person
+from veltrix.encoding.encryption import KeyedHashes, Person
 from veltrix.events.copies import copy_request_body, shift_event
+from veltrix.formatting.sanitizing import sanitize_line
 from veltrix.jobs.runner import Job, JobContext, JobKind, JobRunner
 from veltrix.ports.access import ApiKey
 from veltrix.ports.notification.previews import CalendarEntry
@@ -155,13 +156,25 @@ class SeriesChangeNotifier(Protocol):
         """Mail a person what happened to their occurrences. Nobody gets two mails with the same `once`."""
 
 
+def _with_code_texts(event: Event, series: Series, hashes: KeyedHashes) -> Event:
+    """Events that rules 10 wrote have only the hashes of their codes. The template has the texts."""
+    texts = [code["code"] for code in series.template.get("access_codes", ())]
+    encrypted = {hashes.access_code(text): hashes.encrypt_code(sanitize_line(text)) for text in texts}
+    codes = tuple(
+        replace(code, encrypted=code.encrypted or encrypted.get(code.hash))
+        for code in event.spec.access_codes
+    )
+    return replace(event, spec=replace(event.spec, access_codes=codes))
+
+
 def changed_fields(series: Series, occurrence: Occurrence, view: EventView, hashes: Any) -> dict[str, Any]:
     """The API fields in which an occurrence differs from the template, with the template's values."""
     body = msgspec.convert(
         occurrence_body(series, occurrence.at) | {"full_refund_until": None}, EventIn, strict=False
     )
     template_spec, _ = parse_event_spec(body, hashes)
-    current_spec, template_body = view.event.spec, editable_fields(replace(view.event, spec=template_spec))
+    current_spec = _with_code_texts(view.event, series, hashes).spec
+    template_body = editable_fields(replace(view.event, spec=template_spec))
     names = [field.name for field in fields_of(EventSpec) if field.name not in _PER_OCCURRENCE_FIELDS]
     changed = [
         _API_NAMES.get(name, name)
@@ -220,7 +233,8 @@ class SeriesUpdates:
             old_values = changed_fields(series, occurrence, view, entry.hashes)
             if what is What.OPEN:
                 old_values = {name: old for name, old in old_values.items() if name in _OPENING_FIELDS}
-            if not all(code.encrypted for code in view.event.spec.access_codes):
+            codes = _with_code_texts(view.event, series, entry.hashes).spec.access_codes
+            if not all(code.encrypted for code in codes):
                 old_values.pop("access_codes", None)  # a code without its text cannot be copied
         now_ms, opens = self._clock.now_ms(), what is What.OPEN
         affected = []
@@ -357,7 +371,8 @@ class SeriesUpdates:
         progress.source_fields = editable_fields(view.event)
         if "access_codes" in params.fields:  # with their texts, because their ids differ in each event
             hashes = (await self._event_cache.latest(params.event)).hashes
-            source = msgspec.to_builtins(event_out(view.event, "", full=True, hashes=hashes))
+            event = _with_code_texts(view.event, series, hashes)
+            source = msgspec.to_builtins(event_out(event, "", full=True, hashes=hashes))
             progress.source_fields["access_codes"] = copy_request_body(source)["access_codes"]
         progress.source_at = occurrence.at
 

@@ -79,3 +79,23 @@ async def test_a_copy_gets_the_codes():
         copy = await house.open_event(**body | {"slug": "copy"})
         assert await codes_of(house.organizer, copy) == [TEXT]
         assert (await house.register(copy, person(access_code=TEXT))).status_code == 201
+
+
+async def test_a_series_with_an_old_code_passes_a_new_code_on():
+    """Its dates have only the hash of the old one, but its template has the text."""
+    async with a_house(rules_version=10) as house:
+        day = local_today() + timedelta(days=2)
+        event = await house.open_event(
+            access_codes=SPEAKERS, starts_at=f"{day}T10:00", ends_at=f"{day}T12:00"
+        )
+        (old,) = (await house.organizer.get(f"/v1/events/{event}")).json()["access_codes"]
+        body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=2", "codes": {old["id"]: TEXT}}
+        series = (await house.organizer.post("/v1/series", json=body)).json()["id"]
+        await settled(house, series)
+        await house.adopt_newest_rules()
+        patch = {"access_codes": [{"id": old["id"], "label": "Talks"}, {"code": "PRESS"}]}
+        body = {"event": event, "patch": patch, "merge": True}
+        assert (await house.organizer.post(f"/v1/series/{series}/changes", json=body)).is_success
+        await settled(house, series)
+        dates = (await house.organizer.get(f"/v1/series/{series}/dates")).json()["items"]
+        assert await codes_of(house.organizer, dates[1]["event"]) == [TEXT, "PRESS"]

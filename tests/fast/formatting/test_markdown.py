@@ -198,3 +198,9 @@ def test_any_text_becomes_well_formed_html_with_all_its_words():
 def test_lists_that_resemble_footnotes_or_names_stay_lists(text):
     """A footnote is alone and has a star that refers to it."""
     assert "<li>" in markdown_to_html(text)
+
+
+def test_references_to_a_long_address_do_not_multiply_a_text():
+    """Those beyond the limit stay text."""
+    text = "[a][]" * 1_900 + "\n\n[a]: https://x.y/" + "z" * 490
+    assert len(markdown_to_html(text)) < 10 * len(text)

@@ -218,3 +218,12 @@ def test_only_the_senders_address_is_replaced(name):
     mail = Mail("n", "bounces@old.org", "a@b.org", content.format("x@old.org", "old.org").encode())
     expected = content.format("me@new.org", "new.org").encode()
     assert with_sender(mail, "me@new.org") == Mail("n", "me@new.org", "a@b.org", expected)
+
+
+async def test_no_account_is_saved_while_the_last_release_may_return(tmp_path, monkeypatch):
+    """It would never send the mails in the account's queue."""
+    monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
+    async with a_post_office(tmp_path, rules_version=10) as office:
+        assert (await office.save()).status_code == 503
+        await office.house.adopt_newest_rules()
+        assert (await office.save()).status_code == 200

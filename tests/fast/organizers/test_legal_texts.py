@@ -66,3 +66,24 @@ async def test_contact_and_address_are_entered_once():
         assert (await client.get("/v1/invoice-details")).json()["email"] == "two@example.org"
         await client.put("/v1/invoice-details", json=seller | {"name": "New Ltd", "street": "New Road 2"})
         assert await public() == ("New Ltd", "one@example.org", "New Road 2")
+
+
+async def test_only_who_may_change_invoices_changes_their_contact():
+    """The contact that a manager enters holds for pages and mails."""
+    async with a_house() as house:
+        await house.organizer.put("/v1/invoice-details", json=SELLER | {"email": "owner@example.org"})
+        manager = house.client(await house.new_key("write"))
+        saved = await manager.put("/v1/branding", json={"contact": "manager@example.org"})
+        assert saved.json()["contact"] == "manager@example.org"
+        assert (await house.organizer.get("/v1/invoice-details")).json()["email"] == "owner@example.org"
+
+
+async def test_texts_are_only_linked_while_the_last_release_may_return(monkeypatch):
+    """It has no page for a typed text, so the imprint would be gone."""
+    monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
+    async with a_house(rules_version=10) as house:
+        typed = await house.organizer.patch(PATH, json={"imprint": {"text": "Us"}})
+        assert typed.status_code == 503
+        assert (await house.organizer.get("/v1/branding")).json()["imprint"] == ""
+        linked = await house.organizer.patch(PATH, json={"imprint": {"url": "https://a.example/i"}})
+        assert linked.status_code == 200

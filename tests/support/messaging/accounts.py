@@ -71,7 +71,7 @@ async def until(condition) -> None:
 
 
 @asynccontextmanager
-async def a_post_office(directory: Path, networks: tuple[str, ...] = ("127.0.0.1/32",)):
+async def a_post_office(directory: Path, networks: tuple[str, ...] = ("127.0.0.1/32",), **changes: Any):
     """With notification running, and a server that needs STARTTLS and a login."""
     for_server, for_client = certificate(directory)
     resolver, spool = Resolver(), Spool(directory / "spool")
@@ -80,7 +80,7 @@ async def a_post_office(directory: Path, networks: tuple[str, ...] = ("127.0.0.1
     async with AsyncExitStack() as stack:
         for part in (spool, sockets, servers):
             stack.push_async_callback(part.close)
-        console = a_console(quick(mail_leaves=False), mail_servers=servers)
+        console = a_console(quick(mail_leaves=False), mail_servers=servers, **changes)
         house, _, sign_in = await stack.enter_async_context(console)
         stores = house.service.base.stores
         router = MailRouter(stores.mail_accounts, servers, house.notices)

@@ -344,7 +344,9 @@ def _organizers(base: Foundation, features: Features) -> list[object]:
         BrandingOperations(
             base.settings, base.links, base.event_cache, base.stores.brandings, features.images
         ),
-        LegalTextOperations(base.settings, base.stores.brandings, base.stores.legal_texts),
+        LegalTextOperations(
+            base.settings, base.submitter.gateway, base.stores.brandings, base.stores.legal_texts
+        ),
         short_links,
         PosterOperations(
             base.ports,
@@ -430,6 +432,7 @@ def _mail_accounts(base: Foundation, features: Features) -> list[object]:
         MailAccountOperations(
             base.ports.clock,
             base.settings,
+            base.submitter.gateway,
             base.stores.mail_accounts,
             base.mail_states,
             UnsentMails(base.ports, base.signer, base.event_cache, notification),
