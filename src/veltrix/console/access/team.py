@@ -7,8 +7,8 @@ from typing import Any, Final
 
 from veltrix.console.access.member_operations import MemberOut, MemberPage, SignInLink
 from veltrix.console.common.confirmation import ask, confirmed
+from veltrix.console.common.events import text_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.domain.event import Text
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.door.access import DoorLinkList
 from veltrix.organizers.api_keys import ApiKeyPage, NewApiKey
@@ -16,7 +16,6 @@ from veltrix.ports.access import Scope
 from veltrix.ports.members import Role
 from veltrix.ports.notification.accounts import MailState
 from veltrix.schemas.events import EventOut, EventPage
-from veltrix.schemas.payment_methods import TextOut
 from veltrix.series.schemas import SeriesPage
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
@@ -157,9 +156,6 @@ async def _event_choices(visitor: Visitor, chosen: list[str]) -> dict[str, str]:
     """The names of series and events by id. Every chosen one is among them, even an occurrence or a deleted
     event: without its checkbox, the member would get all events."""
 
-    def translated(title: TextOut) -> str:
-        return Text(title.default, title.values).best(visitor.language)
-
     events: list[EventOut] = []
     cursor: str | None = ""
     while cursor is not None:
@@ -168,14 +164,14 @@ async def _event_choices(visitor: Visitor, chosen: list[str]) -> dict[str, str]:
         cursor = page.next_cursor or None
     events.sort(key=lambda event: event.start_time, reverse=True)
     all_series = (await visitor.api.read(SeriesPage, "/v1/series")).items
-    choices = {series.id: translated(series.title) for series in all_series}
-    choices |= {event.id: translated(event.title) for event in events}
+    choices = {series.id: text_of(series.title, visitor) for series in all_series}
+    choices |= {event.id: text_of(event.title, visitor) for event in events}
     for event_id in chosen:
         if event_id in choices:
             continue
         if event := await _find_event(visitor, event_id):
             starts = visitor.fmt.when(event.start_time, event.time_zone)
-            choices[event_id] = f"{translated(event.title)}, {starts}"
+            choices[event_id] = f"{text_of(event.title, visitor)}, {starts}"
         else:
             choices[event_id] = visitor.text["team"]["gone_event"]
     return choices

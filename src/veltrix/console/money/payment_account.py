@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from veltrix.console.common.confirmation import ask, confirmed
-from veltrix.console.common.events import text_of
+from veltrix.console.common.events import is_paid, text_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.common.provider_limits import refused_price_text
 from veltrix.console.money.views import field_faults, query_of
@@ -154,10 +154,7 @@ async def _sold_online(visitor: Visitor, *statuses: str) -> list[EventOut]:
     return [
         event
         for event in (await visitor.api.read(EventPage, "/v1/events", limit=_EVENTS)).items
-        if event.status in statuses
-        and event.payment
-        and event.payment.online
-        and any(category.price.amount_minor for category in event.categories)
+        if event.status in statuses and event.payment and event.payment.online and is_paid(event)
     ]
 
 

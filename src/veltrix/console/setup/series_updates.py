@@ -59,7 +59,7 @@ class LaterDatePages:
         whole, what, api = await visitor.enter_series(), _what(fields), visitor.api
         event = await api.read(EventOut, f"/v1/events/{fields.get('event', '')}")
         preview = await api.read(LaterDates, f"{whole.api_path}/changes", event=event.id, what=what)
-        paid = any(category.price.amount_minor for category in event.categories)
+        paid = is_paid(event)
         refund, unsent = await _refunds(visitor, preview.dates) if what == "cancel" and paid else ("", "")
         return visitor.page(
             "later_dates.html",
