@@ -31,7 +31,7 @@ from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _STYLE: Final = """\
-.branded, .branded-light {{ --accent: {light}; --accent-ink: {light_ink}; }}
+.branded {{ --accent: {light}; --accent-ink: {light_ink}; }}
 @media (prefers-color-scheme: dark) {{
   :root:not(.light) .branded {{ --accent: {dark}; --accent-ink: {dark_ink}; }}
 }}

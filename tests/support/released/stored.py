@@ -300,6 +300,13 @@ CORRECTED = [
         before=lambda item: item is not None and item["name"] == "Iris Iban",
         today=None,
     ),
+    Corrected(
+        "a Swiss VAT number kept its punctuation in the XML",
+        path=r".*/invoices/\d+/xml",
+        field=r".*\.SpecifiedTaxRegistration\[\]\.ID\[\]\.text",
+        before="CHE-123.456.788MWST",
+        today="CHE123456788MWST",
+    ),
     Corrected("the door offered a price step that was sold out", r"/door/\w+/settings", r"sale\[\].*"),
     Corrected("imports know more columns", r"/v1/events/\w+/uploads/\w+", r"fields\[\]", before=None),
     Corrected("mails are in more languages", path="/v1/templates", field=r"variables\[\]\.meaning"),

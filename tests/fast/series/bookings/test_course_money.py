@@ -17,7 +17,7 @@ from tests.support.site.order_page import give_back_offer, sums, words_on
 from veltrix.domain import limits
 from veltrix.domain.event import instant_ms
 from veltrix.domain.money.orders import order_of
-from veltrix.formatting.formats import format_day
+from veltrix.formatting.formatter import Formatter
 from veltrix.ports.members import Role
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -159,7 +159,8 @@ async def test_the_page_asks_for_a_transfer_by_the_day_of_the_invoice():
         await house.organizer.post(f"/v1/registrations/{ids[-1]}/cancel", json={})
         due = (await invoiced(house, ids[0], 12500)).due
         assert due != before.due
-        assert format_day(date.fromisoformat(due), "en") in (await house.public.get(own)).text
+        day = Formatter("en", house.clock.now_ms()).day(date.fromisoformat(due))
+        assert f"Please transfer €125 by {day}<" in (await house.public.get(own)).text
 
 
 async def test_a_date_that_stays_leads_to_the_cancelled_ones_and_their_money():
