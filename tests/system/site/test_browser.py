@@ -10,6 +10,8 @@ from tests.support.browser import Browser, browser
 from tests.support.house import House, a_house, person, quick
 from tests.support.invoices.business import TAXED, a_business
 from tests.support.payments.shop import eventually
+from tests.support.series.priced_dates import PRICED, TIMES
+from tests.support.series.series import a_series
 from tests.support.serving import served, served_app
 from tests.support.site.conference import ACCOUNT, BOB, conference
 from tests.support.site.ticket_form import CONFERENCE, KINDS, total
@@ -130,6 +132,49 @@ async def test_nothing_typed_is_lost(tmp_path):
             await tab.follow("Weiter")
             assert (await tab.run(SENT))["seats"] == "2"
             assert await tab.run("document.getElementById('order').getBoundingClientRect().bottom < 700")
+            assert tab.errors == []
+
+
+async def test_nothing_typed_is_lost_for_several_dates_or_an_offered_ticket(tmp_path):
+    """Not by a reload, another language, or going back in either way. The total follows a chosen price."""
+    chosen_price = {"categories": [PRICED["categories"][0] | {"minimum_minor": 500}]}
+    typed = {"name": "Ada", "email": "ada@example.org"}
+    async with a_house() as house, served(house) as url:
+        event = await house.open_event(**TIMES, **PRICED | chosen_price)
+        series = await a_series(house, event=event)
+        made = (await house.register(await house.open_event(passing_on=True))).json()
+        seat = {"seat": made["registration"]["seats"][0]["number"]}
+        offer = (await house.public.post(f"/v1/registrations/{made['link']}/offers", json=seat)).json()[
+            "offer"
+        ]
+        with browser(tmp_path) as tab:
+            await tab.look(width=390, dark=False, language="en")
+            await tab.open(f"{url}/e/acme/{series}/dates")
+            await tab.run("[...document.querySelectorAll('[type=checkbox]')].slice(0, 2).map(x => x.click())")
+            await tab.leave("location.reload()")
+            assert await tab.run("document.querySelectorAll(':checked').length") == 2
+            await tab.follow("Continue")
+            await type_in(tab, typed | {"s0.price.std": "30"})
+            await tab.until(f"{TOTAL} == '€60.00'")
+            before = await tab.run(SENT)
+            await tab.leave("location.reload()")
+            await tab.until(f"{TOTAL} == '€60.00'")
+            assert await tab.run(SENT) == before
+            assert await tab.violations() == []
+            await tab.run("history.back()")
+            await tab.until("document.querySelector('[name=step]')")
+            await tab.follow("Continue")
+            await tab.follow("Dates")
+            await tab.click("English")
+            await tab.follow("Deutsch")
+            await tab.follow("Weiter")
+            await tab.click("Deutsch")
+            await tab.follow("English")
+            assert (await tab.run(SENT)).items() >= (typed | {"total": "6000"}).items()
+            await tab.open(f"{url}/o/{offer}")
+            await type_in(tab, typed)
+            await tab.leave("location.reload()")
+            assert (await tab.run(SENT)).items() >= typed.items()
             assert tab.errors == []
 
 

@@ -267,8 +267,10 @@ class SeatLines:
                 if len(self._sums) >= _ROWS_MAX:
                     self._sums.clear()
                 line = self._sums[label, minor, currency] = Lines()
-                total = self._fmt.money(minor, currency, column=True)
-                line.add(self._texts.total(self._language, label), total=total)
+                plain, template = Lines(), self._texts.total(self._language, label)
+                plain.add(template, total=self._fmt.money(minor, currency, column=self._itemized))
+                line.add(template, total=self._fmt.money(minor, currency, column=True))
+                line.text[:] = plain.text
             lines.text += line.text
             lines.html += line.html
 
@@ -375,12 +377,18 @@ class SeatLines:
             return found
         if len(self._rows) >= _ROWS_MAX:
             self._rows.clear()
+        plain, table = self._render_row(key, column=self._itemized), self._render_row(key, column=True)
+        row = self._rows[key] = table._replace(text=plain.text)
+        return row
+
+    def _render_row(self, key: _Row, *, column: bool) -> MailText:
+        """Only HTML has columns. The lines in organizers' templates always have cents."""
         category = self._event.spec.category(key.category)
         priced = self._priced and key.mark != "given_away"  # its price is in no total
         priced = priced and not (self._by_card and not key.addon)
         itemized, money = (
             priced and self._itemized,
-            partial(self._fmt.money, currency=key.currency, column=True),
+            partial(self._fmt.money, currency=key.currency, column=column),
         )
         free = self._fmt.price(0, key.currency).lower() if itemized else ""
         if free and self._paid_elsewhere and category is not None and category.may_cost:
@@ -394,12 +402,9 @@ class SeatLines:
             "numbered": self._itemized,
         }
         if key.addon:
-            row = self._texts.addon(self._language, values)
-        else:
-            values |= {"named": key.named, "ticketed": key.ticketed, "extended": key.extended}
-            row = self._texts.seat(self._language, values)
-        self._rows[key] = row
-        return row
+            return self._texts.addon(self._language, values)
+        values |= {"named": key.named, "ticketed": key.ticketed, "extended": key.extended}
+        return self._texts.seat(self._language, values)
 
 
 def ascii_of(text: str) -> mime.Encoded:

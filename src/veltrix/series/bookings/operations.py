@@ -167,11 +167,14 @@ class BookingOperations:
     async def book(self, request: HttpRequest) -> HttpResponse:
         body = await request.json(_decoder, self._settings.current.body_max_bytes)
         record = await self.create_booking(request, body, self._submitter.request(request, ROUTE))
-        if record.value.request:  # a booking keeps its key for as long as it exists
-            hashes = (await self._event_cache.find(body.dates[0].event)).hashes
-            if record.value.request != hashes.request(canonical_json(body)):
-                raise Problem("key_reused")
+        await self.check_same_request(record.value, body)
         return json_response(await self._booking_out(record))
+
+    async def check_same_request(self, booking: Booking, body: BookingBody) -> None:
+        """A booking keeps its key for as long as it exists. Raises `Problem` key_reused."""
+        hashes = (await self._event_cache.find(body.dates[0].event)).hashes
+        if booking.request and booking.request != hashes.request(canonical_json(body)):
+            raise Problem("key_reused")
 
     async def create_booking(
         self, request: HttpRequest, body: BookingBody, identity: RequestIdentity

@@ -51,6 +51,7 @@ RERENDER_FIELD: Final = "redraw"
 _BUNDLES: Final = {
     "event.js": ("checkout_base.js", "ticket_card.js"),
     "checkout.js": ("checkout_base.js", "line.js", "typed_details.js", "order_form.js"),
+    "form.js": ("checkout_base.js", "typed_details.js", "plain_form.js"),
 }
 """Assets that are concatenated from several source files."""
 _CSP_PREFIX: Final = (

@@ -90,7 +90,7 @@ def payment_view(
         notes.append(texts(fmt.language, "pages")[key])
     return PaymentView(
         formatted(statement.total_minor),
-        _summary(statement, fmt),
+        paid_phrases(statement, fmt),
         formatted(statement.due_minor),
         formatted(refunds.total()),
         formatted(statement.undecided_minor),
@@ -188,7 +188,7 @@ def describe_cancellation(
     return RefundPreview(text["refund_amount"].format(amount=amount), amount, " ".join(notes + to_others))
 
 
-def _summary(statement: Statement, fmt: Formatter) -> list[str]:
+def paid_phrases(statement: Statement, fmt: Formatter) -> list[str]:
     """Refunds with a time have sentences of their own."""
     sources = {line.payment.source for line in statement.payments}
     is_one_method = len(sources) == 1 and not statement.others_minor

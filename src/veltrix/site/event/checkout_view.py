@@ -40,7 +40,7 @@ from veltrix.site.common.ticket_types import (
 )
 from veltrix.texts import texts
 
-_DETAILS_FIELD: Final = re.compile(r"name|email|key|again|payment|invoice(\..+)?|q\..+|s[0-9]+\..+")
+DETAILS_FIELD: Final = re.compile(r"name|email|key|again|payment|invoice(\..+)?|q\..+|s[0-9]+\..+")
 _PAST: Final = (CategoryAvailability.FULL, CategoryAvailability.OVER)
 
 
@@ -223,7 +223,7 @@ class Checkout:
         return {
             name: text
             for name, text in self.values.items()
-            if _DETAILS_FIELD.fullmatch(name) and not (name == "s0.category" and has_own_field)
+            if DETAILS_FIELD.fullmatch(name) and not (name == "s0.category" and has_own_field)
         }
 
     @property

@@ -72,13 +72,18 @@ class MenuItem(NamedTuple):
 
 class OrderPage(NamedTuple):
     """`asks_first`: the tickets depend on the payment `request`, which is therefore the page's heading.
-    `money` has the phrases of the line about money. `dialogs` has the paths that may be opened."""
+    `money` has the phrases of the line about money, and `money_dates` the number of occurrences that it is
+    for, if that needs saying. `ticket_count` covers all occurrences. `dialogs` has the paths that may be
+    opened."""
 
+    heading: str
+    ticket_count: int
     cards: list[TicketCard]
     lines: list[TicketLine]
     request: PaymentRequest | None
     asks_first: bool
     money: list[str]
+    money_dates: int
     give_back: list[GiveBackOption]
     give_back_title: str
     menu: list[MenuItem]
@@ -103,6 +108,9 @@ class OrderPageBuilder:
         self._fmt = fmt
         self._text = texts(fmt.language, "pages")
         self._booking = parts["together"]
+        self._all_dates = self._booking and self._booking.active
+        rebooking = parts["other_dates"]
+        self._has_moved = view.status == "cancelled" and bool(rebooking and rebooking["instead"])
         self._seats = [] if parts["card"] else view.seats  # a pass is not scanned at the door
         self._active = [seat for seat in self._seats if seat.active]
 
@@ -112,16 +120,27 @@ class OrderPageBuilder:
         menu = list(self._menu(give_back))
         dialogs = {item.path for item in menu if item.dialog}
         return OrderPage(
+            self._heading(),
+            self._all_dates.ticket_count
+            if self._all_dates
+            else sum(seat.active for seat in self._view.seats),
             self._cards(colour),
-            list(self._lines(with_active=not asks_first)),
+            [] if self._has_moved else list(self._lines(with_active=not asks_first)),
             request,
             asks_first,
             self._money_line(request),
+            self._money_dates(request),
             give_back,
             self._give_back_title(),
             menu,
             frozenset(dialogs | {"friend"} if self._parts["unreached"] else dialogs),
         )
+
+    def _heading(self) -> str:
+        if self._has_moved:
+            return str(self._text["status_moved"].format(count=len(self._seats)))
+        is_pass = self._parts["card"] and self._view.status == "confirmed"
+        return str(self._text["status_pass"]) if is_pass else self._view.status_text
 
     def _name(self, seat: SeatView) -> str:
         """The attendee; else the reader for their first ticket, and a number for the others."""
@@ -180,14 +199,22 @@ class OrderPageBuilder:
     def _money_line(self, request: PaymentRequest | None) -> list[str]:
         """What the heading or a bank transfer asks for is not repeated."""
         view, payment = self._view, self._view.payment
-        phrases = [] if payment is None else list(payment.summary)
+        phrases, total = ([], "") if payment is None else (payment.summary, payment.total)
+        if self._all_dates:
+            phrases, total = self._all_dates.paid, self._booking.total
         if request is not None:
             return phrases if request.transfer or view.pay_by else [*phrases, request.sentence]
         if view.paid_otherwise:
             return [view.paid_otherwise, *phrases]
-        if not phrases and payment is not None and payment.total and view.status != "cancelled":
-            return [self._text["money_total"].format(amount=payment.total)]
+        if not phrases and total and view.status != "cancelled":
+            return [self._text["money_total"].format(amount=total)]
         return phrases
+
+    def _money_dates(self, request: PaymentRequest | None) -> int:
+        if self._all_dates:  # a request says itself that it is for all
+            return self._all_dates.date_count if self._booking.total and request is None else 0
+        payment = self._view.payment
+        return 0 if payment is None else len(payment.dates) or int(bool(self._booking and payment.summary))
 
     def _give_back_title(self) -> str:
         if self._view.status == "waitlisted" and self._subject.seat is None:

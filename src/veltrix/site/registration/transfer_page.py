@@ -231,6 +231,7 @@ class TicketTransferPages:
             event_questions=page_view.questions,
             path=f"/o/{token}?lang={language}",
             redraws=f"/o/{token}",
+            is_posted=request.method == "POST",
             key=values.get("key") or pages.new_idempotency_key(),
             values=values,
             errors=errors,

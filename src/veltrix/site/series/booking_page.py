@@ -11,7 +11,7 @@ from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from itertools import compress
 from typing import Any, Final, NamedTuple
-from urllib.parse import quote, urlencode
+from urllib.parse import quote
 
 from msgspec import UNSET, structs
 
@@ -48,6 +48,7 @@ from veltrix.site.common.forms import (
 from veltrix.site.common.pages import RERENDER_FIELD, Pages, awaits_online_payment
 from veltrix.site.common.seat_forms import SeatForm, seat_form
 from veltrix.site.common.ticket_types import CategoryView, free_by_pool
+from veltrix.site.event.checkout_view import DETAILS_FIELD, SummaryLine
 from veltrix.site.event.event_page import next_idempotency_key
 from veltrix.site.event.series_page import (
     SeriesPages,
@@ -71,7 +72,7 @@ _OCCURRENCE_PREFIX: Final = "d."
 _SEATS_MARK: Final = "|"
 """In the value of such a field, the price step of each seat follows this mark."""
 _CHANGE_FIELD: Final = "change"
-"""In the query: show the selection again, although tickets are chosen."""
+"""Sent by the selection: show it again, unless its button `step` was pressed."""
 _POLL_INTERVAL_S: Final = 1.0
 
 
@@ -86,6 +87,15 @@ class OccurrenceChoice(NamedTuple):
     price: str
     returning: str
     seen: str
+
+
+class BookingSummary(NamedTuple):
+    """`currency` is empty if the tickets cannot cost anything."""
+
+    lines: list[SummaryLine]
+    total_minor: int
+    currency: str
+    includes_tax: bool
 
 
 def _payment_options(
@@ -151,29 +161,27 @@ def _occurrence_choices(
     ]
 
 
-def _total_context(quotes: Collection[Quote], page_view: EventPageView, fmt: Formatter) -> dict[str, Any]:
-    """Template variables for the order summary: a line for each category and price, and the total."""
+def _summary(quotes: Collection[Quote], page_view: EventPageView, language: str) -> BookingSummary:
+    """Each attendee's ticket counts once, with its price for all occurrences."""
     titles = {ticket.key: ticket.title for ticket in page_view.tickets}
-    lines = sorted((line for quoted in quotes for line in quoted.lines), key=lambda line: line.ticket)
-    prices = Counter(
-        (
-            titles.get(line.category.key) or line.category.title.best(fmt.language),
-            line.price_minor,
-            line.category.currency,
+    lines = [line for quoted in quotes for line in quoted.lines]
+    tickets = Counter[tuple[str, int]]()
+    for index in sorted({line.ticket for line in lines}):
+        own = [line for line in lines if line.ticket == index]
+        steps = dict.fromkeys(
+            titles.get(line.category.key) or line.category.title.best(language) for line in own
         )
-        for line in lines
-    )
-    total_minor = sum(quoted.total_minor for quoted in quotes)
-    return {
-        "lines": [
-            f"{count} × {title}, {fmt.price(price_minor, currency)}"
-            for (title, price_minor, currency), count in prices.items()
+        title = texts(language, "pages")["several_line"].format(title=" / ".join(steps), count=len(own))
+        tickets[title, sum(line.price_minor for line in own)] += 1
+    return BookingSummary(
+        [
+            SummaryLine(title, count, count * price_minor, count * price_minor, False)
+            for (title, price_minor), count in tickets.items()
         ],
-        "shown_total": total_minor,
-        "total": fmt.price(total_minor, lines[0].category.currency) if lines else "",
-        "owes": total_minor > 0,
-        "currency": lines[0].category.currency if total_minor else "",
-    }
+        sum(quoted.total_minor for quoted in quotes),
+        next((line.category.currency for line in lines if line.category.may_cost), ""),
+        any(ticket.taxed for ticket in page_view.on_sale),
+    )
 
 
 def _seats_as_shown(seats: list[SeatIn], seen: str, spec: EventSpec) -> list[SeatIn]:
@@ -332,7 +340,7 @@ class BookingPages:
             # That page explains why.
             return self._pages.redirect(request, quote(_series_path(request)))
         has_tickets = any(name == "ticket" or name.startswith(QUANTITY_PREFIX) for name in query)
-        return await self._render(request, query, orders=has_tickets and _CHANGE_FIELD not in query)
+        return await self._render(request, query, orders=has_tickets and not _stays_in_selection(query))
 
     @html_page(
         "POST", "/series/{organizer}/{name}/dates", "datesFormBySlug", Audience.EVERYBODY, "dates_refused"
@@ -341,9 +349,9 @@ class BookingPages:
     async def book(self, request: HttpRequest) -> HttpResponse:
         """Book the chosen occurrences, and redirect to the first registration."""
         values = await self._pages.fields(request)
-        if RERENDER_FIELD in values:
-            copy_first_seat(values, values[RERENDER_FIELD], ())
-            return await self._render(request, values, orders=True)
+        if RERENDER_FIELD in values or _CHANGE_FIELD in values:
+            copy_first_seat(values, values.get(RERENDER_FIELD, ""), ())
+            return await self._render(request, values, orders=not _stays_in_selection(values))
         key = values.get("key", "")
         identity = RequestIdentity(ROUTE, PUBLIC, key[:256], False, Actor.REGISTRANT)
         if not await self._may_book(request, values, identity):
@@ -362,8 +370,9 @@ class BookingPages:
                     raise Problem("overloaded").retry_after(1)
                 await asyncio.sleep(_POLL_INTERVAL_S)
                 booking = await self._operations.create_booking(request, body, identity)
+            await self._operations.check_same_request(booking.value, body)
         except Problem as problem:
-            if problem.code == "dates_refused":  # seats may be free on the next attempt
+            if problem.code in ("dates_refused", "key_reused"):  # another attempt may succeed
                 values["key"] = next_idempotency_key(key)
             return await self._render(request, values, orders=True, problem=problem)
         first_registration = await self._ports.queries.registration(booking.value.dates[0].registration)
@@ -472,7 +481,9 @@ class BookingPages:
         course = Course.beginning_with(min(bookable, key=_starts_ms).event.spec) if is_course else None
         selection_errors = _selection_errors(selected, tickets, page_view.seats_most, fmt) if orders else []
         # After a POST, keep the filled-in order form; it shows which occurrence was refused.
-        orders = orders and bool(selected and tickets) and (request.method == "POST" or not selection_errors)
+        is_filled_in = request.method == "POST" and _CHANGE_FIELD not in values
+        orders = orders and bool(selected and tickets) and (is_filled_in or not selection_errors)
+        sent_before = problem is not None and problem.code == "key_reused"
         selection = _selection(values, [ticket.key for ticket in tickets], event.spec, language)
         quotes = {view.event.id: quote_occurrence(view, selection, now_ms) for view in selected}
         priced = tickets if orders else page_view.on_sale
@@ -482,17 +493,20 @@ class BookingPages:
             request,
             "booking_details.html" if orders else "dates.html",
             values,
-            problem,
+            None if sent_before else problem,
+            sent_before=sent_before,
+            series=await self._series_pages.id_in_path(request),
+            is_posted=request.method == "POST",
             event=page_view,
             here=_series_path(request),
             dates=choices,
-            **_choice_context(request, choices, tickets or page_view.on_sale[:1], language),
+            **_choice_context(values, choices, tickets or page_view.on_sale[:1]),
             seats=_seat_forms(values, tickets, event.spec, page_view, problem, language),
             missing=selection_errors,
             whole=is_course,
             prices=booking_prices(page_view, bookable if is_course else bookable[:1], language, now_ms),
             changed=changed,
-            **_total_context(quotes.values(), page_view, fmt),
+            summary=_summary(quotes.values(), page_view, language),
             orders=orders,
             ways=_payment_options(page_view, event.spec, language, now_ms, whole=is_course),
             caution=await self._accounts.caution(organizer) if terms and terms.online else "",
@@ -502,7 +516,7 @@ class BookingPages:
 
 
 def _choice_context(
-    request: HttpRequest, choices: Sequence[OccurrenceChoice], tickets: Sequence[CategoryView], language: str
+    values: Mapping[str, str], choices: Sequence[OccurrenceChoice], tickets: Sequence[CategoryView]
 ) -> dict[str, Any]:
     """Template variables for what was chosen. `policy` is the refund policy, if all occurrences share it."""
     chosen, counts = (
@@ -511,14 +525,17 @@ def _choice_context(
     )
     selection = {QUANTITY_PREFIX + key: str(count) for key, count in counts.items()}
     selection |= {_OCCURRENCE_PREFIX + choice.event: choice.seen for choice in chosen}
-    query = urlencode({"lang": language, _CHANGE_FIELD: "1"} | selection)
     return {
         "chosen": chosen,
         "counts": counts,
         "selection": selection,
         "policy": common_value([choice.returning for choice in chosen]),
-        "back": f"{_series_path(request)}/dates?{query}",
+        "carried": {name: text for name, text in values.items() if DETAILS_FIELD.fullmatch(name)},
     }
+
+
+def _stays_in_selection(values: Mapping[str, str]) -> bool:
+    return values.get(RERENDER_FIELD) == "tickets" or (_CHANGE_FIELD in values and "step" not in values)
 
 
 def _series_path(request: HttpRequest) -> str:

@@ -20,6 +20,7 @@ from veltrix.domain.event import Event
 from veltrix.domain.money.refunds import may_return_moved
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.rules.bookings import awaits_payment, is_incomplete
+from veltrix.domain.statement import holder_statement
 from veltrix.formatting.formatter import Formatter
 from veltrix.payments.online.purchases import Purchases
 from veltrix.ports.system import Clock
@@ -27,7 +28,7 @@ from veltrix.registrations.actions import RegistrationAccess
 from veltrix.series.bookings.bank_transfer import bank_transfer_view
 from veltrix.series.bookings.refund_terms import BookedSpec, occurrence_refund_terms
 from veltrix.site.common.pages import Pages
-from veltrix.site.common.payment_view import BankTransferView, with_transfer_code
+from veltrix.site.common.payment_view import BankTransferView, paid_phrases, with_transfer_code
 from veltrix.texts import texts
 from veltrix.web.requests import HttpRequest
 
@@ -47,6 +48,14 @@ class CancelledOccurrencesView(NamedTuple):
     sums: list[str]
 
 
+class ActiveOccurrencesView(NamedTuple):
+    """How many occurrences and tickets a booking has now. `paid` has the phrases of the line about money."""
+
+    date_count: int
+    ticket_count: int
+    paid: list[str]
+
+
 class BookingSectionView(NamedTuple):
     """The other occurrences of a booking, and the total price.
 
@@ -56,8 +65,8 @@ class BookingSectionView(NamedTuple):
 
     `returns` are the occurrences that can be cancelled together, `back` is their refund and `kept` the fee.
     `whole`: none can be cancelled alone, and `terms` says until when all can be. `others_stay`: all other
-    registrations are still valid. `expired` are the occurrences whose hold expired with this one. `gone` is
-    shown only on an active registration.
+    registrations are still valid. `expired` are the occurrences whose hold expired with this one. `gone` and
+    `active` are shown only on an active registration.
     """
 
     dates: list[OccurrenceLink]
@@ -74,6 +83,15 @@ class BookingSectionView(NamedTuple):
     pays_by: str
     expired: list[str]
     gone: CancelledOccurrencesView | None
+    active: ActiveOccurrencesView | None
+
+
+def _active_view(active: Sequence[BookedOccurrence], fmt: Formatter) -> ActiveOccurrencesView:
+    return ActiveOccurrencesView(
+        len(active),
+        sum(seat.active for occurrence in active for seat in occurrence.registration.tickets()),
+        paid_phrases(holder_statement((event, registration) for registration, event in active), fmt),
+    )
 
 
 def _expired_occurrences(
@@ -162,6 +180,7 @@ class BookingPart:
             signer.link(payer.id, payer.holder),
             _expired_occurrences(registration, occurrences, self._fmt(language)),
             self._cancelled_view(occurrences, language) if registration.status in ACTIVE else None,
+            _active_view(active, self._fmt(language)) if current.is_active and len(active) > 1 else None,
         )
 
     def _fmt(self, language: str) -> Formatter:

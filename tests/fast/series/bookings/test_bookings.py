@@ -306,7 +306,7 @@ async def test_two_friends_book_a_course_with_questions():
         shown = (await house.public.get(page, params=chosen)).text
         assert "I accept the terms" in shown
         assert shown.count("Size of the apron") == 2
-        assert f"{len(dates) * 2} × Course" in shown
+        assert "2 × <bdi>Course, 2 dates<" in shown
         form = chosen | {"key": strong_key(), "name": "Ada", "email": "ada@example.org", "s0.q.size": "M"}
         missing = await house.public.post(page, data=form)
         assert missing.status_code == 422

@@ -40,8 +40,8 @@ async def test_the_total_is_what_dates_with_different_prices_cost():
         assert "€225" in (await house.public.get(page)).text, "the price of the course"
         chosen = {"ticket": "std"} | {f"d.{each}": "1" for each in events}
         shown = (await house.public.get(page, params=chosen)).text
-        assert re.search(r"Total</span>\s*<strong>([^<]+)", shown)[1] == "€225"
-        assert re.findall(r"\d × [^<]+", shown) == ["5 × Standard, €25", "1 × Standard, €100"]
+        assert "Total €225.00" in words_on(shown)
+        assert "1 × Standard, 6 dates €225.00 Total" in words_on(shown)
         assert re.findall(r"<li>\s*([^<]+) · €100", shown) == ["Tuesday 22\xa0April 2031, 19:00"]
         booked = await house.public.post(page, data=hidden(shown) | ADA)
         assert "€225 " in (await house.public.get(booked.headers["location"])).text
@@ -58,11 +58,11 @@ async def test_nobody_orders_more_than_they_have_seen():
         await settled(house, series)
         asked = await house.public.post(page, data=form)
         assert (asked.status_code, "Nothing is booked yet." in asked.text) == (409, True)
-        assert re.search(r"Total</span>\s*<strong>([^<]+)", asked.text)[1] == "€175"
+        assert "Total €175.00" in words_on(asked.text)
         form = hidden(asked.text) | ADA
         await priced(house, events[0], 3000)
         asked = await house.public.post(page, data=form)
-        assert re.search(r"Total</span>\s*<strong>([^<]+)", asked.text)[1] == "€180"
+        assert "Total €180.00" in words_on(asked.text)
         booked = await house.public.post(page, data=hidden(asked.text) | ADA | {"key": strong_key()})
         assert booked.status_code == 303, booked.text
 
@@ -247,8 +247,8 @@ async def test_a_parent_books_several_dates_with_a_child():
             shown = (await house.public.get(page, params=chosen | other)).text
             assert (said in shown, 'name="email"' in shown) == (True, False)
         shown = (await house.public.get(page, params=chosen)).text
-        assert re.findall(r"\d × [^<]+", shown) == ["2 × Std, €25", "2 × Child, €10"]
-        assert re.search(r"Total</span>\s*<strong>([^<]+)", shown)[1] == "€70"
+        assert "1 × Std, 2 dates €50.00 1 × Child, 2 dates €20.00" in words_on(shown)
+        assert "Total €70.00" in words_on(shown)
         booked = await house.public.post(page, data=hidden(shown) | ADA)
         assert "All dates together: €70<" in (await house.public.get(booked.headers["location"])).text
 

@@ -97,10 +97,10 @@ async def test_each_date_has_its_own_steps():
         series, events = await a_course(house, **STEPS)
         await house.register(events[0], person("Eve", category="early"))
         path, page = await order_form(house, series, events[:3], std=2)
-        assert "€110<" in page
+        assert "€110.00<" in page
         await house.register(events[1], person("Eve", category="early"))
         asked = await send(house, path, page)
-        assert (asked.status_code, "€115<" in asked.text) == (409, True)
+        assert (asked.status_code, "€115.00<" in asked.text) == (409, True)
         assert (await send(house, path, asked.text)).status_code == 303
         assert [await prices(house, event) for event in events[:3]] == [[2000] * 2, [2000] * 2, [1500, 2000]]
 
@@ -112,7 +112,7 @@ async def test_a_price_is_chosen_for_several_dates():
         path, page = await order_form(house, series, events[:3], std=1)
         assert 'name="s0.price.std"' in page
         asked = await send(house, path, page, **{"s0.price.std": "30"})
-        assert (asked.status_code, "€90<" in asked.text) == (409, True)
+        assert (asked.status_code, "€90.00<" in asked.text) == (409, True)
         assert (await send(house, path, page, **{"s0.price.std": "7"})).status_code == 303
         assert [await prices(house, event) for event in events[:3]] == [[700]] * 3
 

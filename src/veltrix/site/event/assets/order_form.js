@@ -260,7 +260,7 @@ form.addEventListener("submit", (event) => {
   query = new URLSearchParams({ gets: field("gets").value, total: field("total").value });
   send();
 });
-form.addEventListener("input", nameButton);
+for (const type of ["input", "summary"]) form.addEventListener(type, nameButton);
 
 // Back from the payment: the form is as it was sent, and leads to the same order.
 addEventListener("pageshow", ({ persisted }) => {

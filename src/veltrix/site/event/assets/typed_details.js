@@ -13,7 +13,7 @@ export function keepDetails(isSent = false) {
   const shown = Object.fromEntries([...values, ...values.filter(([, value]) => value)]);
   const earlier = stored("details");
   stored("details", {
-    key: field("key").value,
+    key: field("key")?.value,
     isSent,
     values: { ...(!earlier?.isSent && earlier?.values), ...shown },
   });
@@ -22,7 +22,7 @@ export function keepDetails(isSent = false) {
 function restoreDetails() {
   const { key, isSent, values } = stored("details") ?? {};
   if (!values || (isSent && !isRevisited)) return;
-  if (isRevisited) field("key").value = key;
+  if (isRevisited && key) field("key").value = key;
   let reprices = false;
   for (const input of typedFields().filter(({ name }) => name in values && name !== "new_code")) {
     // Quantities and add-ons were just chosen in the first step.
@@ -33,6 +33,7 @@ function restoreDetails() {
     if (input[property] === value) continue;
     input[property] = value;
     input.closest(".without-script")?.classList.remove("without-script");
+    input.closest(".stepper")?.dispatchEvent(new Event("input", { bubbles: true })); // for the kit's buttons
     reprices ||= input.closest("[data-reprices]");
   }
   if (reprices) updateSummary();
@@ -51,13 +52,15 @@ async function updateSummary() {
     for (const part of page.querySelectorAll("[data-switched]")) {
       Object.assign(byId(part.id) ?? {}, { hidden: part.hidden, disabled: part.disabled });
     }
-    nameButton();
+    byId("order").textContent = page.getElementById("order").textContent;
+    form.dispatchEvent(new Event("summary"));
   } catch {
     // The old total stays, and the server asks before it charges more.
   }
 }
 
 form.addEventListener("input", ({ target }) => {
+  if (!target.name) return;
   keepDetails();
   if (!target.closest("[data-reprices]")) return;
   clearTimeout(summaryTimer);

@@ -1,0 +1,95 @@
+"""A booking is ordered like a single event, and its page speaks of the whole order."""
+
+import re
+
+import pytest
+
+from tests.support.console.browsing import mails
+from tests.support.house import a_house, person
+from tests.support.payments.shop import a_shop
+from tests.support.series.bookings import book, booking
+from tests.support.series.courses import ADA, a_course, hidden
+from tests.support.series.date_changes import registration, take
+from tests.support.series.priced_dates import PRICED, TIMES
+from tests.support.series.series import a_series, dates
+from tests.support.site.order_page import read, words_on
+
+pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+
+
+async def test_the_summary_has_a_line_for_each_person_and_names_the_tax():
+    """One person in a course does not order six seats."""
+    taxed = PRICED["categories"][0] | {"tax_percent": 19}
+    async with a_house() as house:
+        series, _ = await a_course(house, categories=[taxed])
+        page = await read(house, f"/e/acme/{series}/dates?n.std=1")
+        assert "Tickets Details Payment Your details" in page
+        assert "1 × Standard, 6 dates €150.00 Total incl. VAT €150.00" in page
+
+
+async def test_going_back_to_the_dates_keeps_the_details_without_a_script():
+    """Another language stays in its step, with what was chosen."""
+    async with a_house() as house:
+        series = await a_series(house, event=await house.open_event(**TIMES, **PRICED))
+        first, second, *_ = (f"d.{occurrence['event']}" for occurrence in await dates(house, series))
+        path = f"/e/acme/{series}/dates"
+        chosen = hidden((await house.public.get(path)).text) | {"n.std": "1", first: "1"}
+        german = (await house.public.get(path, params=chosen | {"lang": "de"})).text
+        assert re.findall(r'name="(d\.\w+)"[^>]* checked', german) == [first]
+        details = (await house.public.get(path, params=chosen | {"step": "details"})).text
+        back = (await house.public.post(path, data=hidden(details) | ADA | {"redraw": "tickets"})).text
+        assert re.findall(r'name="(d\.\w+)"[^>]* checked', back) == [first]
+        chosen = hidden(back) | {"n.std": "2", second: "1", "step": "details"}
+        details = (await house.public.post(path, data=chosen)).text
+        assert re.search(r'name="email"[^>]*value="ada@example.org"', details)
+        assert "2 × Standard €50.00" in words_on(details)
+        assert (await house.public.post(path, data=hidden(details) | ADA)).status_code == 303
+
+
+async def test_a_form_that_is_changed_after_ordering_asks_before_it_orders_again():
+    """Going back restores the form's key."""
+    async with a_house() as house:
+        series, _ = await a_course(house)
+        path = f"/e/acme/{series}/dates"
+        form = hidden((await house.public.get(f"{path}?n.std=1")).text) | ADA
+        assert (await house.public.post(path, data=form)).status_code == 303
+        other = ADA | {"name": "Bo", "email": "bo@example.org"}
+        asked = await house.public.post(path, data=form | other)
+        assert "already ordered" in asked.text
+        assert (await house.public.post(path, data=hidden(asked.text) | other)).status_code == 303
+
+
+async def test_the_page_of_a_paid_course_leads_with_the_whole_amount():
+    """Its first mail has dates to add to a calendar, and none to update."""
+    async with a_house() as house:
+        _, events = await a_course(house)
+        link = (await book(house, booking(events, payment="at_door"))).json()["dates"][0]["link"]
+        text = mails(house)[-1][1].get_body(("plain",)).get_content()
+        path = f"/v1/registrations/{(await registration(house, link))['id']}/dates/payments"
+        assert (await house.organizer.post(path, json={"amount_minor": 15000})).is_success
+        page = await read(house, f"/r/{link}")
+        assert re.findall(r"(€\d+) paid", page) == ["€150"]
+        assert ("For all 6 dates" in page, "this date only" in page) == (True, False)
+        assert ("To add the dates to your calendar" in text, "To update" in text) == (True, False)
+
+
+async def test_an_unpaid_booking_counts_the_tickets_of_all_dates():
+    """As does the amount above them."""
+    async with a_shop(**TIMES) as (house, _, event):
+        first, second, *_ = await dates(house, await a_series(house, event=event))
+        body = booking([first["event"], second["event"]])
+        for occurrence in body["dates"]:
+            occurrence["seats"] = [{"category": "std"}] * 2
+        link = (await book(house, body)).json()["dates"][0]["link"]
+        assert re.search(r"Please pay €100 .* Your 4 tickets", await read(house, f"/r/{link}"))
+
+
+async def test_the_old_page_says_that_the_tickets_have_moved():
+    """Nothing was cancelled."""
+    async with a_house() as house:
+        first, second, *_ = await dates(house, await a_series(house, changeable_until=24))
+        link = (await house.register(first["event"], person("Ada", 2))).json()["link"]
+        assert (await take(house, link, second["event"])).status_code == 303
+        page = await read(house, f"/r/{link}")
+        assert "Your tickets have moved Your new date" in page
+        assert "cancelled" not in page.lower()
