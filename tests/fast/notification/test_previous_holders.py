@@ -187,7 +187,7 @@ async def test_an_invoice_calls_the_fee_for_a_cheaper_ticket_so():
             return [title_of(line, None, "en") for line in invoice.lines]
 
         await scene.post(link, "move", {"seat": 1, "category": "std"})
-        assert "Including a fee of: €17.00" in (await scene.mails())["ada"]
+        assert "Including a fee of: €17" in (await scene.mails())["ada"]
         assert await titles() == ["Standard", "Standard (fee for changing to a cheaper ticket)"]
         await scene.post(link, "cancel")
         assert await titles() == ["Standard (cancelled, amount kept)"]

@@ -271,17 +271,17 @@ async def test_a_payment_confirms_what_it_pays_for(desk):
     await desk.ask(RecordPayment(made.id, person_of("Ada"), 1900))
     part = (await desk.mails())["Ada"]
     assert part.message["subject"] == "Payment received: Autumn Conference & Fair"
-    assert has_lines(part, "To pay: €30", "Total: €49.00", "Paid: €19.00")
+    assert has_lines(part, "To pay: €30", "Total: €49", "Paid: €19")
     assert "Please transfer €30 " in part.text
     await desk.ask(RecordPayment(made.id, person_of("Ada"), 4000))
     whole = (await desk.mails())["Ada"]
     assert whole.message["subject"].startswith("You are registered")
-    assert has_lines(whole, "To be refunded: €10", "Paid: €59.00")
+    assert has_lines(whole, "To be refunded: €10", "Paid: €59")
     assert "Please transfer" not in whole.text
     assert "check that your order has your bank details" in " ".join(whole.text.split())
     await desk.ask(Cancel(made.id))
     cancelled = (await desk.mails())["Ada"]
-    assert has_lines(cancelled, "To be refunded: €10", "Paid: €59.00", "Refund not decided yet: €49.00")
+    assert has_lines(cancelled, "To be refunded: €10", "Paid: €59", "Refund not decided yet: €49")
     said = " ".join(cancelled.text.split())
     assert "The organizer will decide on a refund." in said
     assert "comes by bank transfer" not in said, "nobody promises what is not decided"
@@ -314,7 +314,7 @@ async def test_only_the_unpaid_addon_is_given_back(desk):
     await desk.ask(ChooseAddOn(made.id, made.seats[0].number, "rust"))
     chosen = (await desk.mails())["Ada"]
     assert chosen.message["subject"] == "Workshop Rust reserved: Autumn Conference & Fair"
-    assert "Workshop Rust, €20.00 (not paid yet)" in chosen.text
+    assert "Workshop Rust, €20 (not paid yet)" in chosen.text
     assert "Please transfer €20 " in chosen.text
     desk.stage.clock.ms += 15 * DAY_MS
     await desk.ask(ExpireHold(made.id, 2), actor=Actor.SYSTEM)
@@ -348,7 +348,7 @@ async def test_a_mail_about_a_refund_says_how_much_it_is(desk):
     desk.stage.clock.ms += DAY_MS
     await desk.ask(RecordPayment(made.id, person_of("Ada"), -3900))
     second = (await desk.mails())["Ada"]
-    assert has_lines(second, "€39", "Refunded so far: €49.00")
+    assert has_lines(second, "€39", "Refunded so far: €49")
     assert "Ticket code:" not in second.text
 
 
@@ -450,9 +450,9 @@ async def test_a_mail_says_what_is_kept_and_asks_for_the_account():
     for seat, lines in (
         (
             made.seats[0].number,
-            ("Total: €73.50", "Including a fee of: €24.50", "Paid: €98.00"),
+            ("Total: €73.50", "Including a fee of: €24.50", "Paid: €98"),
         ),
-        (None, ("To be refunded: €49", "Fee: €49.00", "Paid: €98.00")),
+        (None, ("To be refunded: €49", "Fee: €49", "Paid: €98")),
     ):
         await desk.ask(Cancel(made.id, seat), actor=Actor.REGISTRANT)
         mail = (await desk.mails())["Ada"]
@@ -746,7 +746,7 @@ async def test_the_mail_about_a_cancelled_event_has_the_lower_price(desk):
     await desk.mails()
     await desk.ask(CancelEvent())
     mail = (await desk.mails())["Ada"]
-    assert has_lines(mail, "To be refunded: €9.80", "Total: €39.20", "Paid: €49.00")
+    assert has_lines(mail, "To be refunded: €9.80", "Total: €39.20", "Paid: €49")
     assert "check that your order has your bank details" in mail.text
     assert "need to do anything" not in mail.text
 

@@ -312,5 +312,5 @@ async def test_the_page_of_a_cancelled_date_says_if_there_is_no_changing():
         assert passed.is_success, passed.text
         assert (await house.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
         page = (await house.public.get(f"/r/{made['link']}")).text
-        assert "cannot change to another date" in page
+        assert "The date of this order can’t be changed." in page
         assert f'/{series}?lang=en">Other dates' in page

@@ -6,7 +6,7 @@ from importlib.resources import files
 import pytest
 from jinja2 import Environment, nodes
 
-from tests.support.notification.mails import notice_data, rendered
+from tests.support.notification.mails import event, notice_data, rendered
 from tests.support.notification.stage import NOW_MS, event_spec, text
 from veltrix.console.access.low_booking_alerts import LowBookingsMail
 from veltrix.console.access.sign_in_mails import InvitationMail, SignInMail
@@ -20,6 +20,7 @@ from veltrix.messaging.mail_accounts import AccountTestMail
 from veltrix.notification.mail.built_in_texts import SHARED_TEMPLATES
 from veltrix.payments.online import payer_mails
 from veltrix.ports.branding import Branding
+from veltrix.ports.notification.previews import CalendarEntry
 from veltrix.series import update_mails
 from veltrix.series.bookings import mail_values as booking
 from veltrix.series.bookings.bank_transfer import BankTransferView
@@ -54,7 +55,7 @@ EXAMPLES = [
     AccountTestMail("en"),
     booking.BookingCancelledMail("en", TITLE, REFUND, URL, COURSE),
     booking.BookingCancelledMail("en", TITLE, booking.RefundSummary(), URL, CARD),
-    CONFIRMED,
+    replace(CONFIRMED, calendar=[CalendarEntry(event(), "uid", 0)]),
     replace(CONFIRMED, card=CARD._replace(dates=[ListedDate(DAY, URL, TITLE)]), bank_transfer=None),
     booking.BookingHeldMail("en", TITLE, COURSE, DAY, AMOUNT, URL),
     booking.BookingLinksMail("en", TITLE, [LINK, LINK._replace(is_pass=True)]),

@@ -114,7 +114,7 @@ async def test_one_online_payment_pays_the_whole_invoice(whole, paid_meanwhile):
         invoice = await house.organizer.post(f"/v1/registrations/{ids[0]}/invoices", json={"buyer": buyer})
         assert invoice.is_success, invoice.text
         holding = await transfer(house, ids, 2, whole=whole)
-        assert "Pay €150.00 now for 6 dates" in (await house.public.get(f"/r/{link}")).text
+        assert "Pay €150 now for 6 dates" in (await house.public.get(f"/r/{link}")).text
         await house.public.post(f"/r/{link}/pay", data={"key": strong_key()})
         payment = (await house.ledger.registration(ids[0])).payment.opened.id
         assert not (await house.ledger.registration(holding[2])).payment.opened

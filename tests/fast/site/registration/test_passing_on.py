@@ -37,7 +37,7 @@ async def test_neither_sees_anything_of_the_other(way, by):
         assert "You get €37 back" in await scene.page("ada", adas)
         page = await scene.page("bo", bos)
         assert "€40 paid by someone else" in page
-        assert "Paid by others: €40.00" in scene.seen["bo"][0]
+        assert "Paid by others: €40 " in scene.seen["bo"][0]
         assert "Someone else paid for this ticket" in await scene.page("bo", bos, dialog="cancel")
         assert "refund-account" not in scene.seen["bo"][-1]
 
@@ -53,7 +53,7 @@ async def test_neither_sees_anything_of_the_other(way, by):
 
         scene.seen["bo"].append(str(await scene.post(bos, "cancel")))
         mails = await scene.mails()
-        assert all(sums in mails["bo"] for sums in ("To be refunded: €6.50", "Fee: €6.50 Paid: €13.00"))
+        assert all(sums in mails["bo"] for sums in ("To be refunded: €6.50", "Fee: €6.50 Paid: €13 "))
         assert f"To be refunded: {'€57' if way == 'all' else '€20'} " in mails["ada"]
         assert link_in(mails["ada"]) == adas
         await scene.document_mailed(adas, 6 if way == "all" else 8)
@@ -190,7 +190,7 @@ async def test_a_mail_has_the_amount_due_after_everything_was_refunded():
         await scene.pay(registration, -4000)
         await scene.post(link, "addons", {"seat": 1, "category": "meal"})
         mail = (await scene.mails())["ada"]
-        assert "To pay: €53 " in mail and "Total: €53.00 Paid: €40.00 Refunded so far: €40.00" in mail
+        assert "To pay: €53 " in mail and "Total: €53 Paid: €40 Refunded so far: €40 " in mail
 
 
 async def erase(scene, person):

@@ -77,7 +77,7 @@ async def test_the_calendar_of_a_series_without_dates_begins_with_what_comes_nex
         series, events = await single_dates(house)
         for each in events[1:]:
             assert (await house.organizer.post(f"/v1/events/{each}/cancel")).is_success
-        for local, month in (("2031-03-19T12:00", ["March 2031"]), ("2031-06-01T12:00", [])):
+        for local, month in (("2031-03-19T12:00", ["March"]), ("2031-06-01T12:00", [])):
             wait_until(house, local)
             page = await read(house, f"/e/acme/{series}")
             assert re.findall(r'(?s)id="month".*?<h2>([^<]+)', page.replace("\xa0", " ")) == month
