@@ -73,6 +73,11 @@ def typed_event(event: EventOut | dict[str, Any]) -> EventOut:
     return event if isinstance(event, EventOut) else msgspec.convert(event, EventOut)
 
 
+def public_url(event: EventOut) -> str:
+    """The readable address of the event's page. The API's has its id."""
+    return f"{event.url.removesuffix(event.id)}{event.organizer}/{event.slug}"
+
+
 class Navigation:
     """The links of one member on the page at `path`."""
 
@@ -225,7 +230,7 @@ class Navigation:
         if is_staff:
             yield Link(self._text["share"]["title"], f"{base}/share", "link", dialog=True)
         if event.status != "draft":
-            yield Link(self._text["nav"]["view_page"], event.url, "external")
+            yield Link(self._text["nav"]["view_page"], public_url(event), "external")
         elif is_staff:
             yield Link(self._text["new_event"]["preview"], f"{base}/preview", "external")
 

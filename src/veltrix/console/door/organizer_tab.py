@@ -3,20 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from datetime import datetime, time, timedelta
+from datetime import datetime
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 import msgspec
 
 from veltrix.commands.event_cache import EventCache
+from veltrix.console.common.check_in_days import day_lists
 from veltrix.console.common.events import read_event, text_of, titles_of
 from veltrix.console.common.forms import new_key, short_name, unique
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.door.devices import Devices
 from veltrix.console.door.helper_page import HelperPages
 from veltrix.console.door.scans import RESULTS
-from veltrix.domain import limits
 from veltrix.door.access import DoorLinkOut, DoorsOut
 from veltrix.formatting.number_parsing import parse_count
 from veltrix.formatting.qr_codes import qr_code
@@ -28,7 +28,6 @@ from veltrix.web.requests import HttpResponse
 from veltrix.web.url_repair import lenient_query
 
 _HERE_MS: Final = 18 * 3_600_000
-_DAY: Final = timedelta(days=1)
 _FORMS: Final = {"link": "new_door_link.html", "lists": "new_check_in_list.html"}
 _LIST_FIELDS: Final = {"opens_at": "opens", "closes_at": "closes", "times": "times"}
 
@@ -140,7 +139,7 @@ class DoorPages:
             doors=doors,
             reasons=RESULTS,
             rules={entry.key: " · ".join(_rules(visitor, event, entry)) for entry in event.check_in_lists},
-            offers_days=not event.check_in_lists and len(_days(visitor, event)) > 1,
+            offers_days=not event.check_in_lists and bool(day_lists(visitor, msgspec.to_builtins(event))),
             secure=_can_scan(self.console.settings.current.base_url),
         )
 
@@ -177,32 +176,13 @@ def _rules(visitor: Visitor, event: EventOut, entry: CheckInListOut) -> Iterator
         yield fmt.deadline(entry.closes_at, zone)
 
 
-def _days(visitor: Visitor, event: EventOut) -> list[datetime]:
-    """The midnights at which the event's days begin. An overnight event has one day."""
-    zone, fmt = event.time_zone, visitor.fmt
-    first = datetime.combine(datetime.fromisoformat(event.starts_at), time(), ZoneInfo(zone))
-    count = ((datetime.fromisoformat(event.ends_at) - timedelta(minutes=1)).date() - first.date()).days + 1
-    is_one_day = fmt.days(event.start_time, event.end_time, zone) == fmt.day(event.start_time, zone)
-    if is_one_day or count > limits.CHECK_IN_LISTS_MAX:
-        return [first]
-    return [first + number * _DAY for number in range(count)]
-
-
 def _changed_lists(visitor: Visitor, event: EventOut, fields: Fields) -> list[Any]:
     """The event's check-in lists without the one to remove, or with new ones."""
     lists = event.check_in_lists
     if removed := fields.get("remove"):
         return [entry for entry in lists if entry.key != removed]
     if fields.get("action") == "days":
-        return [*lists] or [
-            {
-                "key": f"{day:%Y-%m-%d}",
-                "title": visitor.fmt.day(day.date(), event.time_zone, weekday=True),
-                "opens_at": day.isoformat(),
-                "closes_at": (day + _DAY).isoformat(),
-            }
-            for day in _days(visitor, event)
-        ]
+        return [*lists] or day_lists(visitor, msgspec.to_builtins(event))
     title, times = fields.get("title", "").strip(), fields.get("times", "").strip()
     added = {
         "key": unique(short_name(title) or "list", {entry.key for entry in lists}),

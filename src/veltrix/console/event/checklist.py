@@ -9,9 +9,10 @@ from typing import Final, Literal
 import msgspec
 
 from veltrix.console.common.event_sentences import EventSentences
-from veltrix.console.common.events import payment_account
+from veltrix.console.common.events import payment_account, text_of
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.invoice_details import invoice_details
+from veltrix.console.common.origins import with_origin
 from veltrix.console.common.pages import Visitor
 from veltrix.console.common.provider_limits import refused_price_text
 from veltrix.console.common.sale_status import sale_of
@@ -83,6 +84,10 @@ class _Steps:
         says = self._says
         tickets = f"{says.tickets()} · {self._seats()}"
         yield self._step("tickets", tickets, f"{self._base}/tickets", dialog=False)
+        if questions := [text_of(question.label, self._visitor) for question in self._event.form.questions]:
+            yield self._step(
+                "questions", ", ".join(questions), f"{self._base}/settings/questions", dialog=False
+            )
         if says.is_paid:
             methods, href = says.payment_methods(), f"{self._base}/settings/methods?from=overview"
             if methods:
@@ -94,6 +99,8 @@ class _Steps:
             yield await self._vat()
             yield self._step("refunds", says.refunds(), f"{self._base}/settings/refunds?from=overview")
             yield await self._seller()
+            if self._visitor.api.may(Scope.ADMIN) and not self._visitor.member.events:
+                yield await self._invoices()
         yield self._mail()
 
     def _step(
@@ -122,10 +129,9 @@ class _Steps:
         if visitor.member.events or payment is None or payment.online is None:
             return None
         account = await payment_account(visitor, self._event)
+        href = with_origin(_PAYMENT_ACCOUNT, self._base)
         if account is None:
-            return self._step(
-                "account", words["no_account"], _PAYMENT_ACCOUNT, "to_do", "connect", dialog=False
-            )
+            return self._step("account", words["no_account"], href, "to_do", "connect")
         is_practice = account.provider == "practice"
         self.is_test = account.test and not is_practice
         if refused := refused_price_text(visitor, self._event, account.provider):
@@ -133,7 +139,7 @@ class _Steps:
         if not account.test:
             return None
         detail = words["practice" if is_practice else "test"]
-        return self._step("account", detail, _PAYMENT_ACCOUNT, "warning", "go_live", dialog=False)
+        return self._step("account", detail, href, "warning", "go_live", dialog=is_practice)
 
     async def _vat(self) -> Step:
         href, says = f"{self._base}/vat", self._says
@@ -146,12 +152,19 @@ class _Steps:
 
     async def _seller(self) -> Step:
         visitor = self._visitor
-        href = f"{self._base}/branding" if visitor.member.events else "/console/legal"
+        href = (
+            f"{self._base}/branding" if visitor.member.events else with_origin("/console/legal", self._base)
+        )
         if missing := await missing_seller_details(visitor, self._event.id):
             parts = ", ".join(self._words["seller"][name] for name in missing)
             return self._step("seller", self._words["missing"].format(parts=parts), href, "to_do", "add")
         branding = await visitor.console.brandings.find(visitor.member.organizer, self._event.id)
         return self._step("seller", branding.name, href)
+
+    async def _invoices(self) -> Step:
+        if await invoice_details(self._visitor):
+            return self._step("invoices", "", "/console/invoices", dialog=False)
+        return self._step("invoices", "", with_origin("/console/invoices", self._base), "optional", "set_up")
 
     def _mail(self) -> Step:
         visitor, state = self._visitor, self._visitor.call.mail_state

@@ -10,6 +10,7 @@ import msgspec
 
 from veltrix.console.common.events import text_of
 from veltrix.console.common.invoice_details import document_words, invoice_details
+from veltrix.console.common.origins import origin_of, with_origin
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.money.books import make_books
 from veltrix.console.money.views import country_options, field_faults, query_of
@@ -22,6 +23,7 @@ from veltrix.organizers.branding import BrandingOut
 from veltrix.ports.access import Scope
 from veltrix.schemas.countries import country_names
 from veltrix.schemas.events import CategoryOut, EventPage
+from veltrix.schemas.vat_ids import parse_vat_id
 from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpResponse
 
@@ -36,7 +38,9 @@ _PARTS: Final = {
     "france": ("late_penalty", "email"),
 }
 """The fields of each dialog. A form without a part has all fields."""
-_SETUP: Final = (*_PARTS["seller"], "vat_id", "tax_number", "receipts", "exempt")
+_SETUP: Final = (*_PARTS["seller"], "vat_id", "tax_number")
+_VAT_COUNTRIES: Final = {"EL": "GR", "XI": "GB"}
+"""The prefixes of VAT IDs that are no country codes."""
 _PROFILES: Final = {"DE": Profile.XRECHNUNG, "FR": Profile.FRANCE}
 """By the seller's country."""
 _ADDRESS: Final = re.compile(r"(?P<street>.+)[,\n]\s*(?P<postal_code>\d{4,5}) (?P<city>[^,\n]+)")
@@ -58,10 +62,10 @@ class InvoiceSettingPages:
         saved, part = await _saved(visitor), query_of(visitor).get("part", "")
         may_save = visitor.api.may(Scope.ADMIN)
         if may_save and saved is None:
-            return _form(visitor, await _seller_of_branding(visitor))
+            return await _form(visitor, await _seller_of_branding(visitor))
         if may_save and saved is not None and part in _PARTS:
             saved.email = saved.email or (await _seller_of_branding(visitor))["email"]
-            return _form(visitor, msgspec.structs.asdict(saved), part)
+            return await _form(visitor, msgspec.structs.asdict(saved), part)
         return visitor.page(
             "invoices.html",
             i=document_words(visitor, receipts=bool(saved and saved.receipts)),
@@ -81,15 +85,30 @@ class InvoiceSettingPages:
         body = msgspec.structs.asdict(saved or InvoiceDetails(""))
         for name in _PARTS.get(part, InvoiceDetails.__struct_fields__):
             body[name] = name in fields if name in _SWITCHES else fields.get(name, "").strip()
+        body["country"] = body["country"] or _country_of(body["vat_id"])
         if part in ("", "vat") and (faults := await _vat_faults(visitor, body, saved)):
-            return _form(visitor, body, part, invalid_body(), faults)
+            return await _form(visitor, body, part, invalid_body(), faults)
         try:
             if part in ("", "seller") and _lacks_postcode(body):
                 raise invalid_body(FieldFault("/postal_code", "missing"))
             await visitor.api.ask("PUT", "/v1/invoice-details", body)
         except Problem as problem:
-            return _form(visitor, body, part, problem, field_faults(visitor, problem))
-        return visitor.go(_PAGE, "saved")
+            return await _form(visitor, body, part, problem, field_faults(visitor, problem))
+        return visitor.go(origin_of(visitor) or _PAGE, "saved")
+
+
+def _country_of(vat_id: str) -> str:
+    prefix = (parse_vat_id(vat_id, "") or vat_id)[:2].upper()
+    country = _VAT_COUNTRIES.get(prefix, prefix)
+    return country if country in country_names("en") else ""
+
+
+async def _vat_questions(visitor: Visitor, values: dict[str, Any]) -> list[str]:
+    """What the setup asks about VAT. A rate on all tickets has answered it."""
+    if not await _ticket(visitor, _has_vat, "draft", "open"):
+        return ["receipts", "exempt"]
+    has_exempt = await _ticket(visitor, _lacks_vat, "draft", "open", "closed")
+    return ["receipts"] * bool(values.get("receipts")) + ["exempt"] * bool(has_exempt)
 
 
 async def _saved(visitor: Visitor) -> InvoiceDetails | None:
@@ -97,7 +116,7 @@ async def _saved(visitor: Visitor) -> InvoiceDetails | None:
     return InvoiceDetails(**details) if details else None
 
 
-def _form(
+async def _form(
     visitor: Visitor,
     values: dict[str, Any],
     part: str = "",
@@ -107,13 +126,21 @@ def _form(
     """The dialog of a part. It is the whole setup if there is none, or if a fault is beyond the part."""
     faults = {name: text for name, text in (faults or {}).items() if name in values}
     is_dialog = bool(part) and faults.keys() <= set(_PARTS[part])
-    shown = _PARTS[part] if is_dialog else tuple(dict.fromkeys((*_SETUP, *faults)))
+    asked = [] if is_dialog else [*await _vat_questions(visitor, values), *faults]
+    further = [name for name in dict.fromkeys(asked) if name not in _SETUP]
+    shown, origin = _PARTS[part] if is_dialog else (*_SETUP, *further), origin_of(visitor)
+    known = [values.get(name) for name in ("name", "street", "postal_code", "city")]
+    is_known = all(known) and not faults.keys() & {*_PARTS["seller"], "tax_number"}
     return visitor.page(
         "invoice_setting.html" if is_dialog else "invoice_setup.html",
         problem,
         i=document_words(visitor, receipts=bool(values.get("receipts"))),
         part=part,
         shown=shown,
+        further=further,
+        seller="{}, {}, {} {}".format(*known) if is_known else "",
+        action=with_origin(_PAGE, origin),
+        back=origin or (_PAGE if is_dialog else "/console/finances"),
         kept={
             name: "1" if value is True else value
             for name, value in values.items()

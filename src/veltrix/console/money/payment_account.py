@@ -8,6 +8,7 @@ from typing import Final
 
 from veltrix.console.common.confirmation import ask, confirmed
 from veltrix.console.common.events import is_paid, text_of
+from veltrix.console.common.origins import origin_of, with_origin
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.common.provider_limits import refused_price_text
 from veltrix.console.money.views import field_faults, query_of
@@ -77,7 +78,10 @@ class PaymentAccountPages:
             if provider in METHODS:
                 return _dialog(visitor, account, fields, problem)
             return await _page(visitor, account, problem)
-        return visitor.go(_PAGE, "saved")
+        origin, account = origin_of(visitor), await _account(visitor)
+        if origin and account and account.provider == "stripe" and not account.notice_secret_set:
+            return _dialog(visitor, account, fields | {"part": "webhook"})
+        return visitor.go(origin or _PAGE, "saved")
 
 
 async def _account(visitor: Visitor) -> AccountOut | None:
@@ -90,9 +94,14 @@ async def _account(visitor: Visitor) -> AccountOut | None:
 
 
 async def _page(visitor: Visitor, account: AccountOut | None, problem: Problem | None = None) -> HttpResponse:
+    """From a checklist, a dialog while there is only a provider to choose."""
+    can_choose = visitor.api.may(Scope.ADMIN) and (account is None or account.provider == "practice")
+    origin = origin_of(visitor) if can_choose else ""
     return visitor.page(
-        "payment_account.html",
+        "choose_provider.html" if origin else "payment_account.html",
         problem,
+        origin=origin,
+        action=with_origin(_PAGE, origin),
         account=account,
         providers=list(METHODS),
         refused_prices=await _refused_prices(visitor, account.provider) if account else [],
@@ -113,7 +122,9 @@ def _dialog(
     return visitor.page(
         "payment_account_part.html",
         problem,
-        back=_PAGE,
+        back=origin_of(visitor) or _PAGE,
+        action=with_origin(_PAGE, origin_of(visitor)),
+        changed=is_connected and visitor.call.method == "POST",
         account=account,
         provider=provider,
         part=fields["part"] if is_connected and fields.get("part") in _PARTS[provider] else "key",

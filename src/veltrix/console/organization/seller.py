@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 from typing import Final
 
 import msgspec
 
+from veltrix.console.common.origins import origin_of, with_origin
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.domain import limits
 from veltrix.invoices.issuer import InvoiceDetails
@@ -16,11 +18,12 @@ from veltrix.ports.access import Scope
 from veltrix.records.legal_texts import LEGAL_TEXTS
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
-from veltrix.web.url_repair import lenient_query
 
 SETTINGS: Final = "/console/branding"
 _BRANDING_FIELDS: Final = {"seller": ("name", "address"), "contact": ("contact",)}
-_FORM_MAX_BYTES: Final = len("%E2%80%99") * limits.LEGAL_TEXT_MAX_CHARS
+_PARTS: Final = (*_BRANDING_FIELDS, *LEGAL_TEXTS)
+_FORM_MAX_BYTES: Final = len("%E2%80%99") * limits.LEGAL_TEXT_MAX_CHARS * len(LEGAL_TEXTS)
+_LINK: Final = re.compile(r"\w+://\S*|[\w-]+(\.[\w-]+)+(/\S*)?")
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,15 +45,6 @@ class Seller:
     @property
     def is_on_invoices(self) -> bool:
         return bool(self.invoice_name and self.branding.address and self.branding.name)
-
-    @property
-    def missing(self) -> list[str]:
-        """The parts that a paid event still needs."""
-        has_seller = self.branding.name and self.branding.address
-        return [
-            *([] if has_seller else ["seller"]),
-            *(name for name in LEGAL_TEXTS if not self.texts[name].url),
-        ]
 
 
 async def seller_of(visitor: Visitor) -> Seller:
@@ -80,85 +74,78 @@ def branding_text(name: str, typed: str) -> str:
 
 
 class SellerPages:
-    """`/legal` lists all parts and asks for the first that is missing, for pages that need them. From there
-    a part is opened with `?all=1`, and saving it leads back to the list."""
+    """`/legal` asks for all parts in one dialog, and `/legal/{part}` for one."""
 
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
 
-    @console_page("GET", "/legal", "legal", Scope.READ)
+    @console_page("GET", "/legal", "legal", Scope.WRITE)
     @signed_in
     async def all_parts(self, visitor: Visitor) -> HttpResponse:
-        return await _list(visitor)
+        """At first it suggests the member's own address as the contact."""
+        seller = await seller_of(visitor)
+        is_new = not (seller.branding.contact or seller.branding.address)
+        suggested = {"contact": self.console.sign_ins.profile(visitor.member).email} if is_new else {}
+        return _dialog(visitor, seller, "", suggested)
+
+    @console_page("POST", "/legal", "saveLegal", Scope.WRITE)
+    @signed_in
+    async def save_all(self, visitor: Visitor) -> HttpResponse:
+        return await _save(visitor, "")
 
     @console_page("GET", "/legal/{part}", "legalPart", Scope.WRITE)
     @signed_in
     async def part(self, visitor: Visitor) -> HttpResponse:
-        return _dialog(visitor, await seller_of(visitor), _part(visitor), _is_from_list(visitor))
+        return _dialog(visitor, await seller_of(visitor), _part(visitor), {})
 
     @console_page("POST", "/legal/{part}", "saveLegalPart", Scope.WRITE)
     @signed_in
-    async def save(self, visitor: Visitor) -> HttpResponse:
-        fields, part = await visitor.form(_FORM_MAX_BYTES), _part(visitor)
-        seller = await seller_of(visitor)
-        try:
-            if part in LEGAL_TEXTS:
-                await visitor.api.ask("PATCH", "/v1/legal-texts", {part: _legal_text(part, fields)})
-            else:
-                changes = {name: fields.get(name, "").strip() for name in _BRANDING_FIELDS[part]}
-                await save_branding(visitor, seller.branding, changes)
-        except Problem as problem:
-            return _dialog(visitor, seller, part, _is_from_list(visitor), fields, problem)
-        return await _list(visitor) if _is_from_list(visitor) else visitor.go(SETTINGS, "saved")
+    async def save_part(self, visitor: Visitor) -> HttpResponse:
+        return await _save(visitor, _part(visitor))
 
 
-async def _list(visitor: Visitor) -> HttpResponse:
-    seller = await seller_of(visitor)
-    missing = seller.missing if visitor.api.may(Scope.WRITE) else []
-    return _dialog(visitor, seller, missing[0] if missing else "", lists_all=True)
+async def _save(visitor: Visitor, part: str) -> HttpResponse:
+    """Saves the fields that were sent."""
+    fields, seller = await visitor.form(_FORM_MAX_BYTES), await seller_of(visitor)
+    names = (name for names in _BRANDING_FIELDS.values() for name in names)
+    try:
+        if changes := {name: fields[name].strip() for name in names if name in fields}:
+            await save_branding(visitor, seller.branding, changes)
+        if texts := {name: _legal_text(name, fields[name]) for name in LEGAL_TEXTS if name in fields}:
+            await visitor.api.ask("PATCH", "/v1/legal-texts", texts)
+    except Problem as problem:
+        return _dialog(visitor, seller, part, fields, problem)
+    return visitor.go(origin_of(visitor) or SETTINGS, "saved")
 
 
 def _dialog(
-    visitor: Visitor,
-    seller: Seller,
-    part: str,
-    lists_all: bool,
-    typed: Fields | None = None,
-    problem: Problem | None = None,
+    visitor: Visitor, seller: Seller, part: str, typed: Fields, problem: Problem | None = None
 ) -> HttpResponse:
-    fields = {name: getattr(seller.branding, name) for name in _BRANDING_FIELDS.get(part, ())}
-    if legal := seller.texts.get(part):
-        is_linked = bool(legal.url) and not legal.text
-        fields = {
-            "way": "link" if is_linked else "text",
-            "text": legal.text,
-            "url": legal.url if is_linked else "",
-        }
-    faults = {} if problem is None else visitor.faults(problem)
+    """Without `part`, for all parts."""
+    fields = {name: getattr(seller.branding, name) for names in _BRANDING_FIELDS.values() for name in names}
+    fields |= {name: legal.text or legal.url for name, legal in seller.texts.items()}
+    faults, origin = {} if problem is None else visitor.faults(problem), origin_of(visitor)
     return visitor.page(
         "seller.html",
         problem,
-        seller=seller,
         part=part,
-        lists_all=lists_all,
-        changed=lists_all and (visitor.call.method == "POST" or _is_from_list(visitor)),
-        fields=fields | (typed or {}),
-        faults={pointer.rpartition("/")[2]: text for pointer, text in faults.items()},
+        parts=[part] if part else [name for name in _PARTS if name != "seller" or not seller.is_on_invoices],
+        action=with_origin(f"/console/legal/{part}".rstrip("/"), origin),
+        back=origin or SETTINGS,
+        fields=fields | typed,
+        faults={pointer.strip("/").partition("/")[0]: text for pointer, text in faults.items()},
     )
 
 
-def _legal_text(part: str, fields: Fields) -> Fields:
-    if fields.get("way") == "link":
-        return {"url": branding_text(part, fields.get("url", ""))}
-    return {"text": fields.get("text", "").replace("\r\n", "\n")}
+def _legal_text(name: str, typed: str) -> Fields:
+    """A web address on its own is a link."""
+    if _LINK.fullmatch(typed.strip()):
+        return {"url": branding_text(name, typed)}
+    return {"text": typed.replace("\r\n", "\n")}
 
 
 def _part(visitor: Visitor) -> str:
     part = visitor.call.params["part"]
-    if part not in (*_BRANDING_FIELDS, *LEGAL_TEXTS):
+    if part not in _PARTS:
         raise Problem("not_found")
     return part
-
-
-def _is_from_list(visitor: Visitor) -> bool:
-    return "all" in lenient_query(visitor.call.scope)

@@ -6,12 +6,14 @@ import re
 from collections.abc import Mapping
 from contextlib import suppress
 from datetime import datetime, timedelta
+from itertools import combinations
 from typing import Any, Final, NamedTuple
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 import msgspec
 from markupsafe import Markup
 
+from veltrix.console.common.check_in_days import day_lists
 from veltrix.console.common.events import best
 from veltrix.console.common.forms import CURRENCIES, new_key, price_of, short_name
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
@@ -89,13 +91,15 @@ class NewEventPages:
     @signed_in
     async def create(self, visitor: Visitor) -> HttpResponse:
         """Create a draft, and show it."""
-        fields = from_earlier_form(await visitor.form())
+        fields = _with_ways_to_pay(from_earlier_form(await visitor.form()))
         if "look" in fields:
             return self._form(visitor, fields)
         if faults := missing(fields, visitor.text["new_event"]):
             return self._form(visitor, fields, invalid_body(), faults)
+        body = event_of(fields, self._now())
+        body["check_in_lists"] = day_lists(visitor, body)
         try:
-            made = await create(visitor, event_of(fields, self._now()), fields.get("key", ""))
+            made = await create(visitor, body, fields.get("key", ""))
         except Problem as problem:
             return self._form(visitor, fields, problem, by_field(visitor.faults(problem)))
         if re.fullmatch(_DRAFT, fields.get("draft", "")) and not visitor.member.events:
@@ -128,7 +132,8 @@ class NewEventPages:
         problem: Problem | None = None,
         faults: Mapping[str, str] | None = None,
     ) -> HttpResponse:
-        fields = from_earlier_form(fields)
+        fields = _with_ways_to_pay(from_earlier_form(fields))
+        fields["pay"] = " ".join(filter(fields.get, WAYS_TO_PAY))
         fields.setdefault("draft", new_key(visitor))
         if fields.get("kind") not in OFFERED:
             fields["kind"] = "other" if fields.get("price") else FREE
@@ -137,6 +142,7 @@ class NewEventPages:
             problem,
             fields=fields,
             kinds={name: KINDS[name] for name in OFFERED},
+            ways_to_pay=_ways_to_pay(visitor.text["new_event"]),
             currencies=[(code, code) for code in CURRENCIES],
             faults=faults or {},
             key=new_key(visitor),
@@ -238,6 +244,17 @@ def event_of(fields: Fields, now: datetime) -> dict[str, Any]:
 def _price(fields: Fields) -> dict[str, Any]:
     """The form hides the price of a free event, but still sends it."""
     return price_of(fields | {"price": ""} if fields.get("kind") == FREE else fields, "price")
+
+
+def _ways_to_pay(words: Mapping[str, Any]) -> list[tuple[str, str]]:
+    """The options of the field `pay`: each way, then their combinations."""
+    choices = (ways for count in range(len(WAYS_TO_PAY)) for ways in combinations(WAYS_TO_PAY, count + 1))
+    return [(" ".join(ways), " + ".join(words[way] for way in ways)) for ways in choices]
+
+
+def _with_ways_to_pay(fields: Fields) -> Fields:
+    """With a field for each chosen way to pay, as earlier forms have them."""
+    return fields | {way: "1" for way in WAYS_TO_PAY if way in fields.get("pay", "").split()}
 
 
 def payment_of(fields: Fields) -> dict[str, Any]:

@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
+from veltrix.console.common.check_in_days import moved_day_lists
 from veltrix.console.common.confirmation import ask, confirmed, settings_question
 from veltrix.console.common.edit_conflicts import CHANGED, OUTDATED, faults_of
 from veltrix.console.common.events import event_of, is_paid, read_event
@@ -20,7 +21,7 @@ from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_
 from veltrix.console.setup import question_rows
 from veltrix.console.setup.event_patches import Patch, fields_of, patch_of
 from veltrix.console.setup.occurrence_diff import changes_in
-from veltrix.console.setup.settings_dialogs import PARTS, DialogView, programme_days, row_number
+from veltrix.console.setup.settings_dialogs import PARTS, REFUND_TERMS, DialogView, programme_days, row_number
 from veltrix.console.setup.settings_summary import SettingsSummary
 from veltrix.ports.access import Scope
 from veltrix.schemas.events import EventOut
@@ -87,6 +88,7 @@ class SettingsPages:
     @signed_in
     async def save_part(self, visitor: Visitor) -> HttpResponse:
         fields, part = await visitor.form(), _part_of(visitor)
+        fields |= REFUND_TERMS.get(fields.get("terms", ""), {})
         if any(name in fields for name in _REDRAWS):
             return _dialog(visitor, await event_of(visitor), part, fields)
         return await _save(visitor, fields, part)
@@ -146,6 +148,7 @@ async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
             return question
         if "move_event" in fields.get("sure", "") and "full_refund" not in fields:
             patch.body["full_refund_until"] = event["full_refund_until"]  # else the API offers it
+        patch.body.update(moved_day_lists(visitor, event, patch.body))
         key = f"{fields.get('key', '')}{'+' * attempt}"
         try:
             if fields.get("later_dates") and event["series"]:

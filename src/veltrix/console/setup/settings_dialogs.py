@@ -65,6 +65,22 @@ PARTS: Final[Mapping[str, Part]] = {
 }
 
 
+def _terms(returning: str, full_refund_hours: int | None = None) -> Fields:
+    fields = {f"back.{row}.percent": "" for row in range(limits.REFUND_STEPS_MAX)}
+    if full_refund_hours is not None:
+        fields |= {"back.0.percent": "100", "back.0.hours": str(full_refund_hours)}
+    return fields | {"returning": returning, "returning_until": ""}
+
+
+_FULL_REFUND_HOURS: Final = (0, 24, 168, 336, 720)
+REFUND_TERMS: Final[Mapping[str, Fields]] = {
+    "undecided": _terms("1"),
+    **{f"full-{hours}": _terms("1", hours) for hours in _FULL_REFUND_HOURS},
+    "none": _terms(""),
+}
+"""The usual choices of the field `terms`, with the fields that each stands for."""
+
+
 def row_number(fields: Fields, letter: str, key: str) -> int:
     """The row with this key; else the one that is being added, or the next."""
     pattern = re.compile(rf"{letter}(\d{{1,4}})\.", re.ASCII)
@@ -117,6 +133,26 @@ class DialogView:
         typed = (name.removeprefix(REMINDER) for name in self._fields if name.startswith(REMINDER))
         hours = _with_typed(_REMINDER_HOURS, typed)
         return [(f"{REMINDER}{hour}", self._says.before_start(hour)) for hour in reversed(hours)]
+
+    def terms_options(self) -> Options:
+        says = self._says
+        full = {hours: says.say("full_refund", until=says.until(hours)) for hours in _FULL_REFUND_HOURS}
+        return [
+            ("undecided", says.say("cancelling_undecided", until=says.until(0))),
+            *((f"full-{hours}", text[:1].upper() + text[1:]) for hours, text in full.items()),
+            ("none", says.say("no_cancelling")),
+            ("", self._visitor.text["settings"]["own_terms"]),
+        ]
+
+    def chosen_terms(self) -> str:
+        """Empty for terms of the organizer's own."""
+        fields = self._fields
+        usual = (
+            name
+            for name, terms in REFUND_TERMS.items()
+            if all(fields.get(field, "") == text for field, text in terms.items())
+        )
+        return fields.get("terms", next(usual, "") if fields.get("returning") else "none")
 
     def refund_rows(self) -> range:
         """Those that are filled in, at least one, and one more on request."""

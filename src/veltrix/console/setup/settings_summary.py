@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 
 from veltrix.console.common.event_sentences import EventSentences
 from veltrix.console.common.invoice_details import invoice_details
+from veltrix.console.common.origins import with_origin
 from veltrix.console.common.pages import Visitor
 from veltrix.domain.identifiers import SERIES
 from veltrix.kit.parts import Link
@@ -97,14 +98,16 @@ class SettingsSummary:
         if not self._visitor.member.events:
             name = (await invoice_details(self._visitor)).get("name")
             issuer = says.say("invoices", name=name) if name else says.say("not_set")
-            settings.append(Setting("invoices", issuer, "/console/invoices", dialog=False))
+            href = "/console/invoices" if name else with_origin("/console/invoices", f"{self._base}/settings")
+            settings.append(Setting("invoices", issuer, href, dialog=not name))
         return settings
 
     async def _contact(self, email: str) -> Setting:
         """It is changed for all events, unless this one has its own."""
         member, say = self._visitor.member, self._says.say
         own = await self._visitor.console.brandings.stored(member.organizer, self._event.id)
-        href = f"{self._base}/branding" if own.contact or member.events else "/console/legal/contact?all=1"
+        general = with_origin("/console/legal/contact", f"{self._base}/settings")
+        href = f"{self._base}/branding" if own.contact or member.events else general
         return Setting("contact", say("contact", email=email) if email else say("not_set"), href)
 
     def _attendance(self) -> Iterator[Setting]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from veltrix.console.common.events import event_of, read_event
+from veltrix.console.common.navigation import public_url
 from veltrix.console.common.pages import ANY_ROLE, ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.common.uploads import read_upload, upload_image
 from veltrix.console.organization.seller import save_branding
@@ -106,7 +107,7 @@ async def _share(
         "share.html" if typed is None else "short_link.html",
         problem,
         event=event,
-        url=short.url or f"{base_url}/e/{event.organizer}/{event.slug}",
+        url=short.url or public_url(event),
         embed_code=f'<script src="{base_url}/embed.js" data-event="{event.id}" async></script>',
         preview_url=preview.url,
         short_prefix=f"{base_url.partition('://')[2]}/s/",

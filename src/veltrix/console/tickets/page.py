@@ -20,7 +20,14 @@ from veltrix.console.tickets.form_fields import fields_of
 from veltrix.console.tickets.form_parsing import Sales
 from veltrix.console.tickets.form_values import Row
 from veltrix.console.tickets.patches import Patch, patch_of
-from veltrix.console.tickets.row_actions import LETTERS, open_row, with_action, with_open_row, with_option
+from veltrix.console.tickets.row_actions import (
+    LETTERS,
+    open_row,
+    with_action,
+    with_only_ticket,
+    with_open_row,
+    with_option,
+)
 from veltrix.console.tickets.view import TicketsView, link_with_code
 from veltrix.domain import limits
 from veltrix.events.code_batches import SingleUseCodes
@@ -63,7 +70,7 @@ class TicketPages:
     async def save(self, visitor: Visitor) -> HttpResponse:
         """Save the fields that were sent, or only show another option. What others changed meanwhile stays,
         or is shown."""
-        sent = await visitor.form(limits.TICKETS_FORM_MAX_BYTES)
+        sent = with_only_ticket(await visitor.form(limits.TICKETS_FORM_MAX_BYTES))
         key = sent.get("key") or new_key(visitor)
         for attempt in range(_ATTEMPTS):
             event = await read_event(visitor)

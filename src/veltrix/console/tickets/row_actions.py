@@ -36,6 +36,13 @@ def with_open_row(fields: Fields, edit: str, add: str) -> Fields:
     return fields if row is None else fields | {f"{row.prefix}open": "1"}
 
 
+def with_only_ticket(sent: Fields) -> Fields:
+    """A code's choice of one ticket, `c0.only`, as the field that its checkbox would send."""
+    fields = {name: text for name, text in sent.items() if not name.endswith(".only")}
+    chosen = {name.removesuffix("only"): key for name, key in sent.items() if name not in fields and key}
+    return fields | {f"{prefix}for.{key}": "1" for prefix, key in chosen.items()}
+
+
 def with_option(fields: Fields, option: str) -> tuple[Fields, str]:
     """The fields after a button of the open row, which saves nothing; and the option that it added.
 

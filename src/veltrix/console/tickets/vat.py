@@ -19,7 +19,6 @@ from veltrix.web.problems import Problem, invalid_body
 from veltrix.web.requests import HttpResponse
 from veltrix.web.url_repair import lenient_query
 
-_NONE, _INCLUDED = "none", "included"
 _TABS: Final = ("tickets", "settings")
 
 
@@ -32,20 +31,18 @@ class VatPages:
     async def page(self, visitor: Visitor) -> HttpResponse:
         """`from` names the tab to return to; the default is the overview."""
         event = await read_event(visitor)
-        rate = vat_rate(event)
-        fields = {"tax": _INCLUDED if rate else _NONE, "percent": percent_text(rate, visitor.language)}
-        return await _page(visitor, event, fields)
+        return await _page(visitor, event, {"percent": percent_text(vat_rate(event), visitor.language)})
 
     @console_page("POST", "/events/{event}/vat", "saveVat", Scope.WRITE)
     @signed_in
     async def save(self, visitor: Visitor) -> HttpResponse:
         fields, event = await visitor.form(), await read_event(visitor)
-        is_taxed, details = fields.get("tax") != _NONE, await invoice_details(visitor)
-        needed = "percent" if is_taxed else "exempt" if _lacks_reason(visitor, details) else ""
-        if needed and not fields.get(needed, "").strip():
+        rate, details = Row(fields, {}).percent("percent"), await invoice_details(visitor)
+        needed = "exempt" if rate == 0 and _lacks_reason(visitor, details) else "percent"
+        if needed == "exempt" and not fields.get(needed, "").strip():
             faults = {needed: visitor.text["faulty"]["needed"]}
             return await _page(visitor, event, fields, invalid_body(), faults)
-        categories = categories_with_vat(event, Row(fields, {}).percent("percent") if is_taxed else 0)
+        categories = categories_with_vat(event, rate)
         try:
             if needed == "exempt":
                 await visitor.api.ask("PUT", "/v1/invoice-details", details | {"exempt": fields["exempt"]})

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
+from veltrix.console.common.navigation import public_url
 from veltrix.console.common.pages import Fields, Visitor
 from veltrix.console.common.ticket_types import (
     Code,
@@ -32,6 +33,9 @@ from veltrix.schemas.events import CategoryOut, EventOut
 
 _OPTIONS: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     "t": {
+        "summary": ("summary",),
+        "seats": ("seats",),
+        "who": ("who",),
         "least": ("least",),
         "period": ("opens", "closes"),
         "tax": ("tax",),
@@ -39,6 +43,8 @@ _OPTIONS: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "worth": ("worth",),
     },
     "x": {
+        "summary": ("summary",),
+        "who": ("who",),
         "group": ("group",),
         "for": (),
         "period": ("opens", "closes"),
@@ -46,8 +52,8 @@ _OPTIONS: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "part": ("part", "part_price", "part_tax"),
         "worth": ("worth",),
     },
-    "c": {"uses": ("uses",), "until": ("until",), "label": ("label",)},
-    "b": {"until": ("until",)},
+    "c": {"for": (), "uses": ("uses",), "until": ("until",), "label": ("label",)},
+    "b": {"for": (), "until": ("until",)},
 }
 """What a form shows only once it is used or asked for, with its fields; by the letter of its row."""
 
@@ -73,7 +79,7 @@ class Editor(NamedTuple):
     """The form of the open row. `prefix` begins its fields' names, and `row` is None for a new one.
 
     `steps` says for each earlier price whether it is shown. `siblings` are the keys of the other rows of its
-    letter, after which a new one is numbered.
+    letter, after which a new one is numbered. `only` is the single ticket that a code is for.
     """
 
     letter: str
@@ -84,6 +90,7 @@ class Editor(NamedTuple):
     steps: dict[str, bool]
     siblings: Fields
     tax: str
+    only: str
 
 
 class TicketsView:
@@ -115,7 +122,8 @@ class TicketsView:
 
     def editor(self, row: Row, fields: Fields, faults: Collection[str]) -> Editor:
         letter, key, asked = row.prefix[0], row.text("key"), row.text("options").split()
-        used = {name for name in self.names if row.text(f"for.{name}")} and {"for"}
+        chosen = [name for name in self.names if row.text(f"for.{name}")]
+        used = {"for"} if len(chosen) > (0 if letter == "x" else 1) else set()
         has_own_vat = key in self._own_vat or "tax" in asked or f"{row.prefix}tax" in faults
         for option, names in _OPTIONS[letter].items():
             if any(row.text(name) or row.prefix + name in faults for name in names):
@@ -143,6 +151,7 @@ class TicketsView:
             steps,
             {name: text for name, text in siblings.items() if text},
             row.text("tax") or default_tax,
+            next(iter(chosen), ""),
         )
 
     def pools(self, fields: Fields) -> dict[str, str]:
@@ -282,4 +291,4 @@ class TicketsView:
 
 
 def link_with_code(event: EventOut, code: str) -> str:
-    return f"{event.url}?code={quote(code, safe='')}"
+    return f"{public_url(event)}?code={quote(code, safe='')}"

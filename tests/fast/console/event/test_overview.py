@@ -230,3 +230,18 @@ async def test_the_waitlist_counts_people():
         await house.register(event, person("Ada", seats=3))
         await house.register(event, person("Bo", seats=2))
         assert "Waitlist 2 Show" in plain(await (await browser()).open(f"/console/events/{event}"))
+
+
+async def test_an_early_price_counts_as_its_ticket():
+    """As on the page Tickets."""
+    regular = PRICED["categories"][0] | {"title": "Regular", "after": "early"}
+    early = PRICED["categories"][0] | {
+        "key": "early",
+        "title": "Early bird",
+        "closes_at": "2031-01-01T00:00:00Z",
+    }
+    async with a_console() as (house, _, browser):
+        event = await house.open_event(**PRICED | {"categories": [early, regular]})
+        await house.register(event, person(seats=[{"category": "early"}]))
+        text = plain(await (await browser()).open(f"/console/events/{event}"))
+        assert "Regular €10 1 of 3" in text and "Early bird" not in text

@@ -32,3 +32,23 @@ async def test_csv_has_the_delimiter_that_excel_expects(language, heading):
             f"/v1/events/{event}/payment-books/file?format=excel", headers=headers
         )
         assert "time,kind," in file.text
+
+
+async def test_invoices_do_not_ask_about_vat_once_tickets_have_a_rate():
+    """The country is that of the VAT ID."""
+    async with a_console() as (house, _, browser):
+        owner = await browser()
+        assert "We charge no VAT" in await owner.open("/console/invoices")
+        await house.open_event(**TAXED)
+        page = await owner.open("/console/invoices")
+        assert "We charge no VAT" not in page and 'name="exempt"' not in page
+        await owner.send(
+            {
+                "name": "Acme",
+                "street": "Ring 1",
+                "postal_code": "1010",
+                "city": "Wien",
+                "vat_id": "atu 13585627",
+            }
+        )
+        assert (await house.organizer.get("/v1/invoice-details")).json()["country"] == "AT"

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from tests.support.console.browsing import a_console
 from tests.support.house import person
 from tests.support.messaging.accounts import a_post_office, until
@@ -32,27 +34,26 @@ async def test_an_owner_sets_up_mail_and_sends_the_waiting_tickets(tmp_path):
         assert "Remove the mail account?" in owner.asked
 
 
-async def test_the_list_of_who_sells_asks_for_one_missing_part_after_the_other():
-    """Texts are typed in or linked, and a mistake keeps what was typed."""
+async def test_who_sells_is_one_dialog():
+    """Texts are typed in or linked, a mistake keeps what was typed, and saving leads back to the event."""
     async with a_console() as (house, _, browser):
-        ada = await browser()
-        text = await ada.open("/console/legal")
-        for part, fields in (
-            ("seller", {"name": "Pottery", "address": "Quay 1, Hamburg"}),
-            ("imprint", {"way": "text", "text": "Pottery\r\nQuay 1", "url": "left.example.org"}),
-            ("privacy", {"way": "link", "text": "left", "url": "example.org/privacy"}),
-            ("terms", {"way": "text", "text": "ä" * 20_000}),
-        ):
-            action = f"/console/legal/{part}?all=1"
-            assert f'action="{action}"' in text
-            text = await ada.send(fields, action)
-        assert "<form" not in text.partition("<main")[2]
+        ada, event = await browser(), f"/console/events/{await house.open_event()}"
+        path = f"/console/legal?back={event}"
+        assert 'value="owner@example.org"' in await ada.open(path)
+        typed = {"name": "Pottery", "address": "Quay 1, Hamburg", "contact": "a@example.org"}
+        typed |= {"imprint": "Pottery\r\nQuay 1", "privacy": "example.org/privacy", "terms": "ä" * 20_000}
+        for mistake in ({"contact": "nobody"}, {"privacy": "ftp://ours"}):
+            page = await ada.send(typed | mistake, path)
+            assert re.findall(r'name="(\w+)"[^>]*aria-invalid="true"', page) == list(mistake)
+            assert all(text in page for text in (typed | mistake).values())
+        await ada.send(typed, path)
+        assert ada.page.url.path == event
         texts = (await house.organizer.get("/v1/legal-texts")).json()
         assert texts["imprint"]["text"] == "Pottery\nQuay 1"
         assert texts["privacy"] == {"text": "", "url": "https://example.org/privacy"}
         await ada.open("/console/legal/privacy")
-        assert 'value="ours"' in await ada.send({"way": "link", "url": "ours"})
-        assert ada.page.status_code == 422
+        await ada.send({"privacy": "example.org/privacy"}, "/console/legal/privacy?back=//example.org")
+        assert ada.page.url.path == "/console/branding"
         await ada.open("/console/legal/contact")
         assert "Replies go to hi@example.org" in await ada.send({"contact": "hi@example.org"})
         assert (await house.organizer.get("/v1/legal-texts")).json() == texts

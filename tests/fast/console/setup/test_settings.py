@@ -217,7 +217,7 @@ async def test_refund_steps_appear_one_by_one():
         event, ada = await house.open_event(**FULL), await browser()
         assert "back.1." not in await ada.open(f"/console/events/{event}/settings/refunds")
         page = await change(
-            ada, event, "refunds", {"back.0.percent": "100", "back.0.hours": "336", "more": "1"}
+            ada, event, "refunds", {"terms": "", "back.0.percent": "100", "back.0.hours": "336", "more": "1"}
         )
         assert "Buyers will read" in page
         assert (await read(house, event))["refund_steps"] == []
@@ -225,7 +225,35 @@ async def test_refund_steps_appear_one_by_one():
         assert (ada.page.status_code, 'class="error"' in page) == (422, True)
         page = await ada.send(form_of(page) | {"back.1.percent": "50"})
         assert "Full refund until 14 days before, 50% refund until the start" in page
-        assert "No cancellations" in await change(ada, event, "refunds", {"returning": ""})
+        assert form_of(await ada.open(f"/console/events/{event}/settings/refunds"))["terms"] == ""
+        for terms, steps in (("full-168", [{"hours": 168, "percent": 100}]), ("undecided", []), ("none", [])):
+            await change(ada, event, "refunds", {"terms": terms})
+            saved = await read(house, event)
+            assert (saved["refund_steps"], saved["returning"]) == (steps, terms != "none")
+            assert form_of(await ada.open(f"/console/events/{event}/settings/refunds"))["terms"] == terms
+
+
+async def test_the_check_in_lists_of_the_days_follow_the_event():
+    """Otherwise everybody is turned away after a change of dates."""
+    async with a_console() as (house, _, browser):
+        ada = await browser()
+        await ada.open("/console/events/new")
+        await ada.send(
+            {"title": "Days", "begins": "2031-05-01T09:00", "ends": "2031-05-02T17:00", "time_zone": "UTC"}
+        )
+        event = ada.page.url.path.rpartition("/")[2]
+
+        async def days():
+            return [entry["opens_at"][5:10] for entry in (await read(house, event))["check_in_lists"]]
+
+        assert await days() == ["05-01", "05-02"]
+        for end, expected in (
+            ("06-03", ["06-01", "06-02", "06-03"]),
+            ("06-01", []),
+            ("06-02", ["06-01", "06-02"]),
+        ):
+            await change(ada, event, "time", {"begins": "2031-06-01T09:00", "ends": f"2031-{end}T17:00"})
+            assert await days() == expected
 
 
 async def test_mistakes_are_shown_at_their_inputs_and_nothing_is_lost():

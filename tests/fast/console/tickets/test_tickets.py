@@ -199,7 +199,7 @@ async def test_options_appear_when_asked_for_and_save_nothing():
         path = f"/console/events/{event}/tickets"
         assert not typed(await ada.open(path))
         page = await ada.open(f"{path}?add=t")
-        assert list(typed(page)) == ["t1.title", "t1.price", "t1.summary", "t1.seats"]
+        assert list(typed(page)) == ["t1.title", "t1.price"]
         page = await ada.send({"t1.title": "Crew", "t1.price": "20", "do": "step"})
         page = await ada.send(typed(page) | {"t1.s0.price": "1", "t1.s0.sold": "1", "do": "step"})
         page = await ada.send(typed(page) | {"t1.s1.price": "15", "t1.s1.sold": "50", "do": "remove s0"})
@@ -257,7 +257,7 @@ async def test_a_code_is_shown_with_a_link_that_applies_it():
         page = await ada.send({"c1.uses": "5", "c1.for.speaker": "1"})
         assert ">Talk &amp; Tea<" in page and "0 of 5 used" in page
         link = re.findall(r'data-copy="([^"]+)"', page)[-1]
-        assert link.endswith("?code=Talk%20%26%20Tea")
+        assert re.search(r"/e/acme/[\w-]+\?code=Talk%20%26%20Tea$", link)
         assert "Speaker" not in (await house.public.get(link.partition("?")[0], follow_redirects=True)).text
         assert "Speaker" in (await house.public.get(link, follow_redirects=True)).text
 
@@ -296,13 +296,13 @@ async def test_vat_is_asked_once():
         assert "t0.tax" not in typed(await ada.open(f"/console/events/{event}/tickets?edit=t-regular"))
         assert typed(await ada.open(f"/console/events/{event}/tickets?edit=x-rust"))["x0.tax"] == "7%"
         assert "Workshop Rust keeps its own rate" in await ada.open(f"/console/events/{event}/vat")
-        for mistake in ("", "much", "120"):
-            assert "aria-invalid" in await ada.send({"tax": "included", "percent": mistake})
-        assert "too many decimals" in await ada.send({"tax": "included", "percent": "14.975"})
-        await ada.send({"tax": "included", "percent": "8,1"})
+        for mistake in ("much", "120"):
+            assert "aria-invalid" in await ada.send({"percent": mistake})
+        assert "too many decimals" in await ada.send({"percent": "14.975"})
+        await ada.send({"percent": "8,1"})
         assert await rates() == [8.1, 8.1, 8.1, 8.1, 7]
         await ada.open(f"/console/events/{event}/vat")
-        await ada.send({"tax": "none", "percent": "8,1"})
+        await ada.send({"percent": ""})
         assert await rates() == [0] * 5
 
 

@@ -1,0 +1,21 @@
+"""Dialogs for the whole organization lead back to the event's page that they were opened from."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from veltrix.console.common.pages import Visitor
+from veltrix.web.url_repair import lenient_query
+
+_EVENT_PAGE: Final = re.compile(r"/console/events/\w+(/settings)?", re.ASCII)
+
+
+def origin_of(visitor: Visitor) -> str:
+    """Empty unless the request names an event's overview or settings."""
+    origin = lenient_query(visitor.call.scope).get("back", "")
+    return origin if _EVENT_PAGE.fullmatch(origin) else ""
+
+
+def with_origin(path: str, origin: str) -> str:
+    return f"{path}?back={origin}" if origin else path
