@@ -242,6 +242,6 @@ async def test_an_early_price_counts_as_its_ticket():
     }
     async with a_console() as (house, _, browser):
         event = await house.open_event(**PRICED | {"categories": [early, regular]})
-        await house.register(event, person(seats=[{"category": "early"}]))
+        await house.register(event, person(category="early"))
         text = plain(await (await browser()).open(f"/console/events/{event}"))
         assert "Regular €10 1 of 3" in text and "Early bird" not in text

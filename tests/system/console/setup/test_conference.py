@@ -8,7 +8,7 @@ FIELDS_MAX = 36
 WORDS_MAX = 850
 COUNT = """{
   const top = document.querySelector("dialog:modal") ?? document.body;
-  const fields = [...top.querySelectorAll("input, select, textarea")].filter((field) => field.checkVisibility());
+  const fields = [...top.querySelectorAll("input, select, textarea")].filter((one) => one.checkVisibility());
   const words = (text) => text.split(/\\s+/).filter((word) => /[\\p{L}\\d]/u.test(word)).length;
   const closed = fields.flatMap((field) => [...field.options ?? []]).filter((option) => !option.selected);
   [fields.length, words(top.innerText) - words(closed.map((option) => option.text).join(" "))];
@@ -84,6 +84,11 @@ async def test_a_conference_takes_few_fields_and_words(tab):
         await tab.follow("Overview")
         await tab.follow("Open sale")
         await walk.see("On sale")
+        await tab.follow("Tickets")
+        shared = await tab.run("document.querySelector('[data-copy*=SPEAKER]').dataset.copy")
+        assert shared.endswith(readable := "/e/acme/harbour-conference?code=SPEAKER")
+        await tab.open(url + readable)
+        assert "Free" in await tab.run("document.body.innerText")
         fields, words = map(sum, zip(*walk.counts.values(), strict=True))
         assert (fields <= FIELDS_MAX, words <= WORDS_MAX) == (True, True), walk.counts
 
