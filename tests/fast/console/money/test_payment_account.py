@@ -113,3 +113,15 @@ async def test_payouts_without_an_account_lead_to_its_setup():
     """Finances links them without asking for the account."""
     async with a_console() as (_, _, browser):
         assert "Take payments online" in await (await browser()).open("/console/payment-account/payouts")
+
+
+async def test_connecting_from_a_checklist_asks_for_the_webhook_and_leads_back():
+    """The page that would say that it is missing is not visited."""
+    async with a_console(payment_providers={"stripe": SimulatedProvider()}) as (house, _, browser):
+        await house.adopted()
+        owner, event = await browser(), f"/console/events/{await house.open_event()}"
+        path = f"/console/payment-account?back={event}"
+        assert f'action="{path}"' in await owner.open(f"{path}&provider=stripe")
+        assert 'name="notice_secret"' in await owner.send({"secret": "rk_test_1"}, path)
+        await owner.send({"notice_secret": "whsec_1"}, path)
+        assert owner.page.url.path == event
