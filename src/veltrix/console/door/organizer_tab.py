@@ -14,6 +14,7 @@ from veltrix.console.common.check_in_days import day_lists
 from veltrix.console.common.events import read_event, text_of, titles_of
 from veltrix.console.common.forms import new_key, short_name, unique
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
+from veltrix.console.common.ticket_types import is_over
 from veltrix.console.door.devices import Devices
 from veltrix.console.door.helper_page import HelperPages
 from veltrix.console.door.scans import RESULTS
@@ -47,7 +48,12 @@ class DoorPages:
         """`show` opens a dialog: for a ticket's code, a new link or list, or the link with this id."""
         event, shown = await read_event(visitor), lenient_query(visitor.call.scope).get("show", "")
         if shown == "ticket":
-            return _render(visitor, "check_ticket.html", event, seat=None, fields={})
+            current = (
+                entry.key
+                for entry in event.check_in_lists
+                if not is_over(entry.closes_at, visitor.fmt.now_ms)
+            )
+            return _render(visitor, "check_ticket.html", event, seat=None, fields={"list": next(current, "")})
         if shown in _FORMS:
             visitor.require(Scope.WRITE)
             return _render(visitor, _FORMS[shown], event, fields={"times": "1"})

@@ -281,3 +281,12 @@ async def test_helpers_find_people_by_their_address():
             "gone": {party["registration"]["id"]: "Jonas"},
         }
         assert await found("regular") == await found(" ") == await found("nobody@example") == []
+
+
+async def test_a_code_is_checked_on_the_list_of_today():
+    """Yesterday's admits nobody."""
+    async with a_console() as (house, _, browser):
+        lists = [{"key": "past", "closes_at": "2020-01-01T00:00:00Z"}, {"key": "today"}]
+        event = await house.open_event(check_in_lists=lists)
+        page = await (await browser()).open(f"/console/events/{event}/door?show=ticket")
+        assert '<option value="today" selected>' in page

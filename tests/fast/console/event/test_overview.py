@@ -80,7 +80,7 @@ async def test_what_needs_somebody_leads_to_the_page_that_solves_it():
         assert 'href="/console/payment-account">Connect' in await ada.open(f"/console/events/{online}")
         planned = await house.open_event(windows=[{"opens_at": "2031-01-05T19:00:00Z", "closes_at": None}])
         text = await ada.open(f"/console/events/{planned}")
-        assert "Registration opens Sun 5\u00a0Jan 2031, 20:00" in text
+        assert "The sale starts Sun 5\u00a0Jan 2031, 20:00" in text
         assert ">Opens Sun 5\u00a0Jan 2031" in text
 
 

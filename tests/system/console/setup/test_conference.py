@@ -86,7 +86,8 @@ async def test_a_conference_takes_few_fields_and_words(tab):
         await walk.see("On sale")
         await tab.follow("Tickets")
         shared = await tab.run("document.querySelector('[data-copy*=SPEAKER]').dataset.copy")
-        assert shared.endswith(readable := "/e/acme/harbour-conference?code=SPEAKER")
+        readable = "/e/acme/harbour-conference?code=SPEAKER"
+        assert shared.endswith(readable)
         await tab.open(url + readable)
         assert "Free" in await tab.run("document.body.innerText")
         fields, words = map(sum, zip(*walk.counts.values(), strict=True))
