@@ -86,6 +86,8 @@ def test_no_text_of_the_pages_is_idle():
         "keep_",
         "back_",
         "owed_",
+        "money_paid_",
+        "refund_part_",
         "sent_",
         "given_",
         "pay_transfer_",

@@ -171,6 +171,9 @@ async def test_nothing_typed_is_lost_for_several_dates_or_an_offered_ticket(tmp_
             await tab.click("Deutsch")
             await tab.follow("English")
             assert (await tab.run(SENT)).items() >= (typed | {"total": "6000"}).items()
+            await tab.follow("Buy now")
+            await tab.open(f"{url}/e/acme/{series}/dates?all=1&n.std=1")
+            assert (await tab.run(SENT))["email"] == "", "the next order begins empty"
             await tab.open(f"{url}/o/{offer}")
             await type_in(tab, typed)
             await tab.leave("location.reload()")
