@@ -33,7 +33,7 @@ from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.encoding.encryption import KeyedHashes, Person
 from veltrix.events.copies import copy_request_body, shift_event
 from veltrix.formatting.sanitizing import sanitize_line
-from veltrix.jobs.runner import Job, JobContext, JobKind, JobRunner
+from veltrix.jobs.runner import FINAL_JOB_STATUSES, Job, JobContext, JobKind, JobRunner
 from veltrix.ports.access import ApiKey
 from veltrix.ports.notification.previews import CalendarEntry
 from veltrix.ports.queries import EventView, Filter, Queries
@@ -55,6 +55,7 @@ from veltrix.series.schemas import is_manually_edited
 from veltrix.web.links import Links
 from veltrix.web.problems import FieldFault, Problem, invalid_body
 
+_RECENT_JOBS: Final = 5
 _API_NAMES: Final = {"starts_local": "starts_at", "ends_local": "ends_at"}
 _PER_OCCURRENCE_FIELDS: Final = ("slug", "series", "full_refund", "archived", "codes_by_category", "metadata")
 NOTIFIED_FIELDS: Final = frozenset({"starts_at", "ends_at", "time_zone", "venue"})
@@ -190,6 +191,14 @@ def shifted_fields(body: Mapping[str, Any], names: Sequence[str], offset: timede
     return {name: shifted[name] for name in names}
 
 
+async def running_update(jobs: JobRunner, organizer: str, series_id: str) -> str:
+    """The event that other occurrences of the series are being updated from; empty if none are."""
+    for record in await jobs.records.page(organizer, _RECENT_JOBS, about=series_id):
+        if record.value.status not in FINAL_JOB_STATUSES:
+            return msgspec.convert(record.value.order, SeriesUpdateParams).event
+    return ""
+
+
 class SeriesUpdates:
     """Previews updates, and runs them as jobs."""
 
@@ -320,8 +329,9 @@ class SeriesUpdates:
             params.notify = bool(NOTIFIED_FIELDS & first.fields)
             params.by_hand = bool(other_fields)
             params.full_refund = first.refunds
+        key = series_api_key(organizer, series_id)
         job = await self._jobs.start(
-            series_api_key(organizer, series_id), self.job_kind, params, total=len(numbers), once=once
+            key, self.job_kind, params, about=series_id, total=len(numbers), once=once
         )
         return job.id
 

@@ -155,14 +155,18 @@ class Problem(Exception):
         return body
 
 
+def format_params(fault: FieldFault, language: str) -> dict[str, Any]:
+    return {
+        name: amount(*value, language) if isinstance(value, MoneyParam) else value
+        for name, value in fault.params.items()
+    }
+
+
 def translate_faults(faults: Iterable[FieldFault], language: str) -> list[Explained]:
     explained = []
     for fault in faults:
         text = fault_text(fault.code, language)
-        params = {
-            name: amount(*value, language) if isinstance(value, MoneyParam) else value
-            for name, value in fault.params.items()
-        }
+        params = format_params(fault, language)
         explained.append(
             Explained(fault.field, text.fault.format_map(params), text.remedy.format_map(params))
         )

@@ -8,8 +8,11 @@ from typing import Any
 
 from veltrix.console.common.events import best
 from veltrix.console.common.pages import Visitor
+from veltrix.console.common.whole_series import are_being_created
 from veltrix.domain import limits
 from veltrix.domain.identifiers import SERIES
+from veltrix.series.schemas import SeriesDatePage, SeriesOut
+from veltrix.series.updates import running_update
 
 
 async def course_prices(visitor: Visitor, event: dict[str, Any]) -> list[str]:
@@ -26,14 +29,18 @@ async def course_prices(visitor: Visitor, event: dict[str, Any]) -> list[str]:
 
 
 async def events_of_course(visitor: Visitor, series: str) -> dict[str, dict[str, Any]]:
-    """The events that a course consists of, also those that are over, by their times in the calendar."""
+    """The events that a course consists of, also those that are over, by their times in the calendar.
+    None while they are being created or changed, because their total would be wrong."""
+    if await running_update(visitor.console.jobs, visitor.member.organizer, series):
+        return {}
+    whole = await visitor.api.read(SeriesOut, f"/v1/series/{series}")
+    page = await visitor.api.read(SeriesDatePage, f"/v1/series/{series}/dates", limit=limits.PAGE_MAX_ROWS)
+    if are_being_created(whole, page.items):
+        return {}
     found = await visitor.api.get("/v1/events", series=series, limit=limits.PAGE_MAX_ROWS)
     events = {each["id"]: each for each in found["items"] if each["status"] != "cancelled"}
-    dates = (await visitor.api.get(f"/v1/series/{series}/dates", limit=limits.PAGE_MAX_ROWS))["items"]
     return {
-        each["planned_at"]: events[each["event"]]
-        for each in dates
-        if each["event"] in events and not each["extra"]
+        date.planned_at: events[date.event] for date in page.items if date.event in events and not date.extra
     }
 
 

@@ -28,6 +28,7 @@ from veltrix.formatting.formats import (
     language_of,
 )
 from veltrix.formatting.formatter import Formatter
+from veltrix.jobs.runner import JobRunner
 from veltrix.kit.page_files import PageFiles
 from veltrix.messaging.mail_state import MailStates
 from veltrix.ports.access import Scope
@@ -36,12 +37,14 @@ from veltrix.ports.notification.accounts import MailState
 from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore
 from veltrix.schemas.payment_methods import TextOut
+from veltrix.series.updates import running_update
 from veltrix.site.common.pages import FORM_MEDIA_TYPES, SECURITY_HEADERS
 from veltrix.texts import language_names, texts
 from veltrix.web.authorization import Audience
+from veltrix.web.form_errors import form_error
 from veltrix.web.headers import parse_accept_language
 from veltrix.web.operations import Operation, html_page
-from veltrix.web.problems import MoneyParam, Problem, ProblemBody, invalid_body, translate_faults
+from veltrix.web.problems import Problem, ProblemBody, invalid_body
 from veltrix.web.requests import HttpRequest, HttpResponse, Sendable, require_media_type
 from veltrix.web.routing import InProcessRouter
 from veltrix.web.url_repair import lenient_query
@@ -52,10 +55,6 @@ _FIELDS_MAX: Final = 5_000
 _WANTED: Final = "veltrix_wanted"
 """Cookie with the page that somebody asked for before they signed in."""
 _OWN_PAGE: Final = re.compile(r"/console/[\w/?=&%.~+-]*", re.ASCII)
-_MISSING: Final = ("blank", "blank_text", "no_answer")
-_BOUNDS: Final = {"given", "least", "most"}
-"""What the texts of faults say about numbers that are too small or too large."""
-"""The faults of fields that were left empty."""
 ANY_ROLE: Final = None
 """The scope of pages for all members."""
 Fields = dict[str, str]
@@ -77,11 +76,14 @@ class Visitor:
         self.fmt = Formatter(self.language, console.clock.now_ms())
         self.navigation = Navigation(visit.member, request.scope["path"], self.fmt)
         self._header: Header | None = None
+        self._is_series_updating = False
 
     async def enter_series(self) -> WholeSeries:
         """Load the series in the path, and give pages its header. Raises `Problem` unknown_series."""
         series_id = self.call.params.get("series") or self.call.params["event"]
-        whole = await load_series(self.api, series_id, self.fmt.now_ms)
+        source = await running_update(self.console.jobs, self.member.organizer, series_id)
+        whole = await load_series(self.api, series_id, self.fmt.now_ms, source)
+        self._is_series_updating = whole.is_updating
         self._header = self.navigation.series_header(whole)
         return whole
 
@@ -110,6 +112,7 @@ class Visitor:
             navigation=self.navigation,
             header=values.pop("header", self._header),
             whole_series=isinstance(self.api, SeriesAsEventApi),
+            series_updating=self._is_series_updating,
             standing_notice=None if problem else self.navigation.standing_notice(self.call.mail_state),
             csrf=self.visit.csrf,
             may_write=self.api.may(Scope.WRITE),
@@ -162,21 +165,7 @@ async def form_of(request: HttpRequest, max_bytes: int) -> Fields:
 
 def faults_of(problem: Problem, language: str) -> dict[str, str]:
     """What is wrong, by field."""
-    colon, words = texts(language, "formats")["colon"], texts(language, "console")["faulty"]
-    found = {}
-    for error, each in zip(problem.errors, translate_faults(problem.errors, language), strict=True):
-        found[each.field] = f"{each.fault}{colon} {each.remedy}"
-        if error.code in _MISSING:
-            found[each.field] = words["needed"]
-        elif error.code == "wrong_sum":
-            found[each.field] = words["sum"]
-        elif isinstance(error.params.get("most"), MoneyParam):
-            continue
-        elif error.field.endswith("_minor") and _BOUNDS & error.params.keys():  # they are in cents
-            found[each.field] = words["amount"]
-            if not any(sign.isdigit() and sign != "0" for sign in each.remedy):
-                found[each.field] = f"{words['amount'].rstrip('.')}{colon} {each.remedy}"
-    return found
+    return {fault.field: form_error(fault, language) for fault in problem.errors}
 
 
 T = TypeVar("T")
@@ -251,6 +240,7 @@ class ConsolePages:
         sign_ins: SignIns,
         router: InProcessRouter,
         mail_states: MailStates,
+        jobs: JobRunner,
     ) -> None:
         self.settings = settings
         self.clock = clock
@@ -258,6 +248,7 @@ class ConsolePages:
         self.brandings = brandings
         self.series_reader = series_reader
         self.mail_states = mail_states
+        self.jobs = jobs
         self.sign_ins = sign_ins
         self.router = router
         self.console = self

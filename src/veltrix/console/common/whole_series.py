@@ -34,12 +34,13 @@ _EDITABLE: Final = ("draft", "open", "closed")
 @dataclass(frozen=True, slots=True)
 class WholeSeries:
     """A series with its first `upcoming` occurrences. `model` stands for them all; None if there are none.
-    `now` is the local time."""
+    `now` is the local time. `is_updating`: a job is still creating or changing occurrences."""
 
     series: SeriesOut
     upcoming: Sequence[SeriesDateOut]
     model: EventOut | None
     now: str
+    is_updating: bool
 
     @property
     def path(self) -> str:
@@ -55,16 +56,23 @@ class WholeSeries:
         return describe_recurrence(shift_recurrence(recurrence_of(self.series), moves), language)
 
 
-async def load_series(api: MemberApi, series_id: str, now_ms: int) -> WholeSeries:
-    """Raises `Problem` unknown_series."""
+async def load_series(api: MemberApi, series_id: str, now_ms: int, source: str) -> WholeSeries:
+    """`source` is the event of a running update. It has what was saved, and only seems to be edited on its
+    own. Raises `Problem` unknown_series."""
     series = await api.read(SeriesOut, f"/v1/series/{series_id}")
     now = f"{local_datetime(now_ms, series.time_zone):{LOCAL_TIME_FORMAT}}"
     query = {"from": now[:10], "limit": limits.PAGE_MAX_ROWS}
     upcoming = (await api.read(SeriesDatePage, f"/v1/series/{series_id}/dates", **query)).items
     editable = [date for date in upcoming if date.status in _EDITABLE and not date.extra]
-    first = min(editable, key=lambda date: (date.starts_at < now, date.by_hand), default=None)
+    first = min(
+        editable, key=lambda date: (date.starts_at < now, date.by_hand and date.event != source), default=None
+    )
     model = None if first is None else await api.read(EventOut, f"/v1/events/{first.event}")
-    return WholeSeries(series, upcoming, model, now)
+    return WholeSeries(series, upcoming, model, now, bool(source) or are_being_created(series, upcoming))
+
+
+def are_being_created(series: SeriesOut, dates: Sequence[SeriesDateOut]) -> bool:
+    return series.unmade > 0 and any(date.status == "planned" and not date.problem for date in dates)
 
 
 class SeriesAsEventApi(MemberApi):

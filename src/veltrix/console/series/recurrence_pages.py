@@ -23,8 +23,10 @@ from veltrix.series.recurrence import LOCAL_TIME_FORMAT, Recurrence, parse_local
 from veltrix.series.schemas import SeriesDateOut, SeriesOut, recurrence_of
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
+from veltrix.web.url_repair import lenient_query
 
 _DEFAULT_COUNT: Final = "10"
+_NAMED_DATES: Final = 4
 
 
 class DateChoice(NamedTuple):
@@ -87,7 +89,8 @@ class RecurrencePages:
             return visitor.go(f"/console/series/{event.series}")
         subject = _event_subject(visitor, event)
         weekly = fields_of(subject.calendar._replace(rule="FREQ=WEEKLY"), subject.zone)
-        return await _form(visitor, subject, weekly | {"end": "count", "count": _DEFAULT_COUNT})
+        course = {"only_together": "1"} if lenient_query(visitor.call.scope).get("course") else {}
+        return await _form(visitor, subject, weekly | course | {"end": "count", "count": _DEFAULT_COUNT})
 
     @console_page("POST", "/events/{event}/repeat", "makeSeries", Scope.WRITE)
     @signed_in
@@ -211,6 +214,8 @@ async def _form(
             for at, ticked in plan.dates
         ],
         count=len(wanted),
+        outline=_outline(visitor, subject, wanted),
+        edits_dates=bool(subject.series or plan.body.get("dates") or plan.body.get("without")),
         submit=words["save"] if subject.series else create.format(count=len(wanted)),
         removes_booked=not plan.faults and not subject.booked <= set(wanted),
         not_in_course=subject.is_booked_course and any(at not in subject.known for at in wanted),
@@ -219,6 +224,17 @@ async def _form(
         positions=position_labels(visitor.language),
         key=fields.get("key") or new_key(visitor),
     )
+
+
+def _outline(visitor: Visitor, subject: _Subject, wanted: list[str]) -> str:
+    """The first days and the last."""
+
+    def day(at: str) -> str:
+        return visitor.fmt.day(subject.starts(at), subject.zone, weekday=True, short=True)
+
+    if len(wanted) <= _NAMED_DATES:
+        return " · ".join(map(day, wanted))
+    return f"{' · '.join(map(day, wanted[: _NAMED_DATES - 1]))} … {day(wanted[-1])}"
 
 
 async def _course_events(visitor: Visitor, subject: _Subject, wanted: list[str]) -> list[dict[str, Any]]:

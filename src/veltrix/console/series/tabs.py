@@ -66,16 +66,17 @@ class SeriesTabs:
         is_past, cursor = _is_past(whole, query), query.get("cursor", "")
         page = await _dates(visitor, whole, is_past, _ROWS if cursor or is_past else _FIRST_ROWS, cursor)
         sale = await visitor.api.read(CardSaleOut, f"{whole.api_path}/cards")
-        model = whole.model
+        series, model = whole.series, whole.model
+        books_dates = bool(sale.event) or (series.changeable_until is not None and not series.only_together)
         return visitor.page(
             "series.html",
-            series=whole.series,
+            series=series,
             here=whole.path,
             filters=_filters(visitor, whole, is_past),
             rows=[_date_row(visitor, whole, occurrence) for occurrence in page.items],
             more=_next_page(page.next_cursor, is_past),
             settings=await settings_of(visitor, whole, sale),
-            practising=model is not None and await practises(visitor, model),
+            practising=books_dates and model is not None and await practises(visitor, model),
         )
 
     @console_page("GET", "/series/{series}/attendees", "seriesAttendees", Scope.READ)
@@ -175,12 +176,12 @@ def _date_row(visitor: Visitor, whole: WholeSeries, occurrence: SeriesDateOut) -
         "" if is_usual and not is_today else fmt.time(starts, zone),
         href,
         f"{href}/door" if has_door else "",
-        list(_badges(visitor, occurrence)),
+        list(_badges(visitor, whole, occurrence)),
         list(_menu(visitor, whole, occurrence, href)) if href else [],
     )
 
 
-def _badges(visitor: Visitor, occurrence: SeriesDateOut) -> Iterator[Badge]:
+def _badges(visitor: Visitor, whole: WholeSeries, occurrence: SeriesDateOut) -> Iterator[Badge]:
     words = visitor.text["series"]
     if occurrence.event is None:
         yield (
@@ -197,7 +198,7 @@ def _badges(visitor: Visitor, occurrence: SeriesDateOut) -> Iterator[Badge]:
         yield Badge(words["waiting"].format(count=occurrence.waiting))
     elif occurrence.taken and not occurrence.free:
         yield Badge(words["sold_out"], "good")
-    if occurrence.by_hand:
+    if occurrence.by_hand and not whole.is_updating:
         yield Badge(words["by_hand" if occurrence.starts_at == occurrence.planned_at else "moved"], "plain")
 
 

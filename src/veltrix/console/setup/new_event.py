@@ -105,7 +105,7 @@ class NewEventPages:
         if re.fullmatch(_DRAFT, fields.get("draft", "")) and not visitor.member.events:
             await visitor.api.ask("DELETE", f"/v1/drafts/{fields['draft']}")
         if fields.get("kind") == "course" and not visitor.member.events:
-            return visitor.go(f"/console/events/{made}/repeat")
+            return visitor.go(f"/console/events/{made}/repeat?course=1")
         return visitor.go(f"/console/events/{made}", "created")
 
     def _now(self) -> datetime:

@@ -170,7 +170,7 @@ async def _page(
     row, dialog = _place_of(fields, faults)
     shown = (*_DIALOGS.get(dialog, ()), *([row.prefix] if row else []))
     unplaced = [
-        f"{_title_of(view, fields, name)} {text}".strip()
+        " · ".join(filter(None, (_title_of(view, fields, name), text)))
         for name, text in faults.items()
         if not name.startswith(shown) or name.endswith(".gone")
     ]

@@ -64,6 +64,7 @@ from veltrix.console.setup.share import SharePages
 from veltrix.console.tickets.page import TicketPages
 from veltrix.console.tickets.vat import VatPages
 from veltrix.door.access import DoorAccess
+from veltrix.jobs.runner import JobRunner
 from veltrix.messaging.direct_mails import DirectMailer
 from veltrix.server.wiring.foundation import Foundation
 
@@ -94,7 +95,9 @@ _PAGES: Final = (
 class Console:
     """The console's handlers. With an identity provider, members can sign in with their account there."""
 
-    def __init__(self, base: Foundation, sign_ins: SignIns, door: DoorAccess, mailer: _Mailer) -> None:
+    def __init__(
+        self, base: Foundation, sign_ins: SignIns, door: DoorAccess, mailer: _Mailer, jobs: JobRunner
+    ) -> None:
         provider = base.identity_provider
         console = ConsolePages(
             base.ports.clock,
@@ -105,6 +108,7 @@ class Console:
             sign_ins,
             base.router,
             base.mail_states,
+            jobs,
         )
         devices = Devices(console, base.event_cache, door)
         helpers = HelperPages(

@@ -458,7 +458,7 @@ class Features:
         self.door_access = DoorAccess(
             base.ports, base.settings, base.signer, base.event_cache, base.actors, door_tickets
         )
-        self.console = _console(base, self.door_access, self.mails)
+        self.console = _console(base, self.door_access, self.mails, self.jobs.runner)
         alerts = None if self.console is None else self.console.low_booking_alerts
         self.bank_refunds = BankRefundParts(base, self.mails, self.invoices)
         self.series = SeriesParts(
@@ -676,5 +676,5 @@ def _rebookings(
     )
 
 
-def _console(base: Foundation, door: DoorAccess, mails: MailParts) -> Console | None:
-    return None if base.sign_ins is None else Console(base, base.sign_ins, door, mails.mailer)
+def _console(base: Foundation, door: DoorAccess, mails: MailParts, jobs: JobRunner) -> Console | None:
+    return None if base.sign_ins is None else Console(base, base.sign_ins, door, mails.mailer, jobs)

@@ -25,8 +25,8 @@ from veltrix.encoding.encryption import Answer
 from veltrix.formatting.number_parsing import ParseFailure, parse_amount
 from veltrix.schemas.registration_requests import BUYER_FIELDS, YES_OR_NO, RegisterBody, is_asked
 from veltrix.site.common.ticket_types import CategoryView
-from veltrix.texts import texts
-from veltrix.web.problems import Explained, FieldFault, Problem, invalid_body
+from veltrix.web.form_errors import form_error
+from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import parse_msgspec_error
 
 _FIELDS_MAX = 1_000
@@ -366,10 +366,10 @@ def field_for_pointer(pointer: str) -> str:
     return parts[0] if len(parts) == 1 else ""
 
 
-def faults_by_field(errors: list[Explained], language: str) -> dict[str, str]:
+def faults_by_field(problem: Problem | None, language: str) -> dict[str, str]:
     """Error messages by form field."""
-    colon = texts(language, "formats")["colon"]
-    return {field_for_pointer(error.field): f"{error.fault}{colon} {error.remedy}" for error in errors}
+    faults = [] if problem is None else problem.errors
+    return {field_for_pointer(fault.field): form_error(fault, language) for fault in faults}
 
 
 def is_decided(problem: Problem) -> bool:

@@ -40,7 +40,7 @@ from veltrix.web.authorization import Audience
 from veltrix.web.headers import is_strong_key, locale_for, parse_accept_language
 from veltrix.web.operations import Operation, html_page
 from veltrix.web.problem_responses import problem_response
-from veltrix.web.problems import Problem, translate_faults
+from veltrix.web.problems import Problem
 from veltrix.web.requests import Headers, HttpRequest, HttpResponse, require_media_type
 from veltrix.web.url_repair import lenient_query
 
@@ -146,13 +146,12 @@ class Pages:
         """Render a page with a short form, filled with the submitted values. A problem appears next to the
         fields it concerns, or else above the form."""
         language = self.language(request)
-        faults = [] if problem is None else translate_faults(problem.errors, language)
         response = self.page(
             request,
             template,
             values=form_values,
-            errors=faults_by_field(faults, language),
-            problem=None if problem is None or faults else problem.body(language, request.trace_id),
+            errors=faults_by_field(problem, language),
+            problem=None if problem is None or problem.errors else problem.body(language, request.trace_id),
             **values,
         )
         if problem is not None:

@@ -84,7 +84,7 @@ from veltrix.web.headers import is_strong_key
 from veltrix.web.links import Links
 from veltrix.web.operations import html_page
 from veltrix.web.problem_codes import STATUS, problem_text
-from veltrix.web.problems import Problem, translate_faults
+from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, HttpResponse, require_media_type
 from veltrix.web.url_repair import lenient_query
 
@@ -672,7 +672,7 @@ def _opens_placeholder(page_view: EventPageView, now_ms: int) -> str:
 
 def _field_errors(problem: Problem | None, code: AccessCodeCheck, language: str) -> dict[str, str]:
     """The error messages by form field, including that of the access code."""
-    errors = {} if problem is None else faults_by_field(translate_faults(problem.errors, language), language)
+    errors = faults_by_field(problem, language)
     if code.fault:
         errors["new_code"] = problem_text(code.fault, language).title
     return errors

@@ -36,7 +36,7 @@ from veltrix.site.tickets.event_facts import event_facts
 from veltrix.web.authorization import Audience
 from veltrix.web.form_merging import SEEN, field_hashes, merge_form, with_unchecked_boxes
 from veltrix.web.operations import html_page
-from veltrix.web.problems import Problem, invalid_body, translate_faults
+from veltrix.web.problems import Problem, invalid_body
 from veltrix.web.requests import HttpRequest, HttpResponse, parse_msgspec_error
 
 
@@ -159,9 +159,7 @@ class EditRegistrationPages:
         pages = self._pages
         event = _with_selected_choices(pages.translated(request, subject.entry.event), values)
         language = pages.language(request)
-        errors = (
-            {} if problem is None else faults_by_field(translate_faults(problem.errors, language), language)
-        )
+        errors = faults_by_field(problem, language)
         if subject.seat is not None:  # the API has these answers for the ticket alone
             errors = {
                 f"s0.{field}" if field.startswith("q.") else field: text for field, text in errors.items()

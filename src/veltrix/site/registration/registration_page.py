@@ -51,7 +51,7 @@ from veltrix.wallets.device_detection import wallets_for_device
 from veltrix.web.authorization import Audience
 from veltrix.web.links import Links
 from veltrix.web.operations import html_page
-from veltrix.web.problems import Problem, translate_faults
+from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, HttpResponse
 from veltrix.web.url_repair import lenient_query
 
@@ -195,13 +195,12 @@ class RegistrationRenderer:
         said: str = "",
     ) -> HttpResponse:
         language = self._pages.language(request)
-        faults = [] if problem is None else translate_faults(problem.errors, language)
         response = self._pages.page(
             request,
             template or ("registration.html" if subject.former_holder is None else "former_holder.html"),
             **values,
             said=said,
-            errors=faults_by_field(faults, language),
+            errors=faults_by_field(problem, language),
             problem=None if problem is None else problem.body(language, request.trace_id),
         )
         if problem is not None:

@@ -35,7 +35,7 @@ from veltrix.texts import texts
 from veltrix.web.authorization import Audience
 from veltrix.web.headers import is_strong_key
 from veltrix.web.operations import BY_LINK, html_page
-from veltrix.web.problems import Problem, invalid_body, translate_faults
+from veltrix.web.problems import Problem, invalid_body
 from veltrix.web.requests import HttpRequest, HttpResponse, parse_msgspec_error, require_media_type
 
 _ROUTE: Final = "POST /o/{offer}"
@@ -213,9 +213,7 @@ class TicketTransferPages:
         numbers = {offered.number for offered in (seat, *addon_seats(registration, seat.number))}
         due_minor = 0 if registration.payment is UNSET else unpaid_minor(event, registration, numbers)
         at_door = registration.payment is not UNSET and registration.payment.method is PaymentMethod.AT_DOOR
-        errors = (
-            {} if problem is None else faults_by_field(translate_faults(problem.errors, language), language)
-        )
+        errors = faults_by_field(problem, language)
         response = pages.page(
             request,
             "offer.html",

@@ -63,7 +63,7 @@ from veltrix.texts import texts
 from veltrix.web.authorization import Audience
 from veltrix.web.headers import is_strong_key
 from veltrix.web.operations import html_page
-from veltrix.web.problems import Problem, translate_faults
+from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, HttpResponse
 from veltrix.web.url_repair import lenient_query
 
@@ -575,6 +575,6 @@ def _seat_forms(
     problem: Problem | None,
     language: str,
 ) -> list[SeatForm]:
-    errors = {} if problem is None else faults_by_field(translate_faults(problem.errors, language), language)
+    errors = faults_by_field(problem, language)
     steps = _asking_steps([ticket.key for ticket in tickets], spec)
     return [seat_form(values, index, errors, key, page_view) for index, key in enumerate(steps)]

@@ -311,7 +311,7 @@ async def test_a_list_is_imported_with_what_it_lacks():
         shown = await ada.send(chosen | {"dates": "month_first"}, path)
         words = texts("en", "console")["jobs"]
         assert words["mail"].format(count=1) in shown
-        assert "House rules" in shown or "Please fill this in." in shown
+        assert "House rules" in shown or "Please answer this question." in shown
         await ada.send({"action": "begin", "mail": ""})
         await finished(ada)
         found = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
@@ -383,7 +383,7 @@ async def test_somebody_is_added_with_answers():
         who = {"name": "Bo", "email": "bo@example.org", "category": "std", "1.answer.land": "DE"}
         shown = await ada.send(who, path)
         assert ada.page.status_code == 422
-        assert "Please fill this in." in shown
+        assert "Please answer this question." in shown
         await ada.send(who | {"answer.rules": "true"}, path)
         (made,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert (made["answers"], made["seats"][0]["answers"]) == ({"rules": True}, {"land": "DE"})

@@ -125,12 +125,14 @@ async def test_the_organizer_reads_what_a_whole_course_costs():
 
 
 async def test_the_page_of_a_series_says_what_cannot_be_practised():
-    """Changes of date, and the visits of a card."""
+    """Changes of date, and the visits of a pass; only to those who offer them."""
     async with a_console() as (house, _, browser):
         ada = await browser()
         assert (await house.organizer.put("/v1/payment-account", json={"provider": "practice"})).is_success
         body = {"event": await a_course(house, payment={"online": {}}), "rule": "FREQ=WEEKLY;COUNT=2"}
         series = (await house.organizer.post("/v1/series", json=body)).json()["id"]
+        assert "passes can’t book them" not in await ada.open(f"/console/series/{series}")
+        await house.organizer.patch(f"/v1/series/{series}", json={"changeable_until": 2})
         assert "passes can’t book them" in await ada.open(f"/console/series/{series}")
 
 

@@ -1,12 +1,16 @@
 """A series is one thing in the console: its tickets, settings, people and address."""
 
+import asyncio
 import re
+
+import pytest
 
 from tests.support.console.browsing import a_console
 from tests.support.house import person
 from tests.support.series.priced_dates import PRICED
 from tests.support.series.series import a_series, dates, settled
 from veltrix.ports.members import Role
+from veltrix.series.updates import SeriesUpdates
 
 DAY = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
 
@@ -118,3 +122,52 @@ async def test_a_price_changes_for_all_dates_and_seats_stay_enough_for_the_fulle
         await ada.open(f"{path}?edit=seats")
         await ada.send({"p0.seats": "1"})
         assert ada.page.status_code == 422
+
+
+def held_back(monkeypatch, owner, method):
+    """Make a method wait until the returned event is set."""
+    released, original = asyncio.Event(), getattr(owner, method)
+
+    async def waiting(*args, **kwargs):
+        await released.wait()
+        return await original(*args, **kwargs)
+
+    monkeypatch.setattr(owner, method, waiting)
+    return released
+
+
+@pytest.mark.parametrize("step", ["_update_series", "_update_occurrence"])
+async def test_pages_show_what_was_saved_while_dates_are_updated(monkeypatch, step):
+    """They say so and refresh, and the total of a course waits until all dates have the new price."""
+    async with a_console() as (house, _, browser):
+        ticket = {"key": "std", "title": "Evening", "price": {"amount_minor": 18000, "currency": "EUR"}}
+        ada = await browser()
+        series, _ = await pottery(house, categories=[ticket], payment={"at_door": True})
+        await house.organizer.patch(f"/v1/series/{series}", json={"only_together": True})
+        released, tickets = held_back(monkeypatch, SeriesUpdates, step), f"/console/events/{series}/tickets"
+        await ada.open(f"{tickets}?edit=t-std")
+        pages = [await ada.send({"t0.price": "30"}), await ada.open(f"/console/series/{series}")]
+        calendar = await ada.open(f"/console/series/{series}/calendar")
+        released.set()
+        for page in pages:
+            assert re.findall(r"€[\d,.]+", page) == ["€30"]
+            assert "still being updated" in page and "data-refresh" in page and "edited" not in page
+        assert "€" not in calendar
+        await settled(house, series)
+        for path in (tickets, f"/console/series/{series}"):
+            page = await ada.open(path)
+            assert "€120 for 4 dates" in page and "data-refresh" not in page
+
+
+async def test_a_new_course_is_priced_by_date_and_sold_as_a_whole():
+    """Its total is shown before it is created. Single dates have fields only once somebody edits them."""
+    async with a_console() as (_, _, browser):
+        ada = await browser()
+        assert "Price per date" in await ada.open("/console/events/new")
+        course = {"kind": "course", "title": "Clay", "begins": DAY["starts_at"], "time_zone": "UTC"}
+        page = await ada.send(course | {"price": "18", "currency": "EUR", "at_door": "1"})
+        assert re.search(r'name="only_together"[^>]* checked', page)
+        assert "€180 for 10 dates" in page
+        assert re.search(r'id="single-dates"[^>]*without-script', page)
+        page = await ada.send({"repeat": "week", "end": "count", "count": "3", "add": "2031-05-01T10:00"})
+        assert not re.search(r'id="single-dates"[^>]*without-script', page)

@@ -141,8 +141,8 @@ async def test_prices_are_read_in_the_language_of_the_page():
         text = await ada.send(FIELDS | {"currency": "GBP", "price": "1.250", "seats": "1.5"})
         faults = dict(re.findall(r'<p class="error" id="([\w.]+)-error">\s*([^<]+?)\s*<', text))
         assert faults == {
-            "price": "can mean two amounts: write 1250 for £1,250.00, or 1.25 for £1.25",
-            "seats": "is not a whole number: write it like 25",
+            "price": "This can mean two amounts: write 1250 for £1,250.00, or 1.25 for £1.25.",
+            "seats": "This is not a whole number: write it like 25.",
         }
         assert 'value="1.250"' in text
         assert '<option value="GBP" selected>' in text

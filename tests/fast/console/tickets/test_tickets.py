@@ -145,7 +145,7 @@ MISTAKES = (
     ("t0.s0.price", "-", "is not an amount"),
     ("t0.least", "300", "use 0 up to the usual price"),
     ("t0.tax", "120", "is too large"),
-    ("t0.title", "", "is missing"),
+    ("t0.title", "", "Please fill this in."),
     ("p0.seats", "many", "is not a whole number"),
     ("x0.seats", "many", "is not a whole number"),
     ("c0.value", "120", "is too large"),
@@ -236,7 +236,7 @@ async def test_the_menu_of_a_row_moves_and_deletes_it():
         await press("up", "t-speaker")
         keys = [category["key"] for category in (await read(house, event))["categories"]]
         assert keys == ["speaker", "early", "regular", "rust"]
-        assert "Speaker is still needed by “speakers”" in await press("delete", "t-speaker")
+        assert "Speaker · This is still needed by “speakers”" in await press("delete", "t-speaker")
         await press("delete", "b-speakers")
         assert "Tickets bought with it stay valid" in ada.asked
         await press("delete", "t-speaker")

@@ -56,7 +56,7 @@ async def test_other_prices_are_explained_and_nothing_is_lost():
         event = await house.open_event(**EVENING)
         answer = await submitted(house, event, **{"s0.price.conf": "much"})
         assert answer.status_code == 422
-        assert 'id="s0.price.conf-error">is not an amount: write it like 12.50' in answer.text
+        assert 'id="s0.price.conf-error">This is not an amount: write it like 12.50' in answer.text
         answer = await submitted(house, event, **{"s0.price.conf": "12.500"})
         assert (answer.status_code, "can mean two amounts" in answer.text) == (422, True)
         answer = await submitted(house, event, **{"s0.price.conf": "-12"})

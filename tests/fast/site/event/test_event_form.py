@@ -41,7 +41,7 @@ async def test_a_required_box_must_be_ticked(scope):
         assert re.search(f'name="{field}"[^>]* required', await details(house, event))
         page = await house.public.post(f"/e/{event}", data=sent)
         assert page.status_code == 422
-        assert f'id="{field}-error">needs a yes' in page.text
+        assert f'id="{field}-error">Tick this box' in page.text
         for answer, status in ((False, 422), (True, 201)):
             body = person("Eve")
             (body if scope == "registration" else body["seats"][0])["answers"] = {"rules": answer}
@@ -158,7 +158,10 @@ async def test_nothing_is_asked_about_friends_unless_it_must_be():
         unnamed = await house.public.post(f"/e/{event}", data=sent)
         assert "please add the details for the other tickets" in unnamed.text
         sent |= Outline(unnamed.text).hidden
-        assert 's1.attendee-error">is missing' in (await house.public.post(f"/e/{event}", data=sent)).text
+        assert (
+            's1.attendee-error">Enter the attendee'
+            in (await house.public.post(f"/e/{event}", data=sent)).text
+        )
         for more in ({"s1.later": "true"}, {"s1.attendee": "Byron", "key": "k" * 32}):
             assert (await house.public.post(f"/e/{event}", data=sent | more)).status_code == 303
 

@@ -333,7 +333,7 @@ async def test_friends_enter_their_own_names_by_a_link():
         assert "Thursday 1 May 2031" in page.text.replace("\u00a0", " ") and "Old Town Hall" in page.text
         given = {"name": "Byron", "email": "byron@example.org"}
         faulty = await house.public.post(f"{own}/change", data=given | {"key": strong_key()})
-        assert 's0.q.diet-error">is not answered' in faulty.text
+        assert 's0.q.diet-error">Please answer this question.' in faulty.text
         text = await press(house, f"{own}/change?lang=fr", **given, **{"s0.q.diet": "vegan"})
         assert "byron@example.org" in text
         found = await house.ledger.registration(made["registration"]["id"])

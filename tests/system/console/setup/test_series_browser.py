@@ -76,6 +76,8 @@ async def test_the_dates_follow_the_rule_while_it_is_typed(tab):
         await tab.until("weekdays.offsetParent && !positions.offsetParent")
         await tab.run("document.querySelector('[name=repeat][value=day]').click()")
         await tab.until("!weekdays.offsetParent && dates.textContent.includes('Wed')")
+        assert await tab.run("!dates.offsetParent && outline.textContent.includes('Wed')")
+        await tab.click("Leave out or add dates")
         await tab.run("const box = dates.querySelectorAll('[type=checkbox]')[1]; box.focus(); box.click()")
         await tab.until("counted.textContent == '9 dates' && document.activeElement.name.startsWith('on.')")
         await tab.follow("Create 9 dates")

@@ -1,13 +1,18 @@
 // Parts of a page that update themselves: `data-refresh` and `data-live`.
 
-// Replaces a part of the page by what it is now, unless somebody is using it.
+// Replaces a part of the page by what it is now, unless somebody is using it. Work in progress is shown also
+// while a link has the focus, as it does after a dialog.
 async function renew(id) {
   const part = document.getElementById(id);
-  if (part.contains(document.activeElement)) return part;
+  const focused = part.contains(document.activeElement) ? document.activeElement : null;
+  const href = "refresh" in part.dataset && !focused?.closest("[popover]") && focused?.getAttribute("href");
+  if (focused && !href) return part;
   const page = await fetch(location.href).catch(() => null);
   if (!page?.ok || page.redirected) return part;
   const now = new DOMParser().parseFromString(await page.text(), "text/html").getElementById(id);
+  const keepsFocus = href && document.activeElement === focused;
   if (now) part.replaceWith(now);
+  if (keepsFocus) now?.querySelector(`[href="${CSS.escape(href)}"]`)?.focus({ preventScroll: true });
   return now ?? part;
 }
 

@@ -1,0 +1,50 @@
+"""Faults as sentences for the fields of forms. The API has them in two parts, without a subject."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from veltrix.texts import texts
+from veltrix.web.problem_codes import fault_text
+from veltrix.web.problems import FieldFault, MoneyParam, format_params
+
+_BOUNDS: Final = {"given", "least", "most"}
+
+
+def form_error(fault: FieldFault, language: str) -> str:
+    """What is wrong with a field, and what to do about it."""
+    words, params = texts(language, "form_errors"), format_params(fault, language)
+    is_in_cents = _has_minor_units(fault)
+    if fault.code in words["own"] and not is_in_cents:
+        return str(words["own"][fault.code].format_map(params))
+    text = fault_text(fault.code, language)
+    what, remedy = text.fault.format_map(params), text.remedy.format_map(params)
+    if is_in_cents:
+        if set(remedy) & set("123456789"):
+            return f"{words['amount']}."
+        what = words["amount"]
+    else:
+        what = _with_subject(what, fault.code, words)
+    if ": " in what or ": " in remedy:
+        return f"{what}. {_capitalized(remedy)}."
+    return str(words["joined"].format(fault=what, remedy=remedy))
+
+
+def _has_minor_units(fault: FieldFault) -> bool:
+    """Whether the fault's numbers are cents, which nobody types."""
+    numbers = [fault.params[name] for name in _BOUNDS & fault.params.keys()]
+    return fault.field.endswith("_minor") and bool(numbers) and MoneyParam not in map(type, numbers)
+
+
+def _with_subject(what: str, code: str, words: Mapping[str, Any]) -> str:
+    """A fault that begins with a value or an article has a subject already."""
+    if not what[:1].islower():
+        return what
+    if what.split(maxsplit=1)[0] in words["articles"].split():
+        return _capitalized(what)
+    return f"{words['address' if code.startswith('email_') else 'subject']} {what}"
+
+
+def _capitalized(text: str) -> str:
+    return text if "/" in text.split(maxsplit=1)[0] else text[:1].upper() + text[1:]

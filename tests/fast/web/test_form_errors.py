@@ -1,0 +1,52 @@
+"""Faults as forms show them."""
+
+import re
+
+import pytest
+
+from veltrix.console.common.pages import faults_of
+from veltrix.texts import LANGUAGES, texts
+from veltrix.web.problems import FieldFault, invalid_body
+
+NOT_IN_FORMS = {"text_or_url", "had_ended", "not_attending", "was_cancelled"}
+API_NAME = re.compile(r"`|[a-z]_[a-z]|'(pools|categories|payment|days|code|choice|seat|percent)'|\(true\)")
+NAMES = set(re.findall(r"\{(\w+)", str(texts("en", "faults"))))
+
+
+def shown(code, language="en", field="/x", **params):
+    params = dict.fromkeys(NAMES, 5) | params
+    return faults_of(invalid_body(FieldFault(field, code, params)), language)[field].replace("\xa0", " ")
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_every_error_is_a_sentence_without_names_of_the_api(language):
+    """It begins with a capital or a quoted value, and has one full stop at its end."""
+    wrong = {}
+    for code in texts(language, "faults").keys() - NOT_IN_FORMS:
+        text = shown(code, language)
+        if text[0].islower() or not re.search(r"[^.]\.$", text) or API_NAME.search(text):
+            wrong[code] = text
+    assert not wrong
+
+
+@pytest.mark.parametrize(
+    ("code", "language", "sentence"),
+    [
+        ("no_whole", "en", "This is not a whole number: write it like 25."),
+        ("no_whole", "de", "Das ist keine ganze Zahl – schreiben Sie sie wie 25."),
+        ("no_whole", "fr", "Ceci n’est pas un nombre entier : saisissez par exemple 25."),
+        ("no_clock", "de", "„5“ ist keine Uhrzeit – schreiben Sie Stunden und Minuten, etwa 09:30."),
+        ("mail_refused", "en", "The server refused the test e-mail: check the recipient and the sender."),
+        ("email_with_space", "en", "The address contains a space: remove the space."),
+        ("template_computed", "en", "Line 5: repeats over something computed. List the items."),
+        ("window_reversed", "en", "This ends before it starts: choose a later end."),
+    ],
+)
+def test_a_fault_gets_a_subject_unless_it_has_one(code, language, sentence):
+    """And some have a wording of their own."""
+    assert shown(code, language) == sentence
+
+
+def test_limits_of_amounts_are_not_given_in_cents():
+    """The API counts minor units."""
+    assert shown("too_large", field="/amount_minor", most=100_000) == "This amount is too small or too large."
