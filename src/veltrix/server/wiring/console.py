@@ -121,15 +121,7 @@ class Console:
             Scanner(base.ports.queries, devices),
         )
         mails = _sign_in_mails(base, sign_ins, mailer)
-        passkeys = Passkeys(
-            base.ports.documents,
-            base.ports.clock,
-            base.ports.entropy,
-            base.settings,
-            base.signer,
-            base.submitter.random_bytes,
-            sign_ins,
-        )
+        passkeys = _passkeys(base, sign_ins)
         identities = Identities(
             base.ports.documents, base.ports.clock, base.ports.entropy, base.signer, sign_ins
         )
@@ -158,6 +150,18 @@ class Console:
             *([] if openid is None else [openid]),
             *(pages(console) for pages in _PAGES),
         ]
+
+
+def _passkeys(base: Foundation, sign_ins: SignIns) -> Passkeys:
+    return Passkeys(
+        base.ports.documents,
+        base.ports.clock,
+        base.ports.entropy,
+        base.settings,
+        base.signer,
+        base.submitter.random_bytes,
+        sign_ins,
+    )
 
 
 def _sign_in_mails(base: Foundation, sign_ins: SignIns, mailer: _Mailer) -> SignInMails:
