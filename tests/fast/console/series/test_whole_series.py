@@ -163,8 +163,9 @@ async def test_a_new_course_is_priced_by_date_and_sold_as_a_whole():
     """Its total is shown before it is created. Single dates have fields only once somebody edits them."""
     async with a_console() as (_, _, browser):
         ada = await browser()
-        assert "Price per date" in await ada.open("/console/events/new")
+        assert "Price per date" not in await ada.open("/console/events/new")
         course = {"kind": "course", "title": "Clay", "begins": DAY["starts_at"], "time_zone": "UTC"}
+        assert "Price per date" in await ada.send(course | {"look": "1"})
         page = await ada.send(course | {"price": "18", "currency": "EUR", "at_door": "1"})
         assert re.search(r'name="only_together"[^>]* checked', page)
         assert "€180 for 10 dates" in page
