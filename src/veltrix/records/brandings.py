@@ -106,8 +106,8 @@ class BrandingStore:
             await self._invoice_details.change(details, details.value | {"email": contact})
 
     async def follow_seller(self, organizer: str, before: dict[str, Any], after: dict[str, Any]) -> None:
-        """The invoice details were saved: drop the branding's own versions of what changed in them. A brand
-        name that differs from the seller's stays."""
+        """The invoice details were saved: the branding follows where it had the same value. A name, contact
+        or address that differs from the seller's stays, because it may be public on purpose."""
         self._recent_details.invalidate(organizer, INVOICE_DETAILS_ID)
         record = await self._records.get(organizer, _ORGANIZER)
         if record is None:
@@ -116,8 +116,8 @@ class BrandingStore:
         branding = msgspec.structs.replace(
             record.value,
             name=after["name"] if record.value.name == before.get("name") else record.value.name,
-            contact=record.value.contact if new.contact in ("", old.contact) else "",
-            address=record.value.address if new.address in ("", old.address) else "",
+            contact="" if new.contact and record.value.contact == old.contact else record.value.contact,
+            address="" if new.address and record.value.address == old.address else record.value.address,
         )
         if branding != record.value:
             await self._records.change(record, branding)

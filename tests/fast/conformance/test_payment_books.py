@@ -100,7 +100,7 @@ async def test_another_shop_at_mollie_may_have_any_metadata(tmp_path):
 async def test_a_token_made_by_the_hint_opens_a_payout(tmp_path, language):
     """With exactly the permissions that the console names."""
     at = await AtDouble.mollie(tmp_path)
-    hint = texts(language, "console")["payment_account"]["books_hint"]
+    hint = texts(language, "console")["payment_account"]["steps"]["payouts"][0]
     at.double.token_permissions = set(re.findall(r"\w+\.read", hint))
     await paid(at)
     account = ProviderAccount(mollie.KEY, books_secret=mollie.BOOKS_KEY)

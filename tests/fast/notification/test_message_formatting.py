@@ -20,7 +20,7 @@ def test_both_parts_of_a_message_are_formatted():
     values = {name: encoded(name.upper()) for name in ("name", "link", "seats", "unsubscribe")}
     text, html = (quopri.decodestring(part.fill(values).encode()).decode() for part in (mail.text, mail.html))
     assert text.replace("\r", "").startswith(
-        "NAME <u>\n\n- Shoes\n- Tickets (LINK)\n\nSEATS\n\n--\nThe organizer"
+        "NAME <u>\n\n- Shoes\n- Tickets (LINK)\n\nSEATS\n\n--\nThis message is from the organizer"
     )
     for expected in ("<b>NAME</b> &lt;u&gt;", "<ul><li>Shoes</li><li><a ", 'href="LINK"', ">SEATS</table>"):
         assert expected in html

@@ -51,7 +51,8 @@ async def test_what_is_no_legal_text_is_refused():
 
 
 async def test_contact_and_address_are_entered_once():
-    """A change under invoices or in the branding holds for both. A brand name stays."""
+    """A change under invoices or in the branding holds for both. A brand name stays, and so does a public
+    address that differs from the invoices'."""
     async with a_house() as house:
         client, seller = house.organizer, SELLER | {"email": "one@example.org"}
 
@@ -61,7 +62,7 @@ async def test_contact_and_address_are_entered_once():
 
         await client.put("/v1/branding", json={"name": "Brand", "address": "Old Road 1"})
         await client.put("/v1/invoice-details", json=seller)
-        assert await public() == ("Brand", "one@example.org", SELLER["street"])
+        assert await public() == ("Brand", "one@example.org", "Old Road 1")
         await client.put("/v1/branding", json={"name": SELLER["name"], "contact": "two@example.org"})
         assert (await client.get("/v1/invoice-details")).json()["email"] == "two@example.org"
         await client.put("/v1/invoice-details", json=seller | {"name": "New Ltd", "street": "New Road 2"})

@@ -158,5 +158,6 @@ async def test_the_address_of_a_button_leads_back(button):
     """After a button led to an error, a reload or the other language shows the registration again."""
     async with a_house() as house:
         link = (await house.register(await house.open_event())).json()["link"]
+        assert (await house.public.post(f"/v1/registrations/{link}/cancel")).is_success
         answer = await house.public.get(f"/r/{link}/{button}?lang=de", headers=HTML)
         assert (answer.status_code, answer.headers["location"]) == (303, f"/r/{link}?lang=de")

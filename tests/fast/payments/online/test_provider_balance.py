@@ -153,7 +153,7 @@ async def test_the_organizer_is_warned_of_a_disputed_refund_that_waits_at_stripe
         shop.double.dispute(ada.page)
         await shop.settle()
         overview = await shop.console()
-        assert "Refunds of €20.00 (Stripe) are waiting, but banks" in overview
+        assert "Refunds of €20 (Stripe) are waiting, but banks" in overview
         assert "top up your balance" not in overview
         shop.double.fail_queued_refunds()
         await shop.settle()
@@ -218,7 +218,7 @@ async def test_a_former_provider_has_its_own_sum_and_is_compared():
         await let_pass(hours=1)
         await shop.cancel(bo)
         overview = await shop.console()
-        assert "by €20.00 (Stripe)" in overview and "by €20.00 (Mollie)" in overview
+        assert "by €20 (Stripe)" in overview and "by €20 (Mollie)" in overview
         former.refund_in_dashboard(ada.page, 100)
         assert await shop.differences() == ["refund_missing_here"]
 
