@@ -339,7 +339,7 @@ class RecordRefund:
 
     A payment with the same `reference` is refunded first. With `accept_less`, seats that stay valid cost that
     much less. `day` is the local date on which it moved, if that was earlier. `after_restore`: it is recorded
-    for the second time, so nobody is notified.
+    for the second time, so nobody is notified. Of the prices, that of `seat` is refunded first.
     """
 
     registration: str
@@ -352,6 +352,7 @@ class RecordRefund:
     day: str = ""
     announced: bool = False
     after_restore: bool | UnsetType = UNSET
+    seat: int | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)
@@ -373,6 +374,7 @@ class BeginRefund:
     accept_less: bool = False
     announced: bool = False
     practice: bool = False
+    seat: int | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,6 +7,7 @@ interrupted import restarts from the first row without registering anybody twice
 
 from __future__ import annotations
 
+import re
 from collections.abc import AsyncIterator, Iterator
 from contextlib import aclosing
 from typing import Annotated, Final
@@ -65,6 +66,9 @@ _FIELDS: Final = (
 )
 _METADATA_PREFIX: Final = "metadata."
 _SUMMARY_PREFIX: Final = b'{"summary":'
+
+_QUERY_HINT: Final = re.compile(r" \(API\s?: [^)]*\)")
+"""The end of a remedy that names a query parameter, which jobs do not have."""
 
 
 class UploadOut(msgspec.Struct):
@@ -416,7 +420,10 @@ def _job_result(row: RowReport) -> ItemResult:
     accepted ones."""
     texts = [row.explanation or ""] if row.errors is UNSET else []
     faults = (*(row.errors or ()), *(row.warnings or ()))
-    texts += [f"{fault.column or fault.field}: {fault.fault}, {fault.remedy}." for fault in faults]
+    texts += [
+        f"{fault.column or fault.field}: {fault.fault}, {_QUERY_HINT.sub('', fault.remedy)}."
+        for fault in faults
+    ]
     is_waitlisted = row.result == "accepted" and row.status == RegistrationStatus.WAITLISTED
     return ItemResult(
         RegistrationStatus.WAITLISTED.value if is_waitlisted else row.result,

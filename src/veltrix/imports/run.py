@@ -285,7 +285,7 @@ class ImportRun:
             spec.category(key) for seat in body.seats for key in (seat.category, *(seat.addons or ()))
         )
         matters = spec.holds is not None or any(category and category.price_minor for category in categories)
-        return row.arrangement if row.arrangement is not None and matters else UNSET
+        return (body.arrangement or row.arrangement or UNSET) if matters else UNSET
 
     def _missing_answers(self, body: RegisterBody, version: int) -> list[FieldFault]:
         """The required questions that a row does not answer."""

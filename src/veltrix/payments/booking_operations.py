@@ -160,6 +160,8 @@ class BookingPaymentOperations:
     )
     async def pay(self, request: HttpRequest) -> HttpResponse:
         body = await read_payment(request, self._settings.current.body_max_bytes)
+        if body.seat:
+            raise invalid_body(FieldFault("/seat", "unknown_field"))
         subject = await self._registrations.resolve(request)
         await self._check_sees_all(request, subject)
         day = earlier_day(self._clock, subject, body.day) if body.day else ""

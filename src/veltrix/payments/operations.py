@@ -13,6 +13,7 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, fingerprint_content
 from veltrix.domain import limits
@@ -27,7 +28,7 @@ from veltrix.formatting.formats import local_day
 from veltrix.ports.access import Scope
 from veltrix.ports.system import Clock
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
-from veltrix.schemas.registration_requests import check_line
+from veltrix.schemas.registration_requests import SeatNumber, check_line
 from veltrix.schemas.registration_responses import Changed
 from veltrix.web.operations import BY_REF_CHANGING, ORGANIZER, BodySchema, Idempotency, Operation
 from veltrix.web.problems import FieldFault, Problem, invalid_body
@@ -46,6 +47,7 @@ class PaymentBody(msgspec.Struct, forbid_unknown_fields=True):
     missing is waived; the amount may then be 0. `day` is when the money moved, if that was earlier. With
     `mistaken`, a negative amount reverses the `payment` with this id, else the one with the `reference`, else
     the newest: no money moved. A transfer from a bank statement becomes a payment question again.
+    Of the prices, a refund takes that of `seat` first, else that of the last seat.
     """
 
     amount_minor: Amount
@@ -55,6 +57,7 @@ class PaymentBody(msgspec.Struct, forbid_unknown_fields=True):
     day: str | None = None
     mistaken: bool = False
     payment: Annotated[str, Meta(min_length=1, max_length=64)] | UnsetType = UNSET
+    seat: SeatNumber | UnsetType = UNSET
 
 
 class TransferReopener(Protocol):
@@ -89,9 +92,19 @@ async def read_payment(request: HttpRequest, max_bytes: int) -> PaymentBody:
         faults.append(FieldFault("/amount_minor", "not_taken_back"))
     if body.payment and not body.mistaken:
         faults.append(FieldFault("/payment", "unknown_field"))
+    if body.seat and (body.mistaken or body.amount_minor >= 0):
+        faults.append(FieldFault("/seat", "unknown_field"))
     if faults:
         raise invalid_body(*faults)
     return body
+
+
+async def check_refunded_seat(gateway: CommandGateway, subject: RegistrationAccess, number: int) -> None:
+    """Raise `Problem` unless a refund can name this seat."""
+    if all(seat.number != number for seat in subject.registration.seats):
+        raise Problem(Refusal.UNKNOWN_SEAT.value)
+    if not await gateway.has_journal(subject.entry.partition):
+        raise invalid_body(FieldFault("/seat", "needs_upgrade"))
 
 
 def imported_reference(key: str) -> str:
@@ -143,7 +156,13 @@ def _command_for(
             *who, -body.amount_minor, body.source, body.reference, accept_less=body.accept_less
         )
     return RecordRefund(
-        *who, -body.amount_minor, body.source, body.reference, accept_less=body.accept_less, day=day
+        *who,
+        -body.amount_minor,
+        body.source,
+        body.reference,
+        accept_less=body.accept_less,
+        day=day,
+        seat=body.seat,
     )
 
 
@@ -200,6 +219,7 @@ class ManualPaymentOperations:
             *BY_REF_CHANGING,
             Refusal.PAYMENT_REFUSED,
             Refusal.REFUND_IN_PROGRESS,
+            Refusal.UNKNOWN_SEAT,
             "organizers_only",
             "upgrade_in_progress",
         ),
@@ -208,6 +228,8 @@ class ManualPaymentOperations:
         body = await read_payment(request, self._settings.current.body_max_bytes)
         subject = await self._registrations.resolve(request)
         day = "" if body.day is None else earlier_day(self._clock, subject, body.day)
+        if body.seat:
+            await check_refunded_seat(self._submitter.gateway, subject, body.seat)
         command = _command_for(subject.registration, body, day)
         identity = self._registrations.build_request(request, "POST", "payments", subject)
         if isinstance(command, ReversePayment):

@@ -50,7 +50,7 @@ from veltrix.web.authentication import require_scope
 from veltrix.web.authorization import Audience
 from veltrix.web.headers import preferred_locale
 from veltrix.web.operations import PUBLIC, BodySchema, Idempotency, Operation
-from veltrix.web.problems import FieldFault, Problem
+from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpRequest, HttpResponse, sanitize_body
 
 InvoiceWishBuilder = Callable[
@@ -187,6 +187,7 @@ class RegisterHandler:
             "too_many_codes",
             "too_many_mails",
             "event_busy",
+            "organizers_only",
             "unauthorized",
             "forbidden",
         ),
@@ -214,6 +215,8 @@ class RegisterHandler:
             require_scope(request.key, Scope.WRITE)
             if request.key.organizer != cached_event.event.organizer:
                 raise Problem("unknown_event")
+        if body.arrangement is not UNSET:
+            await self._check_may_arrange(request, cached_event)
         self._submitter.gateway.admit(
             cached_event.partition, event_id, newcomer=True
         )  # before any expensive work
@@ -240,6 +243,12 @@ class RegisterHandler:
         return await self._submitter.submit(
             request, identity, envelope, cached_event.partition, standing=standing
         )
+
+    async def _check_may_arrange(self, request: HttpRequest, cached_event: CachedEvent) -> None:
+        if request.key is None:
+            raise Problem("organizers_only")
+        if not await self._submitter.gateway.has_journal(cached_event.partition):
+            raise invalid_body(FieldFault("/arrangement", "needs_upgrade"))
 
     async def limit_total(
         self, cached_event: CachedEvent, envelope: Envelope, shown_minor: int | None
@@ -364,7 +373,8 @@ class RegisterHandler:
         register.payment = PaymentMethod.TRANSFER if by_bank_transfer else PaymentMethod.AT_DOOR
 
     async def _add_choices(self, cached_event: CachedEvent, body: RegisterBody, register: Register) -> None:
-        """Copy the buyer's payment method, add-ons and chosen prices to the command."""
+        """Copy the payment method or arrangement, add-ons and chosen prices to the command."""
+        register.arrangement = body.arrangement
         if body.payment:
             register.payment = body.payment
         addons = tuple(

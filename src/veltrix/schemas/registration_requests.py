@@ -22,7 +22,7 @@ from veltrix.domain import limits
 from veltrix.domain.countries import COUNTRIES
 from veltrix.domain.event import Form, Question, QuestionKind, QuestionScope
 from veltrix.domain.languages import tag_of
-from veltrix.domain.registration import PaymentMethod
+from veltrix.domain.registration import Arrangement, PaymentMethod
 from veltrix.encoding.encryption import Answer, Attendee, Consent, Person
 from veltrix.formatting.email_addresses import (
     InvalidAddress,
@@ -126,7 +126,7 @@ BUYER_FIELDS: Final = Buyer.__struct_fields__
 class RegisterBody(msgspec.Struct, forbid_unknown_fields=True):
     """A request to register: a contact and one or more seats. All seats are granted, or none. Add-ons are
     decided one by one. `payment` chooses one of the event's payment methods. With `invoice`, an invoice is
-    sent with the mail; `{}` addresses it to the contact."""
+    sent with the mail; `{}` addresses it to the contact. Only organizers may make an `arrangement`."""
 
     contact: Contact
     seats: Annotated[list[SeatIn], Meta(min_length=1, max_length=limits.SEATS_PER_REGISTRATION_MAX)]
@@ -137,6 +137,7 @@ class RegisterBody(msgspec.Struct, forbid_unknown_fields=True):
     consents: Annotated[list[ConsentIn], Meta(max_length=limits.CONSENTS_MAX)] = []
     payment: PaymentMethod | UnsetType | None = UNSET
     invoice: Buyer | UnsetType | None = UNSET
+    arrangement: Arrangement | UnsetType = UNSET
 
 
 def check_register(body: RegisterBody, private: Collection[str] = ()) -> tuple[str, list[FieldFault]]:

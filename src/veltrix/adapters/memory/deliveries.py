@@ -9,6 +9,7 @@ from dataclasses import replace
 from veltrix.adapters.memory.notice_rows import Entry, NoticeRows
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, enabled
+from veltrix.domain.notices import NoticeKind
 from veltrix.ports.errors import Fenced
 from veltrix.ports.notification.admin_actions import REPLAYED, AdminAction, AdminActionKind, Progress
 from veltrix.ports.notification.channel import Sent
@@ -81,7 +82,8 @@ class MemoryDeliveries(NoticeRows):
 
     async def unsent(self, organizer: str, after: int, before: int | None, limit: int) -> list[Delivery]:
         newest = await self.search(Wanted(organizer=organizer), before, len(self._entries))
-        return [mail for mail in newest if mail.detail == WRITTEN_TO_FILE and mail.place > after][:limit]
+        written = (mail for mail in newest if mail.detail == WRITTEN_TO_FILE and mail.place > after)
+        return [mail for mail in written if mail.notice.kind != NoticeKind.MESSAGE][:limit]
 
     async def unsent_count(self, partition: int, seq: int) -> int:
         self._check_open()

@@ -12,6 +12,7 @@ from veltrix.adapters.postgres.rows import columns
 from veltrix.adapters.postgres.server import Postgres
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState
+from veltrix.domain.notices import NoticeKind
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.notification.admin_actions import REPLAYED, AdminAction, AdminActionKind, Progress
 from veltrix.ports.notification.notices import (
@@ -65,7 +66,8 @@ _CHANNEL: Final = "split_part(channel, ':', 1)"
 _IS_UNSENT: Final = f"detail = '{WRITTEN_TO_FILE}'"
 _UNSENT: Final = f"""
 SELECT {_DELIVERY} FROM notification.notices
-WHERE organizer = $1 AND {_IS_UNSENT} AND place > $2 AND place < $3 ORDER BY place DESC LIMIT $4
+WHERE organizer = $1 AND {_IS_UNSENT} AND kind <> '{NoticeKind.MESSAGE}' AND place > $2 AND place < $3
+ORDER BY place DESC LIMIT $4
 """
 _REROUTE: Final = f"""
 WITH moved AS (

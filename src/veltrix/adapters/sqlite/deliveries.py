@@ -25,6 +25,7 @@ from veltrix.adapters.sqlite.notice_schema import (
 from veltrix.adapters.sqlite.store import FileStore
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState, enabled
+from veltrix.domain.notices import NoticeKind
 from veltrix.ports.errors import Fenced
 from veltrix.ports.notification.admin_actions import REPLAYED, AdminAction, AdminActionKind, Progress
 from veltrix.ports.notification.notices import (
@@ -56,7 +57,7 @@ _CHANNEL: Final = "substr(channel, 1, instr(channel || ':', ':') - 1)"
 _IS_UNSENT: Final = f"detail = '{WRITTEN_TO_FILE}'"
 _UNSENT: Final = f"""
 SELECT {_DELIVERY} FROM notices WHERE organizer = ? AND {_IS_UNSENT} AND place > ? AND place < ?
-ORDER BY place DESC LIMIT ?
+AND kind <> '{NoticeKind.MESSAGE}' ORDER BY place DESC LIMIT ?
 """
 _REROUTE: Final = f"""
 UPDATE OR IGNORE notices SET channel = ? WHERE {TARGET} = ? AND organizer = ? AND kind <> '{SIGN_IN}' AND

@@ -6,7 +6,7 @@ asked.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any, Final
 
@@ -18,7 +18,14 @@ from veltrix.web.requests import HttpResponse
 _TOLD_CHANGES: Final = ("starts_at", "ends_at", "time_zone", "venue")
 _OWN: Final = ("csrf", "lang", "sure")
 _ACTIVE: Final = ("confirmed", "held", "waitlisted")
-_HARMLESS: Final = ("open_event", "confirm_person", "remind_person", "enough_person", "move_person")
+_HARMLESS: Final = (
+    "open_event",
+    "confirm_person",
+    "remind_person",
+    "enough_person",
+    "move_person",
+    "catch_up",
+)
 
 
 def confirmed(fields: Fields) -> bool:
@@ -39,13 +46,18 @@ def ask(  # noqa: PLR0913 - each is a part of the page that some question has
     preview: Mapping[str, Any] | None = None,
     *,
     note: str = "",
+    seats: Sequence[tuple[int, str, str]] = (),
+    back: str = "",
 ) -> HttpResponse:
     """The page that asks the question with this name in the texts. `people` get a mail, and `money` moves.
     `choice` is something that they can have as well, which is a field and a text of this name. `later`: the
     same can happen to all later dates. `preview` has what is `new`, and for which `dates`. `note` follows the
-    choice."""
+    choice. One of `seats` (number, name, price) must be chosen. `back` is the page before, if its address is
+    not the form's."""
     words = visitor.text["questions"]
-    told = words["mails"].format(count=people)
+    own_promise = words[name].get("mailed")
+    told = own_promise or words["mails"].format(count=people)
+    told = visitor.promise(told) if people or own_promise else told
     return visitor.page(
         "confirmation.html",
         event=event,
@@ -55,6 +67,8 @@ def ask(  # noqa: PLR0913 - each is a part of the page that some question has
         choice=choice,
         later=later,
         note=note,
+        seats=seats,
+        page_before=back,
         preview=preview,
         choice_text=words["choices"][choice].format(money=money, who=who) if choice else "",
         **{part: text.format(told=told, who=who, money=money) for part, text in words[name].items()},

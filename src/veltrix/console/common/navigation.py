@@ -257,6 +257,7 @@ class Navigation:
             yield Link(self._text["reports"]["title"], f"{base}/reports", "document")
         if event.status == "open":
             yield Link(self._text["live"]["title"], f"{base}/live", "clock")
+        yield Link(self._text["print"]["title"], f"{base}/print", "print")
         yield Link(self._text["files"]["title"], f"{base}/files", "download", dialog=True)
         if self._may_write:
             yield from self._ending_actions(event, base)

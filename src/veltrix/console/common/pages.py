@@ -130,6 +130,9 @@ class Visitor:
             body.title, body.detail = self.text["faulty"]["title"], self.text["faulty"]["text"]
         return body
 
+    def promise(self, text: str) -> str:
+        return _promise(self.text, self.call.mail_state, text)
+
     def go(self, path: str, done: str = "") -> HttpResponse:
         """Redirect after a form; `done` names the text that confirms it."""
         location = path + (("&" if "?" in path else "?") + f"done={done}" if done else "")
@@ -241,7 +244,10 @@ class ConsolePages:
         router: InProcessRouter,
         mail_states: MailStates,
         jobs: JobRunner,
+        is_upgraded: Callable[[str], Awaitable[bool]],
     ) -> None:
+        """`is_upgraded`: whether the event with this id is no longer pinned at older rules."""
+        self.is_upgraded = is_upgraded
         self.settings = settings
         self.clock = clock
         self.random_bytes = random_bytes
@@ -324,6 +330,7 @@ class ConsolePages:
                 "navigation": None,
                 "standing_notice": None,
                 "branding": request.branding,
+                "promise": partial(_promise, words, request.mail_state),
                 "mail_state": request.mail_state.value,
                 **values,
             },
@@ -346,6 +353,11 @@ def _confirmation(words: Mapping[str, Any], name: str, mail_state: MailState) ->
     if name in _MAILED and mail_state is not MailState.WORKING:
         return str(words["mail"]["not_sent"][mail_state.value])
     return str(words["done"].get(name, ""))
+
+
+def _promise(words: Mapping[str, Any], mail_state: MailState, text: str) -> str:
+    """A sentence that announces a mail; while mail does not work, what happens instead."""
+    return text if mail_state is MailState.WORKING else str(words["mail"]["instead"][mail_state.value])
 
 
 def _address(request: HttpRequest) -> str:

@@ -18,6 +18,7 @@ _ROWS_SHOWN: Final = 100
 _GOOD: Final = ("done", "accepted", "meant")
 _WOULD_CHANGE: Final = ("meant", "accepted", "waitlisted")
 _ENDED: Final = ("done", "stopped", "failed")
+_SILENT: Final = (Action.CHECK_IN, Action.ADD_TAG, Action.REMOVE_TAG)
 _TONES: Final[dict[str, Tone]] = {"done": "good", "failed": "bad", "waiting": "warn", "running": "warn"}
 
 
@@ -115,6 +116,8 @@ def _consequences(visitor: Visitor, event: EventOut, job: JobOut) -> Iterator[st
     """What a bulk action will do, in sentences."""
     words, ending, order = visitor.text["bulk"], visitor.text["end_tickets"], job.order
     amounts = [(words["unsent"], job.unsent_minor), (words["records"], job.record_minor)]
+    if job.total and order["action"] not in _SILENT:
+        yield visitor.promise(words["mailed"])
     if job.total and (hint := words["hints"].get(order["action"])):
         yield hint
     if order.get("category") and job.total:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 
@@ -9,6 +10,7 @@ from veltrix.console.common.events import read_event, titles_of
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.event.job_view import job_view, kind_of
+from veltrix.console.people.answers_view import amount_paid_elsewhere
 from veltrix.console.people.selection import describe, search, selection_of
 from veltrix.formatting.number_parsing import parse_count
 from veltrix.organizers.bulk.actions import DISCONTINUATIONS, Action
@@ -97,7 +99,8 @@ class JobPages:
         if job.event not in (None, event.id):
             raise Problem("unknown_job")
         view = await job_view(visitor, event, job)
-        return visitor.page("job.html", event=event, job=job, view=view, titles=titles_of(visitor, event))
+        titles, amount = titles_of(visitor, event), partial(amount_paid_elsewhere, visitor, event)
+        return visitor.page("job.html", event=event, job=job, view=view, titles=titles, listed_amount=amount)
 
     @console_page("POST", "/events/{event}/jobs/{job}", "jobAction", Scope.WRITE)
     @signed_in

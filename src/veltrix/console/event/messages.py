@@ -6,17 +6,20 @@ import re
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
-from urllib.parse import urlencode
+from urllib.parse import quote, urlencode
 from zoneinfo import ZoneInfo
 
 import msgspec
+from markupsafe import Markup
 
 from veltrix.console.common.confirmation import ask, confirmed
 from veltrix.console.common.events import languages_of, read_event, text_of
 from veltrix.console.common.forms import new_key
+from veltrix.console.common.mail_html import mail_body
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.event.past_attendees import EARLIER, asks_for_news, earlier_in, fields_of_earlier, reach
 from veltrix.console.people.selection import EVERYBODY, describe, filter_fields, search, selection_of
+from veltrix.formatting.markdown import markdown_to_html
 from veltrix.formatting.number_parsing import parse_count
 from veltrix.kit.parts import Badge, Tone
 from veltrix.messaging.message_schemas import MessageOut, MessagePage, MessageView
@@ -46,7 +49,6 @@ class MessageSummary:
 
     message: MessageOut
     subject: str
-    text: str
     group: str
     status: Badge
 
@@ -74,8 +76,14 @@ class MessagePages:
     @console_page("GET", "/events/{event}/messages/new", "newMessage", Scope.WRITE)
     @signed_in
     async def new(self, visitor: Visitor) -> HttpResponse:
-        """An empty message. The address may choose the group, as that of the list of people does."""
+        """An empty message, or a copy of the one to send `again`. The address may choose the group, as that
+        of the list of people does."""
         event, selection = await read_event(visitor), selection_of(visitor)
+        if original := lenient_query(visitor.call.scope).get("again"):
+            view = await visitor.api.read(
+                MessageView, f"/v1/events/{event.id}/messages/{quote(original, '')}"
+            )
+            return await _form(visitor, event, fields_of(view.message, event) | {"when": "now"})
         greetings = {f"text.{locale}": _greeting(locale) for locale in languages_of(event)}
         return await _form(
             visitor, event, ({} if selection == EVERYBODY else selection) | greetings | {"guests": "1"}
@@ -99,6 +107,7 @@ class MessagePages:
             "message.html",
             event=event,
             summary=_summary(visitor, event, view.message),
+            body=await _sample_body(visitor, event, view.message),
             counts={name: count for name, count in msgspec.structs.asdict(view.deliveries).items() if count},
             is_sending=status == "sending" or view.deliveries.waiting > 0,
         )
@@ -205,6 +214,7 @@ async def _form(
         readers=[(order.id, order.contact.name) for order in people.items if order.contact],
         earlier=earlier.events,
         preview=preview,
+        body=preview and mail_body(preview.html),
         is_tested=done == "test",
     )
 
@@ -269,14 +279,27 @@ def _status(message: MessageOut) -> str:
     return "sending" if is_due else message.status
 
 
-def _summary(visitor: Visitor, event: EventOut, message: MessageOut) -> MessageSummary:
+def _locale(visitor: Visitor, event: EventOut, message: MessageOut) -> str:
     locales = (visitor.language, event.title.default, *message.texts)
-    words = next(message.texts[locale] for locale in locales if locale in message.texts)
+    return next(locale for locale in locales if locale in message.texts)
+
+
+async def _sample_body(visitor: Visitor, event: EventOut, message: MessageOut) -> Markup:
+    """The mail as a sample person gets it; the text as typed, if only an earlier release accepted it."""
+    locale = _locale(visitor, event, message)
+    path, body = f"/v1/events/{event.id}/message-preview", {"texts": {locale: message.texts[locale]}}
+    try:
+        return mail_body((await visitor.api.call(MessagePreview, "POST", path, body)).html)
+    except Problem:
+        return markdown_to_html(message.texts[locale].text)
+
+
+def _summary(visitor: Visitor, event: EventOut, message: MessageOut) -> MessageSummary:
+    words = message.texts[_locale(visitor, event, message)]
     status = "unsent" if message.unsent else _status(message)
     return MessageSummary(
         message,
         _TITLE.sub(lambda _: text_of(event.title, visitor), words.subject),
-        words.text,
         visitor.text["news"]["earlier"] if message.earlier else describe(visitor, event, message.to),
         Badge(visitor.text["message_status"][status], _TONES.get(status, "plain")),
     )

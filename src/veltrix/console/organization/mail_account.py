@@ -69,7 +69,10 @@ class MailAccountPages:
     @console_page("POST", "/mail-account/catch-up", "catchUpMail", Scope.WRITE)
     @signed_in
     async def catch_up(self, visitor: Visitor) -> HttpResponse:
-        await visitor.form()
+        fields = await visitor.form()
+        if not confirmed(fields):
+            waiting = (await visitor.api.read(MailStatusOut, "/v1/mail-status")).waiting
+            return ask(visitor, None, fields, "catch_up", waiting, back="/console/mail-account")
         status = await visitor.api.call(MailStatusOut, "POST", "/v1/mail-status/catch-ups")
         return await _status(
             visitor, visitor.text["mail"]["caught_up"] if status.state is MailState.WORKING else ""

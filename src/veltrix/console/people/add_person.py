@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
+
 from veltrix.console.common.events import read_event
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.people.edit_form import answers_in, new_parts
+from veltrix.domain.registration import Arrangement
 from veltrix.ports.access import Scope
 from veltrix.schemas.countries import country_names
+from veltrix.schemas.events import EventOut
 from veltrix.schemas.registration_responses import Registered
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
 _ADDON = "addon."
+_ARRANGEMENTS = (Arrangement.PAY_LATER.value, Arrangement.PAID_ELSEWHERE.value, Arrangement.FREE.value)
 
 
 class AddPersonPages:
@@ -30,36 +35,48 @@ class AddPersonPages:
     @console_page("POST", "/events/{event}/add", "addPersonForm", Scope.WRITE)
     @signed_in
     async def register(self, visitor: Visitor) -> HttpResponse:
-        """Register somebody. Windows and access codes do not apply."""
-        fields, event = await visitor.form(), visitor.call.params["event"]
+        """Register somebody. Windows, access codes and payment deadlines do not apply."""
+        fields, event = await visitor.form(), await read_event(visitor)
         category = fields.get("category", "")
         addons = [name.removeprefix(_ADDON) for name in fields if name.startswith(_ADDON)]
-        of_event, of_seat = (
-            answers_in(part, fields, [category, *addons]) for part in new_parts(await read_event(visitor))
-        )
+        of_event, of_seat = (answers_in(part, fields, [category, *addons]) for part in new_parts(event))
         seat = {"category": category, "answers": of_seat} | ({"addons": addons} if addons else {})
-        body = {
+        body: dict[str, object] = {
             "contact": {"name": fields.get("name", ""), "email": fields.get("email", "")},
             "seats": [seat],
             "answers": of_event,
         }
+        if await self.console.is_upgraded(event.id):
+            if _has_price(event, {category, *addons}):
+                body["arrangement"] = fields.get("arrangement", Arrangement.PAY_LATER)
+            elif event.holds:
+                body["arrangement"] = Arrangement.FREE
         try:
             made = await visitor.api.call(
-                Registered, "POST", f"/v1/events/{event}/registrations", body, key=fields.get("key", "")
+                Registered, "POST", f"/v1/events/{event.id}/registrations", body, key=fields.get("key", "")
             )
         except Problem as problem:
             return await self._form(visitor, fields, problem)
-        return visitor.go(f"/console/events/{event}/people/{made.registration.id}", "added")
+        return visitor.go(f"/console/events/{event.id}/people/{made.registration.id}", "added")
 
     async def _form(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
         faults, event = {} if problem is None else visitor.faults(problem), await read_event(visitor)
+        may_arrange = _has_price(event) and await self.console.is_upgraded(event.id)
         return visitor.page(
             "add_person.html",
             problem,
             event=event,
             parts=new_parts(event),
             countries=country_names(visitor.language),
-            fields=fields,
+            arrangements=_ARRANGEMENTS if may_arrange else (),
+            fields={"arrangement": Arrangement.PAY_LATER.value} | fields,
             faults={pointer.removeprefix("/contact/"): text for pointer, text in faults.items()},
             key=new_key(visitor),
         )
+
+
+def _has_price(event: EventOut, keys: Container[str] | None = None) -> bool:
+    """Whether one of these tickets and extras, or of all, costs money."""
+    return any(
+        category.price.amount_minor for category in event.categories if keys is None or category.key in keys
+    )

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+import re
+from collections.abc import Container, Mapping, Sequence
 from datetime import date, datetime, timedelta
-from typing import Any
+from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 from veltrix.console.common.events import text_of
 from veltrix.console.common.pages import Fields, Visitor
 from veltrix.domain.event import QuestionKind
 from veltrix.encoding.encryption import Answer
-from veltrix.formatting.number_parsing import parse_count
+from veltrix.formatting.number_parsing import parse_amount, parse_count
 from veltrix.invoices.operations import InvoiceOut
 from veltrix.organizers.privacy.erasures import RefundsDue
 from veltrix.schemas.events import EventOut
@@ -26,6 +27,7 @@ from veltrix.schemas.registration_responses import (
 
 Answered = list[tuple[str, str]]
 """Questions with their answers as text."""
+_PLAIN: Final = re.compile(r"\d+(?:[.,]\d\d?)?")
 
 
 def by_ticket(seats: Sequence[SeatOut]) -> list[SeatOut]:
@@ -34,13 +36,24 @@ def by_ticket(seats: Sequence[SeatOut]) -> list[SeatOut]:
     return sorted(seats, key=lambda seat: (places[seat.addon_to or seat.number], bool(seat.addon_to)))
 
 
+def amount_paid_elsewhere(visitor: Visitor, event: EventOut, written: str) -> str:
+    """An imported list's amounts. Those that plainly are a number are in the event's currency."""
+    currency, parts = event.categories[0].price.currency, written.split(" + ")
+    amounts = [parse_amount(part, currency, visitor.language) for part in parts if _PLAIN.fullmatch(part)]
+    minors = [minor for minor in amounts if isinstance(minor, int)]
+    return visitor.fmt.money(sum(minors), currency, column=True) if len(minors) == len(parts) else written
+
+
 def answers_of(
-    visitor: Visitor, event: EventOut, order: RegistrationView | RegistrationOut
+    visitor: Visitor, event: EventOut, order: RegistrationView | RegistrationOut, without: Container[str] = ()
 ) -> dict[int, Answered]:
-    """The answers and metadata of an order (0), and the answers of its tickets by their numbers."""
+    """The answers and metadata of an order (0), and the answers of its tickets by their numbers. The
+    metadata in `without` is shown elsewhere."""
     consents = {consent.key: consent for consent in order.consents or ()}
     labels = visitor.text["columns"]["noted"]
-    metadata = [(labels.get(key, key), value) for key, value in (order.metadata or {}).items()]
+    metadata = [
+        (labels.get(key, key), value) for key, value in (order.metadata or {}).items() if key not in without
+    ]
     answers = {0: [*_texts(visitor, event, order.answers or {}, consents, 0), *metadata]}
     seats = order.registration.seats if isinstance(order, RegistrationView) else order.seats
     for place, seat in enumerate(seats, 1):

@@ -8,15 +8,17 @@ from dataclasses import dataclass
 from veltrix.console.common.failed_refunds import why_failed
 from veltrix.console.common.invoice_details import document_words
 from veltrix.console.common.pages import Visitor
-from veltrix.console.people.answers_view import unsent_refund_minor
+from veltrix.console.people.answers_view import amount_paid_elsewhere, unsent_refund_minor
 from veltrix.console.people.order import Action, Order, api_path
 from veltrix.console.people.payment_reversal import reversal_amounts
+from veltrix.domain.registration import Arrangement
 from veltrix.formatting.formats import format_amount_input
 from veltrix.invoices.operations import InvoiceList, InvoiceOut
 from veltrix.kit.parts import Badge
 from veltrix.payments.bank.refund_file_operations import RefundAccountOut, RefundDestinationOut
 from veltrix.payments.online.operations import PaymentShown
 from veltrix.schemas.registration_responses import BalanceOut, MoneyOut
+from veltrix.spreadsheets.reader_protocol import AMOUNT_KEY
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,6 +115,10 @@ def _lines(visitor: Visitor, order: Order, payment: BalanceOut) -> Iterator[Mone
             words[name], visitor.fmt.money(minor, payment.currency, column=True), details, is_open
         )
 
+    if arranged := list(_arranged_lines(visitor, order)):
+        yield from arranged
+        if not (payment.total_minor or payment.paid_minor or payment.returned_minor):
+            return
     fee = [words["fee"].format(amount=visitor.fmt.money(payment.fee_minor or 0, payment.currency))]
     yield line("total", payment.total_minor, fee if payment.fee_minor else ())
     refunded_minor, payments = payment.returned_minor or 0, payment.money or []
@@ -134,6 +140,16 @@ def _lines(visitor: Visitor, order: Order, payment: BalanceOut) -> Iterator[Mone
     ):
         if minor > 0:
             yield line(name, minor, is_open=True)
+
+
+def _arranged_lines(visitor: Visitor, order: Order) -> Iterator[MoneyLine]:
+    """Why tickets cost nothing here."""
+    arrangements = {seat.arrangement for seat in order.registration.seats}
+    words, written = visitor.text["jobs"]["arrangements"], (order.view.metadata or {}).get(AMOUNT_KEY, "")
+    if Arrangement.PAID_ELSEWHERE in arrangements or written:
+        yield MoneyLine(words["paid_elsewhere"], amount_paid_elsewhere(visitor, order.event, written))
+    if Arrangement.FREE in arrangements:
+        yield MoneyLine(words["free"], "")
 
 
 def _origin(visitor: Visitor, order: Order, money: MoneyOut) -> str:

@@ -8,7 +8,7 @@ from typing import Any, Final
 from veltrix.console.common.confirmation import ask, confirmed
 from veltrix.console.common.edit_conflicts import together
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.console.people.answers_view import erasure_preview, pass_change
+from veltrix.console.people.answers_view import by_ticket, erasure_preview, pass_change
 from veltrix.console.people.edit_form import Part, changes, complete, parts_of, present
 from veltrix.console.people.order import Order, api_path, is_disputed, read_order
 from veltrix.console.people.payment_reversal import plan_reversal, reverse_payment
@@ -20,7 +20,7 @@ from veltrix.ports.access import Scope
 from veltrix.registrations.note_operations import NoteOut
 from veltrix.texts import LANGUAGES, texts
 from veltrix.web.form_merging import SEEN, VERSION
-from veltrix.web.problems import Problem
+from veltrix.web.problems import FieldFault, MoneyParam, Problem, invalid_body
 from veltrix.web.requests import HttpResponse
 from veltrix.web.url_repair import lenient_query
 
@@ -86,15 +86,37 @@ class PersonPages:
         action = fields.setdefault("action", "")
         if action == "take_back" and "route" not in fields:
             fields = await plan_reversal(visitor, order, fields)
-        if not confirmed(fields) and (question := await _question(visitor, order, fields)):
-            return question
         try:
+            if not confirmed(fields):
+                _check_refund(visitor, order, fields)
+                if question := await _question(visitor, order, fields):
+                    return question
             await _act(visitor, order, fields)
         except Problem as problem:
             if action in DIALOGS:
                 return await person_dialog(visitor, await read_order(visitor), action, fields, problem)
             return await person_page(visitor, await read_order(visitor), problem)
         return visitor.go(order.path, _DONE.get(action, "saved"))
+
+
+def _check_refund(visitor: Visitor, order: Order, fields: Fields) -> None:
+    """Raise `Problem` for a refund of more than was paid."""
+    payment, amount = order.payment, _amount(visitor, order, fields)
+    is_refund = fields["action"] == "paid" and fields.get("refund")
+    if is_refund and payment and isinstance(amount, int) and abs(amount) > payment.paid_minor:
+        most = MoneyParam(payment.paid_minor, payment.currency)
+        fault = "too_large" if payment.paid_minor else "nothing_to_refund"
+        raise invalid_body(FieldFault("/amount_minor", fault, {"most": most}))
+
+
+async def _refundable_seats(visitor: Visitor, order: Order) -> list[tuple[int, str, str]]:
+    """The tickets and extras that a part refund can be for; none if there is no choice."""
+    seats = [
+        (seat.number, order.seat_label(seat), visitor.fmt.money(seat.price.amount_minor, seat.price.currency))
+        for seat in by_ticket(order.registration.seats)
+        if seat.price.amount_minor and seat.status not in ("cancelled", "waiting", "waitlisted")
+    ]
+    return seats if len(seats) > 1 and await visitor.console.is_upgraded(order.event.id) else []
 
 
 async def _question(visitor: Visitor, order: Order, fields: Fields) -> HttpResponse | None:
@@ -106,10 +128,12 @@ async def _question(visitor: Visitor, order: Order, fields: Fields) -> HttpRespo
         return None
     minor = {"cancel": payment.paid_minor, "enough": payment.due_minor}.get(action, typed) if payment else 0
     money = visitor.fmt.money(abs(minor), payment.currency) if payment and isinstance(minor, int) else ""
-    choice = note = ""
+    choice, note, seats = "", "", []
     if payment and order.is_active and isinstance(typed, int) and abs(typed) > (payment.refund_minor or 0):
         if order.can_change:
             choice = "cost_less" if action == "paid" else ""  # or else the amount is due again
+            if action in ("paid", "give_back") and abs(typed) < payment.paid_minor:
+                seats = await _refundable_seats(visitor, order)
         elif name in ("refund", "give_back") and abs(typed) < payment.paid_minor:
             name += "_part"  # the event is cancelled, so the rest becomes a fee
     if name in ("refund", "refund_part") and any(map(is_disputed, order.online)):
@@ -124,7 +148,9 @@ async def _question(visitor: Visitor, order: Order, fields: Fields) -> HttpRespo
         if seat.attendee and seat.status != "cancelled" and fields.get("seat", "") in ("", str(seat.number))
     }
     people = _MAILED.get(action, len({contact.email, *filter(None, guests)}))
-    return ask(visitor, order.event, fields, name, people, contact.name, money, choice, note=note)
+    return ask(
+        visitor, order.event, fields, name, people, contact.name, money, choice, note=note, seats=seats
+    )
 
 
 def _question_name(order: Order, fields: Fields, amount: int | ParseFailure) -> str | None:
@@ -192,10 +218,12 @@ def _request(visitor: Visitor, order: Order, fields: Fields) -> tuple[str, dict[
     action, seat = fields["action"], fields.get("seat", "")
     of_seat: dict[str, Any] = {"seat": int(seat)} if seat.isdecimal() else {}
     if action in ("paid", "paid_all"):
-        return _payment_request(visitor, order, fields)
+        path, body = _payment_request(visitor, order, fields)
+        return path, body | of_seat
     if action == "give_back":
         amount = _amount(visitor, order, fields)
-        return "refunds", {"payment": fields.get("payment", ""), "amount_minor": amount, "accept_less": True}
+        body = {"payment": fields.get("payment", ""), "amount_minor": amount, "accept_less": True}
+        return "refunds", body | of_seat
     if action == "card":
         return action, pass_change(order.event, order.registration, fields)
     category = {"category": fields.get("category", "")}

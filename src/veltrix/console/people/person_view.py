@@ -19,6 +19,7 @@ from veltrix.ports.access import Scope
 from veltrix.registrations.history import History, HistoryEntry
 from veltrix.registrations.note_operations import NoteOut
 from veltrix.schemas.registration_responses import SeatOut
+from veltrix.spreadsheets.reader_protocol import AMOUNT_KEY
 from veltrix.texts import texts
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
@@ -47,7 +48,7 @@ async def person_page(visitor: Visitor, order: Order, problem: Problem | None = 
     path, registration, event = api_path(visitor), order.registration, order.event
     invoices = await visitor.api.read(InvoiceList, f"{path}/invoices")
     history = await visitor.api.read(History, f"{path}/history")
-    answers = answers_of(visitor, event, order.view)
+    answers = answers_of(visitor, event, order.view, (AMOUNT_KEY,) if order.payment else ())
     return visitor.page(
         "person.html",
         problem,

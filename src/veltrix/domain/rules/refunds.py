@@ -99,7 +99,7 @@ def begin_refund(context: Context, body: BeginRefund) -> Decided:
     if body.owed_only:  # only the organizer asks a provider again for a refund that has failed
         may_retry = body.source is not MoneySource.PROVIDER
         positions = [key for key in positions if key.pot is Pot.OWED and (may_retry or not key.refund)]
-    parts = _withdraw(context, after, books, body.amount_minor, positions, accept_less=body.accept_less)
+    parts = _withdraw(context, after, books, body, positions)
     if isinstance(parts, Decided):
         return parts
     for part in parts:
@@ -201,7 +201,7 @@ def record_refund(context: Context, body: RecordRefund) -> Decided:
         if available_minor < body.amount_minor <= sum(books.funds.values()):
             detail = f"{sending_minor} is being refunded; {available_minor} can be refunded besides"
             return refused(Refusal.REFUND_IN_PROGRESS, detail)
-    parts = _withdraw(context, after, books, body.amount_minor, positions, accept_less=body.accept_less)
+    parts = _withdraw(context, after, books, body, positions)
     if isinstance(parts, Decided):
         return parts
     identity, source = refund_id(context.envelope.id), books.payments[parts[0].payment].source
@@ -228,13 +228,14 @@ def _withdraw(
     context: Context,
     after: Registration,
     books: Bookkeeper,
-    amount_minor: int,
+    body: RecordRefund | BeginRefund,
     positions: Sequence[Position],
-    *,
-    accept_less: bool,
 ) -> tuple[Funds, ...] | Decided:
     """Take the money of a refund. What is refunded of a fee is not due again; of a price, it is unless the
     organizer accepts less."""
+    amount_minor = body.amount_minor
+    if body.seat is not UNSET:
+        positions = sorted(positions, key=lambda key: key.pot is Pot.PRICE and key.seat != body.seat)
     available_minor = sum(books.funds[position] for position in positions)
     if not 0 < amount_minor <= available_minor:
         return refused(Refusal.PAYMENT_REFUSED, f"{available_minor} can be refunded; {amount_minor} cannot")
@@ -245,9 +246,25 @@ def _withdraw(
     _lower_fees(after, parts)
     if context.event.event.status is EventStatus.CANCELLED:
         _retain_rest_of_prices(context, after, books, parts)
-    elif accept_less:
+    elif body.accept_less:
+        if body.seat is not UNSET:
+            _lower_price(after, body.seat, parts)
         waive_shortfall(after)
     return parts
+
+
+def _lower_price(after: Registration, number: int, parts: Sequence[Funds]) -> None:
+    """Take what is refunded of prices off this seat's, also if the refunded payment was for another seat."""
+    refunded_minor = sum(part.amount_minor for part in parts if part.pot is Pot.PRICE)
+    waived_minor = min(refunded_minor, max(0, after.total_minor() - after.spendable_minor()))
+    after.set_seats(
+        tuple(
+            replace(seat, price_minor=max(0, seat.price_minor - waived_minor))
+            if seat.number == number and seat.has_place
+            else seat
+            for seat in after.seats
+        )
+    )
 
 
 def _lower_fees(after: Registration, parts: Sequence[Funds]) -> None:

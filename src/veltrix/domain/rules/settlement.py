@@ -82,9 +82,8 @@ def waive_shortfall(after: Registration) -> None:
             paid[funds.seat] += funds.amount_minor
     seats = [seat for seat in reversed(after.seats) if seat.has_place]
     shortfall_minor = sum(seat.price_minor for seat in seats) + after.kept_minor() - after.spendable_minor()
-    waived = dict(
-        in_turn(shortfall_minor, [(seat.number, seat.price_minor - paid[seat.number]) for seat in seats])
-    )
+    unpaid = [(seat.number, max(0, seat.price_minor - paid[seat.number])) for seat in seats]
+    waived = dict(in_turn(shortfall_minor, unpaid))
     after.set_seats(
         tuple(
             replace(seat, price_minor=seat.price_minor - waived.get(seat.number, 0)) for seat in after.seats

@@ -90,6 +90,11 @@ function showDialog(content, page, url, submitted, form) {
     const chosen = form?.querySelector(`[type=file][name="${field.name}"]`);
     if (chosen) field.files = chosen.files;
   }
+  // Nor do passwords.
+  for (const field of content.querySelector("[aria-invalid], [role=alert]") ? form?.elements ?? [] : []) {
+    const next = field.type === "password" && content.querySelector(`[type=password][name="${field.name}"]`);
+    if (next) next.value = field.value;
+  }
   dialog.replaceChildren(content);
   // As the first element, its ids win over equal ones of the page.
   if (!dialog.open) document.body.prepend(dialog);

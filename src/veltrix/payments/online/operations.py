@@ -12,6 +12,7 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.commands.event_cache import EventCache
+from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.outcomes import Refusal
@@ -27,6 +28,7 @@ from veltrix.payments.online.payer import payer_of
 from veltrix.payments.online.purchases import opened_of
 from veltrix.payments.online.records import OnlineRefund, PaymentRecord, RefundReason, Stage
 from veltrix.payments.online.webhook_monitor import WebhookMonitor
+from veltrix.payments.operations import check_refunded_seat
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_provider import RefundState
@@ -35,6 +37,7 @@ from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 from veltrix.records.store import Record
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.schemas.registration_requests import SeatNumber
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.authorization import Audience
 from veltrix.web.cursors import encode_time_cursor, page_size, parse_time_cursor
@@ -72,11 +75,13 @@ class PayBody(msgspec.Struct, forbid_unknown_fields=True):
 
 class RefundBody(msgspec.Struct, forbid_unknown_fields=True):
     """Refund to the original payment method. Without `amount_minor`, all that is left of the payment. With
-    `accept_less`, tickets that stay valid cost that much less; otherwise the amount is due again."""
+    `accept_less`, tickets that stay valid cost that much less; otherwise the amount is due again. Of the
+    prices, it takes that of `seat` first, else that of the last seat."""
 
     payment: Annotated[str, Meta(max_length=64, examples=["pay_0123456789abcdef0123456789abcdef"])]
     amount_minor: Annotated[int, Meta(ge=1, le=limits.PRICE_MAX_MINOR)] | None = None
     accept_less: bool = False
+    seat: SeatNumber | UnsetType = UNSET
 
 
 class DismissBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -169,7 +174,9 @@ class OnlinePaymentOperations:
         payments: OnlinePayments,
         webhooks: WebhookMonitor,
         websites: WebsiteOperations,
+        gateway: CommandGateway,
     ) -> None:
+        self._gateway = gateway
         self._queries = queries
         self._vault = vault
         self._clock = clock
@@ -301,7 +308,7 @@ class OnlinePaymentOperations:
         replay="_replay_refund",
         body=(BodySchema(RefundBody, example={"payment": "pay_0123456789abcdef0123456789abcdef"}),),
         answers={200: BodySchema(PaymentShown, meaning="The payment with its refunds")},
-        problems=(*BY_REF_CHANGING, "no_payment_account", "unknown_payment"),
+        problems=(*BY_REF_CHANGING, Refusal.UNKNOWN_SEAT, "no_payment_account", "unknown_payment"),
     )
     async def refund(self, request: HttpRequest) -> HttpResponse:
         """Request a refund, even while a worker changes the payment."""
@@ -334,12 +341,12 @@ class OnlinePaymentOperations:
         key = request.recorded_key
         for earlier in record.value.refunds:  # a refund keeps its key for as long as it exists
             if earlier.key == key:
-                if (
-                    body.amount_minor not in (None, earlier.amount_minor)
-                    or body.accept_less != earlier.accept_less
-                ):
+                is_same = (body.accept_less, body.seat) == (earlier.accept_less, earlier.seat)
+                if not is_same or body.amount_minor not in (None, earlier.amount_minor):
                     raise Problem("key_reused")
                 return record, True
+        if body.seat:
+            await check_refunded_seat(self._gateway, subject, body.seat)
         left_minor = min(holding.unsent_minor, record.value.returnable_minor)
         amount_minor = left_minor if body.amount_minor is None else body.amount_minor
         if not 0 < amount_minor <= left_minor:
@@ -356,7 +363,7 @@ class OnlinePaymentOperations:
         refund = self._payments.refunds.add(
             value, record.id, amount_minor, RefundReason.DECIDED, registration
         )
-        refund.key, refund.accept_less = key, body.accept_less
+        refund.key, refund.accept_less, refund.seat = key, body.accept_less, body.seat
         return await self._payments.records.change(record, value, due_ms=self._clock.now_ms()), False
 
     @Operation(

@@ -66,7 +66,8 @@ class OnlineRefund(msgspec.Struct):
     found at the provider, and is yet to be entered into the account. `not_before_ms`: the provider takes it
     only from then on. `awaits_balance`: the provider has it, but lacks the money to send it; the account has
     it as being sent. `is_unannounced`: it failed without a fact, and its webhook is yet to be queued.
-    `lacked_balance`: it failed while it waited, or was refused for lack of balance.
+    `lacked_balance`: it failed while it waited, or was refused for lack of balance. `seat`: as in
+    `BeginRefund`.
     """
 
     id: str
@@ -88,6 +89,7 @@ class OnlineRefund(msgspec.Struct):
     awaits_balance: bool = False
     is_unannounced: bool = False
     lacked_balance: bool = False
+    seat: int | UnsetType = UNSET
 
     @property
     def shown_state(self) -> RefundState:

@@ -352,6 +352,7 @@ class OnlineRefundProcessor:
             begin_command(draft, refund, holding.registration),
             owed_only=not (is_decided or (refund.reason is RefundReason.TOO_LATE and holding.is_gone)),
             accept_less=refund.accept_less,
+            seat=refund.seat,
             announced=_is_announced(draft.value, refund),
         )
         decided = await self._submit(draft, command, refund.id)

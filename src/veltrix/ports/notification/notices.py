@@ -462,7 +462,7 @@ class Deliveries(Protocol):
 
     async def unsent(self, organizer: str, after: int, before: int | None, limit: int) -> list[Delivery]:
         """An organizer's mails that were only written to files, newest first, with a `place` between `after`
-        and `before` (None: from the newest)."""
+        and `before` (None: from the newest). Not messages: they have no tickets to make up for."""
         ...
 
     async def unsent_count(self, partition: int, seq: int) -> int:

@@ -507,6 +507,7 @@ def _online_payments(base: Foundation, features: Features) -> list[object]:
             payments,
             WebhookMonitor(base.ports.documents, base.ports.clock, base.stores.payments, base.meters),
             features.websites,
+            base.submitter.gateway,
         ),
         books,
         OnlineAccountingExports(base.event_cache, base.isolation, books),

@@ -99,17 +99,7 @@ class Console:
         self, base: Foundation, sign_ins: SignIns, door: DoorAccess, mailer: _Mailer, jobs: JobRunner
     ) -> None:
         provider = base.identity_provider
-        console = ConsolePages(
-            base.ports.clock,
-            base.settings,
-            base.submitter.random_bytes,
-            base.stores.series,
-            base.stores.brandings,
-            sign_ins,
-            base.router,
-            base.mail_states,
-            jobs,
-        )
+        console = _console_pages(base, sign_ins, jobs)
         devices = Devices(console, base.event_cache, door)
         helpers = HelperPages(
             console,
@@ -173,4 +163,22 @@ def _sign_in_mails(base: Foundation, sign_ins: SignIns, mailer: _Mailer) -> Sign
         sign_ins,
         Attempts(base.ports.documents, base.ports.clock, base.ports.entropy, base.signer),
         base.mail_states,
+    )
+
+
+def _console_pages(base: Foundation, sign_ins: SignIns, jobs: JobRunner) -> ConsolePages:
+    async def is_upgraded(event_id: str) -> bool:
+        return await base.submitter.gateway.has_journal((await base.event_cache.find(event_id)).partition)
+
+    return ConsolePages(
+        base.ports.clock,
+        base.settings,
+        base.submitter.random_bytes,
+        base.stores.series,
+        base.stores.brandings,
+        sign_ins,
+        base.router,
+        base.mail_states,
+        jobs,
+        is_upgraded,
     )

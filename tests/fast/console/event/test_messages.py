@@ -86,3 +86,19 @@ async def test_a_message_to_selected_people_reaches_only_them():
         await member.send(TEXT | {"when": "now", "action": "sure"})
         (message,) = (await house.organizer.get(f"/v1/events/{event}/messages")).json()["items"]
         assert message["to"] == {"registrations": bob}
+
+
+async def test_a_message_is_shown_formatted_and_can_be_sent_again():
+    """While writing and afterwards, without the mail's styles and without HTML that was typed."""
+    async with a_console() as (house, _, browser):
+        event = await house.open_event()
+        await house.register(event, person("Ada"))
+        member, fields = await browser(), TEXT | {"text.en": "**Bring** <u>it</u>, {{ name }}", "when": "now"}
+        await member.open(f"/console/events/{event}/messages/new")
+        for action in ("preview", "sure"):
+            page = await member.send(fields | {"action": action})
+            assert "<p><b>Bring</b> &lt;u&gt;it&lt;/u&gt;, Alex Sample</p>" in page
+        (again,) = re.findall(r'href="([^"]+\?again=msg_\w+)"', await member.send({"action": "stop"}))
+        assert "**Bring**" in await member.open(again)
+        await member.send(fields | {"action": "sure"})
+        assert len((await house.organizer.get(f"/v1/events/{event}/messages")).json()["items"]) == 2

@@ -67,3 +67,11 @@ async def test_one_badge_is_printed_from_a_persons_page():
         assert f"/console/events/{event}/print?registrations={number}" in text
         await ada.open(f"/console/events/{event}/print/badges?registrations={number}&labels=90x55")
         assert ["Bob" in text_of(page) for page in PdfDocument(ada.page.content)] == [True]
+
+
+async def test_badges_are_in_the_event_s_menu():
+    """Under their own name."""
+    async with a_console() as (house, _, browser):
+        event = await house.open_event()
+        overview = await (await browser()).open(f"/console/events/{event}")
+        assert f'href="/console/events/{event}/print"' in overview

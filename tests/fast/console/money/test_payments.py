@@ -484,7 +484,7 @@ async def test_the_sums_and_the_list_of_payments_agree():
         assert "recorded by hand" in text
         assert re.findall(r'<td class="at-end number">([^<]+)<', text) == ["\N{MINUS SIGN}€25.50", "€51.00"]
         assert re.search(
-            r"Money received</dt>\s*<dd>\s*<strong>€25.50<", await owner.open(f"/console/events/{desk.event}")
+            r"Revenue</dt>\s*<dd>\s*<strong>€25.50<", await owner.open(f"/console/events/{desk.event}")
         )
         text = await owner.open(f"/console/events/{desk.event}/people/{ada['id']}")
         assert re.findall(r'<span class="number">([^<]+)<', text)[-5:-2] == [

@@ -360,6 +360,7 @@ async def test_an_export_of_another_product_is_previewed():
         chosen = {f"column.{column['column']}": column["field"] for column in upload.json()["columns"]}
         shown = await ada.send(chosen | {"ticket.D.0": "std", "arrangement": "pay_later"}, path)
         assert all(text in shown for text in ("Ina Berg", "Paid elsewhere $7.00", "Tom Wolf", "declined"))
+        assert "again=cancelled" not in shown
         assert "reserved for" not in shown
         assert 'name="mail" value="1">' in shown
         await ada.send({"action": "begin"})

@@ -461,9 +461,9 @@ async def test_an_account_has_a_queue_of_its_own(deliveries: Subject[WholeNotice
 
 
 async def test_mails_that_were_only_written_to_files_are_found(deliveries: Subject[WholeNotices]):
-    """By organizer and page, and by fact."""
+    """By organizer and page, without messages, and by fact."""
     store, organizer = deliveries.it, mail(1).organizer
-    await plan(store, mail(1), mail(2), mail(3))
+    await plan(store, mail(1), mail(2), mail(3), replace(mail(4), kind="message"))
     results = [
         result(claimed, NoticeStatus.ACCEPTED, 1_000, None, Sent.ACCEPTED) for claimed in await claim(store)
     ]

@@ -46,3 +46,19 @@ SAVED = """new Promise((resolve) => {
   look();
 })"""
 """What the page says once the form was saved."""
+
+
+async def test_a_dialog_keeps_a_password_after_an_error(tab):
+    """The server does not send it back, so the script carries it over."""
+    t = texts("en", "console")
+    words = t["mail"]
+    async with a_site() as (_, url, link):
+        await tab.look(width=390, dark=False, language="en")
+        await tab.open(link)
+        await tab.follow(t["sign_in"]["button"])
+        await tab.open(f"{url}/console/mail-account")
+        await tab.open_dialog(words["own_account"])
+        typed = {"sender": "box@example.org", "host": "127.0.0.1", "port": "none", "password": "secret"}
+        await tab.fill({words[name]: text for name, text in typed.items()})
+        await tab.open_dialog(words["save_and_test"])
+        assert await tab.run("document.querySelector('dialog [type=password]').value") == "secret"

@@ -1,0 +1,44 @@
+"""Shows a mail's HTML within a page, which may have neither its styles nor its pictures."""
+
+from __future__ import annotations
+
+from html.parser import HTMLParser
+from typing import Final
+
+from markupsafe import Markup, escape
+
+_KEPT: Final = frozenset(
+    "p div br hr b i s strong em del code pre h3 ul ol li blockquote table thead tbody tr th td".split()  # noqa: SIM905 - shorter
+)
+_RENAMED: Final = {"a": "u"}
+"""The links of a preview open nothing."""
+
+
+class _Simplifier(HTMLParser):
+    def __init__(self) -> None:
+        super().__init__()
+        self.parts: list[str] = []
+
+    def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
+        start = dict(attrs).get("start") or ""
+        if name := _name(tag):
+            self.parts.append(f'<{name} start="{start}">' if start.isdecimal() else f"<{name}>")
+
+    def handle_endtag(self, tag: str) -> None:
+        if (name := _name(tag)) and name not in ("br", "hr"):
+            self.parts.append(f"</{name}>")
+
+    def handle_data(self, data: str) -> None:
+        self.parts.append(escape(data))
+
+
+def _name(tag: str) -> str:
+    return tag if tag in _KEPT else _RENAMED.get(tag, "")
+
+
+def mail_body(html: str) -> Markup:
+    """The text of a mail, with its paragraphs, emphasis, lists and tables."""
+    simplifier = _Simplifier()
+    simplifier.feed(html)
+    simplifier.close()
+    return Markup("".join(simplifier.parts).strip())  # noqa: S704 - text is escaped, and tags are written anew

@@ -1,0 +1,52 @@
+"""What the console says about mails while mail does not work, and once it does again."""
+
+from tests.support.console.browsing import a_console
+from tests.support.house import person, quick
+from tests.support.imports.files import send
+from tests.support.messaging.accounts import a_post_office, until
+
+
+async def test_no_dialog_promises_a_mail_while_mail_is_not_set_up():
+    """Each says instead that nobody gets one."""
+    async with a_console(quick(mail_leaves=False)) as (house, _, browser):
+        event, member = await house.open_event(), await browser()
+        base = f"/console/events/{event}"
+        shown = [await member.open(f"{base}/add")]
+        added = await member.send({"name": "Ada", "email": "ada@example.org", "category": "std"})
+        assert "get an e-mail" not in added
+        order = member.page.url.path
+        shown.append(await member.open(f"{order}?open=edit"))
+        shown.append((await member.client.post(order, data=member.hidden() | {"action": "cancel"})).text)
+        await member.open(f"{base}/actions")
+        shown.append(await member.send({"action": "cancel"}))
+        for page in shown:
+            assert page.count("Nobody gets an e-mail, because mail is not set up.") == 1
+            assert "get an e-mail" not in page and "person gets" not in page
+
+
+async def test_catching_up_asks_first_and_leaves_out_people_who_were_imported_without_mail(tmp_path):
+    """A message that they missed does not mean that they wait for a ticket."""
+    async with a_post_office(tmp_path) as office:
+        house, event = office.house, await office.house.open_event()
+        await house.register(event, person("Ada"))
+        rows, _ = await send(
+            house, event, "name,email,categories\nIna,ina@example.org,std\n", query="?mail=false"
+        )
+        assert [row["result"] for row in rows] == ["accepted"]
+        message = {"texts": {"en": {"subject": "News", "text": "Hello"}}, "send": {"when": "now"}}
+        await house.organizer.post(f"/v1/events/{event}/messages", json=message)
+
+        async def is_written():
+            return (await house.organizer.get(f"/v1/events/{event}/messages")).json()["items"][0][
+                "unsent"
+            ] == 2
+
+        await until(is_written)
+        await office.save()
+        assert await office.status() == {"state": "working", "waiting": 1}
+        owner = await office.sign_in()
+        await owner.open("/console/mail-account")
+        await owner.send({}, "/console/mail-account/catch-up")
+        assert "1 person gets an e-mail." in owner.asked
+        await until(office.sent)
+        assert [mail[1] for mail in office.server.accepted] == [["ada@example.org"]]

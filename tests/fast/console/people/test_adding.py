@@ -1,0 +1,58 @@
+"""People whom the organizer enters keep their tickets, however they pay."""
+
+import pytest
+
+from tests.support.console.browsing import a_console
+from tests.support.house import a_house, person
+
+PAID = {
+    "categories": [{"key": "std", "price": {"amount_minor": 5000, "currency": "EUR"}}],
+    "payment": {"transfer": {"account_holder": "Acme", "iban": "DE02120300000000202051"}},
+}
+GRACE = {"name": "Grace", "email": "grace@example.org", "category": "std"}
+
+
+async def added(house, member, event, fields):
+    await member.send(GRACE | fields, f"/console/events/{event}/add")
+    registration = member.page.url.path.rpartition("/")[2]
+    return (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
+
+
+@pytest.mark.parametrize(
+    ("fields", "due_minor", "shown"),
+    [
+        ({}, 5000, "€50.00"),
+        ({"arrangement": "paid_elsewhere"}, 0, "Paid elsewhere"),
+        ({"arrangement": "free"}, 0, "Free of charge"),
+    ],
+)
+async def test_an_added_person_has_no_deadline(fields, due_minor, shown):
+    """They pay later, unless they have paid or come for free. Then their page has no sums of zero."""
+    async with a_console() as (house, _, browser):
+        event, member = await house.open_event(**PAID), await browser()
+        assert 'value="pay_later" checked' in await member.open(f"/console/events/{event}/add")
+        registration = await added(house, member, event, fields)
+        assert (registration["status"], registration["payment"]["due_minor"]) == ("confirmed", due_minor)
+        assert shown in member.page.text
+        assert due_minor or "€0.00" not in member.page.text
+
+
+async def test_only_organizers_make_an_arrangement():
+    """A buyer cannot declare a ticket free."""
+    async with a_house() as house:
+        path = f"/v1/events/{await house.open_event(**PAID)}/registrations"
+        refused = await house.public.post(path, json=person(arrangement="free"))
+        assert refused.json()["type"].endswith("organizers_only")
+        made = await house.organizer.post(path, json=person(arrangement="free"))
+        assert made.json()["registration"]["seats"][0]["arrangement"] == "free"
+
+
+async def test_pinned_rules_know_no_arrangement():
+    """The API says why, and the console adds people on the event's payment terms."""
+    async with a_console(rules_version=10) as (house, _, browser):
+        event, member = await house.open_event(**PAID), await browser()
+        path = f"/v1/events/{event}/registrations"
+        refused = await house.organizer.post(path, json=person(arrangement="free"))
+        assert "until the upgrade" in refused.json()["errors"][0]["fault"]
+        assert 'name="arrangement"' not in await member.open(f"/console/events/{event}/add")
+        assert (await added(house, member, event, {}))["status"] == "held"

@@ -1,0 +1,87 @@
+"""Refunding a part of an order whose tickets stay valid."""
+
+import re
+
+import pytest
+
+from tests.support.console.browsing import a_console
+from tests.support.console.jobs import figures
+from tests.support.house import person
+
+REFUND = {"action": "paid", "refund": "1", "amount": "50"}
+
+
+async def a_paid_order(house, member):
+    """A ticket for 199 and one for 69; the addresses in the API and in the console."""
+    event = await house.open_event(
+        pools=[{"key": "main", "capacity": 9}],
+        categories=[
+            {"key": key, "title": key, "pools": ["main"], "price": {"amount_minor": cents, "currency": "EUR"}}
+            for key, cents in (("std", 19900), ("workshop", 6900))
+        ],
+        payment={"at_door": True},
+    )
+    body = person() | {"seats": [{"category": "std"}, {"category": "workshop"}]}
+    made = (await house.register(event, body)).json()["registration"]["id"]
+    await house.organizer.post(f"/v1/registrations/{made}/payments", json={"amount_minor": 26800})
+    await member.open(page := f"/console/events/{event}/people/{made}?open=paid&refund=1")
+    return f"/v1/registrations/{made}", page.partition("?")[0]
+
+
+@pytest.mark.parametrize(
+    ("seat", "amount", "prices"),
+    [("1", "50", [14900, 6900]), ("2", "50", [19900, 1900]), ("2", "70", [19800, 0])],
+)
+async def test_the_organizer_chooses_the_ticket_that_costs_less(seat, amount, prices):
+    """None is chosen beforehand. Only what exceeds its price lowers another."""
+    async with a_console() as (house, _, browser):
+        member = await browser()
+        api, page = await a_paid_order(house, member)
+        question = (await member.client.post(page, data=member.hidden() | REFUND)).text
+        radios = re.findall(r'<input[^>]*name="seat"[^>]*>', question)
+        assert [("required" in radio, "checked" in radio) for radio in radios] == [(True, False)] * 2
+        await member.send(REFUND | {"cost_less": "1", "seat": seat, "amount": amount}, page)
+        registration = (await house.organizer.get(api)).json()["registration"]
+        assert [ticket["price"]["amount_minor"] for ticket in registration["seats"]] == prices
+        assert registration["payment"]["due_minor"] == 0
+
+
+async def test_only_a_refund_names_a_ticket_of_its_order():
+    """Nothing is recorded otherwise."""
+    async with a_console() as (house, _, browser):
+        api, _ = await a_paid_order(house, await browser())
+        for path, amount_minor, seat, problem in (
+            ("payments", -100, 7, "unknown_seat"),
+            ("payments", 100, 1, "invalid_body"),
+            ("dates/payments", -100, 1, "invalid_body"),
+        ):
+            body = {"amount_minor": amount_minor, "seat": seat}
+            assert (await house.organizer.post(f"{api}/{path}", json=body)).json()["type"].endswith(problem)
+
+
+async def test_more_than_was_paid_is_refused_at_the_field():
+    """Before any question."""
+    async with a_console() as (house, _, browser):
+        member = await browser()
+        _, page = await a_paid_order(house, member)
+        text = await member.send(REFUND | {"amount": "500"}, page)
+        assert not member.asked
+        assert re.search(r'aria-invalid="true"[^>]* value="500"', text)
+        assert "at most €268" in text
+
+
+async def test_received_means_the_same_everywhere():
+    """The overview deducts refunds, so its figure has another name."""
+    async with a_console() as (house, _, browser):
+        member = await browser()
+        _, page = await a_paid_order(house, member)
+        await member.send(REFUND | {"cost_less": "1", "seat": "1"}, page)
+        assert figures(await member.open(page.partition("/people")[0]))["Revenue"] == "€218"
+
+
+async def test_a_problem_s_title_ends_before_its_text():
+    """They stand in one line."""
+    async with a_console() as (house, _, browser):
+        member = await browser()
+        _, page = await a_paid_order(house, member)
+        assert "<b>No such ticket.</b> There" in await member.send({"action": "cancel", "seat": "7"}, page)
