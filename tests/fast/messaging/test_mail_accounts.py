@@ -44,6 +44,7 @@ async def test_a_mail_in_a_file_is_never_called_sent(tmp_path):
     async with a_post_office(tmp_path) as office:
         house, event = office.house, await office.house.open_event()
         registration = (await house.register(event, person())).json()["registration"]["id"]
+        await until(office.files)
         path = f"/v1/events/{event}/messages"
         message = (await house.organizer.post(path, json={"texts": WORDS, "send": NOW})).json()["message"][
             "id"

@@ -218,12 +218,11 @@ def _request(visitor: Visitor, order: Order, fields: Fields) -> tuple[str, dict[
     action, seat = fields["action"], fields.get("seat", "")
     of_seat: dict[str, Any] = {"seat": int(seat)} if seat.isdecimal() else {}
     if action in ("paid", "paid_all"):
-        path, body = _payment_request(visitor, order, fields)
-        return path, body | of_seat
+        return _payment_request(visitor, order, fields)
     if action == "give_back":
         amount = _amount(visitor, order, fields)
         body = {"payment": fields.get("payment", ""), "amount_minor": amount, "accept_less": True}
-        return "refunds", body | of_seat
+        return "refunds", body | _refunded_seat(fields)
     if action == "card":
         return action, pass_change(order.event, order.registration, fields)
     category = {"category": fields.get("category", "")}
@@ -236,6 +235,11 @@ def _request(visitor: Visitor, order: Order, fields: Fields) -> tuple[str, dict[
     return (action, bodies[action]) if action in bodies else _PLAIN_REQUESTS.get(action)
 
 
+def _refunded_seat(fields: Fields) -> dict[str, int]:
+    number = fields.get("refund_for", "")
+    return {"seat": int(number)} if number.isdecimal() else {}
+
+
 def _payment_request(visitor: Visitor, order: Order, fields: Fields) -> tuple[str, dict[str, Any]]:
     """A payment or a refund, for this date or for all that were booked together."""
     amount = _amount(visitor, order, fields)
@@ -246,7 +250,7 @@ def _payment_request(visitor: Visitor, order: Order, fields: Fields) -> tuple[st
         "reference": fields.get("reference", ""),
         "accept_less": "cost_less" in fields,
     }
-    body |= {name: fields[name] for name in ("source", "day") if fields.get(name)}
+    body |= {name: fields[name] for name in ("source", "day") if fields.get(name)} | _refunded_seat(fields)
     is_late = isinstance(amount, int) and amount > 0 and order.booking.given_up  # it is for all that expired
     return "dates/payments" if fields["action"] == "paid_all" or is_late else "payments", body
 

@@ -6,6 +6,7 @@ import re
 
 from tests.support.console.browsing import a_console
 from tests.support.house import person
+from tests.support.messaging.accounts import until
 from veltrix.ports.members import Role
 
 TEXT = {"subject.en": "News: {{ title }}", "text.en": "Hello {{ name }}", "guests": "1"}
@@ -94,10 +95,16 @@ async def test_a_message_is_shown_formatted_and_can_be_sent_again():
         event = await house.open_event()
         await house.register(event, person("Ada"))
         member, fields = await browser(), TEXT | {"text.en": "**Bring** <u>it</u>, {{ name }}", "when": "now"}
+
+        async def is_begun():
+            (message,) = (await house.organizer.get(f"/v1/events/{event}/messages")).json()["items"]
+            return message["status"] != "scheduled"
+
         await member.open(f"/console/events/{event}/messages/new")
         for action in ("preview", "sure"):
             page = await member.send(fields | {"action": action})
             assert "<p><b>Bring</b> &lt;u&gt;it&lt;/u&gt;, Alex Sample</p>" in page
+        await until(is_begun)
         (again,) = re.findall(r'href="([^"]+\?again=msg_\w+)"', await member.send({"action": "stop"}))
         assert "**Bring**" in await member.open(again)
         await member.send(fields | {"action": "sure"})

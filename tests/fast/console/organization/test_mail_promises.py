@@ -29,6 +29,7 @@ async def test_catching_up_asks_first_and_leaves_out_people_who_were_imported_wi
     async with a_post_office(tmp_path) as office:
         house, event = office.house, await office.house.open_event()
         await house.register(event, person("Ada"))
+        await until(office.files)
         rows, _ = await send(
             house, event, "name,email,categories\nIna,ina@example.org,std\n", query="?mail=false"
         )

@@ -6,7 +6,8 @@ import pytest
 
 from tests.support.console.browsing import a_console
 from tests.support.console.jobs import figures
-from tests.support.house import person
+from tests.support.house import person, strong_key
+from veltrix.lab.simulator.payment_provider import SimulatedProvider
 
 REFUND = {"action": "paid", "refund": "1", "amount": "50"}
 
@@ -38,9 +39,9 @@ async def test_the_organizer_chooses_the_ticket_that_costs_less(seat, amount, pr
         member = await browser()
         api, page = await a_paid_order(house, member)
         question = (await member.client.post(page, data=member.hidden() | REFUND)).text
-        radios = re.findall(r'<input[^>]*name="seat"[^>]*>', question)
+        radios = re.findall(r'<input[^>]*name="refund_for"[^>]*>', question)
         assert [("required" in radio, "checked" in radio) for radio in radios] == [(True, False)] * 2
-        await member.send(REFUND | {"cost_less": "1", "seat": seat, "amount": amount}, page)
+        await member.send(REFUND | {"cost_less": "1", "refund_for": seat, "amount": amount}, page)
         registration = (await house.organizer.get(api)).json()["registration"]
         assert [ticket["price"]["amount_minor"] for ticket in registration["seats"]] == prices
         assert registration["payment"]["due_minor"] == 0
@@ -75,7 +76,7 @@ async def test_received_means_the_same_everywhere():
     async with a_console() as (house, _, browser):
         member = await browser()
         _, page = await a_paid_order(house, member)
-        await member.send(REFUND | {"cost_less": "1", "seat": "1"}, page)
+        await member.send(REFUND | {"cost_less": "1", "refund_for": "1"}, page)
         assert figures(await member.open(page.partition("/people")[0]))["Revenue"] == "€218"
 
 
@@ -85,3 +86,26 @@ async def test_a_problem_s_title_ends_before_its_text():
         member = await browser()
         _, page = await a_paid_order(house, member)
         assert "<b>No such ticket.</b> There" in await member.send({"action": "cancel", "seat": "7"}, page)
+
+
+async def test_an_online_refund_lowers_the_chosen_ticket_whichever_payment_it_takes():
+    """The second ticket has a payment of its own, and the refund from it is for the first."""
+    provider = SimulatedProvider()
+    async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
+        await house.adopted()
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        event = await house.open_event(payment={"online": {}})
+        made = (await house.register(event, person(seats=2))).json()
+        api, link = f"/v1/registrations/{made['registration']['id']}", made["link"]
+        await house.organizer.post(f"{api}/payments", json={"amount_minor": 2500})
+        begun = await house.public.post(
+            f"/v1/registrations/{link}/online-payments", json={}, headers={"idempotency-key": strong_key()}
+        )
+        provider.pay(payment := begun.json()["id"])
+        await house.public.get(f"/r/{link}/paid")
+        member = await browser()
+        await member.open(f"/console/events/{event}/people/{made['registration']['id']}")
+        await member.send({"action": "give_back", "payment": payment, "amount": "5", "refund_for": "1"})
+        registration = (await house.organizer.get(api)).json()["registration"]
+        assert [ticket["price"]["amount_minor"] for ticket in registration["seats"]] == [2000, 2500]
+        assert (registration["payment"]["due_minor"], provider.page_of(payment).refunded_minor) == (0, 500)
