@@ -772,9 +772,8 @@ async def test_every_dialog_of_a_person_opens():
 
 
 async def test_whoever_is_added_and_must_pay_online_has_a_visible_deadline():
-    """Confirming keeps their ticket."""
-    async with a_console() as (house, _, browser):
-        await house.adopted()
+    """That is so only while the rules are pinned. Confirming keeps their ticket."""
+    async with a_console(rules_version=10) as (house, _, browser):
         event, member = await house.open_event(payment={"online": {}}), await browser()
         await member.open(f"/console/events/{event}/add")
         text = await member.send({"name": "Bo", "email": "bo@example.org", "category": "std"})
