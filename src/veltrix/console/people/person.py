@@ -250,7 +250,8 @@ def _payment_request(visitor: Visitor, order: Order, fields: Fields) -> tuple[st
         "reference": fields.get("reference", ""),
         "accept_less": "cost_less" in fields,
     }
-    body |= {name: fields[name] for name in ("source", "day") if fields.get(name)} | _refunded_seat(fields)
+    body |= {name: fields[name] for name in ("source", "day") if fields.get(name)}
+    body |= _refunded_seat(fields)
     is_late = isinstance(amount, int) and amount > 0 and order.booking.given_up  # it is for all that expired
     return "dates/payments" if fields["action"] == "paid_all" or is_late else "payments", body
 
