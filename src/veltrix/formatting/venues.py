@@ -27,8 +27,8 @@ class Attendance(StrEnum):
 
 
 def may_attend_remotely(venue: Text | None) -> bool:
-    """Whether attendees may be in other time zones: the event is online, hybrid or has no venue."""
-    return venue is None or attendance_at(venue) is not Attendance.IN_PERSON
+    """Whether attendees may be in other time zones: the event is online or hybrid."""
+    return attendance_at(venue) is not Attendance.IN_PERSON
 
 
 def attendance_at(venue: Text | None) -> Attendance:

@@ -549,6 +549,8 @@ def _why_outdated(kind: NoticeKind, numbered: NumberedFact, registration: Regist
         return "the event was cancelled, which they were told"
     if kind in (NoticeKind.PAYMENT_DUE, NoticeKind.TICKETS) and event.status is EventStatus.CANCELLED:
         return "the event is cancelled"
+    if kind is NoticeKind.RELEASED and _is_unannounced(registration):
+        return "no mail has told them of this order"
     if kind is NoticeKind.REMINDER:
         return _why_not_reminded(numbered, registration, event)
     if kind is NoticeKind.PAYMENT_DUE:
@@ -561,6 +563,13 @@ def _why_outdated(kind: NoticeKind, numbered: NumberedFact, registration: Regist
         if not has_own_part and any(line.by_previous_holder for line in everything.payments):
             return "the money is that of a previous holder"
     return ""
+
+
+def _is_unannounced(released: Registration) -> bool:
+    """Whether an online order ended before its request to pay was due, as when the buyer corrects it."""
+    is_online = released.payment is not UNSET and released.payment.method is PaymentMethod.ONLINE
+    is_early = released.changed_ms - released.decided_ms < limits.PAYMENT_REQUEST_DELAY_MS
+    return is_online and is_early and not released.invoices
 
 
 def _why_not_reminded(numbered: NumberedFact, registration: Registration, event: Event) -> str:

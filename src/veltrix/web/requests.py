@@ -20,6 +20,7 @@ from starlette.types import Message, Receive, Scope, Send
 from veltrix.domain import limits
 from veltrix.domain.event import EventSpec, OfSeries
 from veltrix.domain.money.refunds import Course
+from veltrix.domain.registration import Registration
 from veltrix.formatting.sanitizing import has_encoding_error, sanitize_line, sanitize_multiline
 from veltrix.ports.access import ApiKey
 from veltrix.ports.branding import NO_BRANDING
@@ -144,14 +145,39 @@ class HttpRequest:
     may embed the page in a frame. `caution` names the text that explains why no real money is paid online.
     `invoices` is set if buyers can get invoices: the seller's country, and whether they are receipts.
     `course` is set if the event is sold only as part of a course, and `few_dates` if it sells passes with
-    more visits than there are occurrences left. `series_path` is the page of its series.
+    more visits than there are occurrences left. `series_path` is the page of its series. `last_order` is the
+    one with which this browser last went to the event's payment.
     """
 
     __slots__ = (
-        "_first_message", "branding", "caution", "course", "event_language", "few_dates", "headers",
-        "in_process", "invoices", "is_resumed", "key", "languages", "mail_state", "method",
-        "operation", "params", "receive",
-        "result", "scope", "seed", "series", "series_path", "sites", "still", "strong", "trace", "trace_id",
+        "_first_message",
+        "branding",
+        "caution",
+        "course",
+        "event_language",
+        "few_dates",
+        "headers",
+        "in_process",
+        "invoices",
+        "is_resumed",
+        "key",
+        "languages",
+        "last_order",
+        "mail_state",
+        "method",
+        "operation",
+        "params",
+        "receive",
+        "result",
+        "scope",
+        "seed",
+        "series",
+        "series_path",
+        "sites",
+        "still",
+        "strong",
+        "trace",
+        "trace_id",
     )  # fmt: skip
 
     def __init__(
@@ -180,6 +206,7 @@ class HttpRequest:
         self.caution = ""
         self.course: Course | None = None
         self.few_dates: int | None = None
+        self.last_order: Registration | None = None
         self.series_path = ""
         self.series: OfSeries | None = None
         pairs: list[tuple[bytes, bytes]] = scope["headers"]

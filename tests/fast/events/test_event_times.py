@@ -30,7 +30,7 @@ from tests.support.site.ticket_form import words
 async def test_each_end_of_an_event_has_its_offset(starts, ends, start_time, end_time, page):
     """The API and the page say which instants are meant, also of times that the clock shows twice."""
     async with a_house() as house:
-        event = await house.open_event(starts_at=starts, ends_at=ends)
+        event = await house.open_event(starts_at=starts, ends_at=ends, venue="Online")
         shown = (await house.public.get(f"/v1/events/{event}")).json()
         assert (shown["starts_at"], shown["ends_at"]) == (starts, ends)
         assert (shown["start_time"], shown["end_time"]) == (start_time, end_time)

@@ -7,7 +7,16 @@ import pytest
 from tests.support.notification.mails import opened
 from tests.support.notification.stage import Stage, address_of, event_spec, person_of
 from veltrix.domain import limits
-from veltrix.domain.commands import Actor, AddTicket, AdoptRules, Cancel, CancelEvent, RecordPayment, Register
+from veltrix.domain.commands import (
+    Actor,
+    AddTicket,
+    AdoptRules,
+    Cancel,
+    CancelEvent,
+    RecordPayment,
+    Register,
+    ReleaseHold,
+)
 from veltrix.domain.event import BankTransfer, OnlinePayment, PaymentTerms
 from veltrix.domain.registration import MoneySource, PaymentMethod
 from veltrix.encoding.encryption import Person
@@ -67,6 +76,15 @@ async def test_who_pays_at_once_gets_only_the_confirmation(planned_before):
     await pay(stage, held)
     assert await subjects_after(stage, 0 if planned_before else DELAY_MS) == ["You are registered"]
     assert await subjects_after(stage, DELAY_MS) == ["You are registered"]
+
+
+@pytest.mark.parametrize(("wait_ms", "mails"), [(0, 0), (DELAY_MS, 2)])
+async def test_a_replaced_order_ends_silently_unless_it_was_mailed(wait_ms, mails):
+    """Its address may be the one that the buyer has corrected."""
+    stage, held = await held_order()
+    await subjects_after(stage, wait_ms)
+    await stage.ask(ReleaseHold(held.id), held.event)
+    assert len(await subjects_after(stage, DELAY_MS)) == mails
 
 
 @pytest.mark.parametrize("whole_event", [True, False])

@@ -96,8 +96,8 @@ async def test_an_event_is_found_by_its_slug():
         event = await house.open_event(slug="autumn")
         by_id, by_slug = [await house.public.get(path) for path in (f"/e/{event}", "/e/acme/autumn")]
         assert by_slug.status_code == 200
-        assert f'action="/e/{event}"' in by_slug.text
-        assert by_id.text == by_slug.text
+        assert f'action="{by_slug.url.path}"' in by_slug.text
+        assert by_id.text.replace(f'"/e/{event}"', '"/e/acme/autumn"') == by_slug.text
 
 
 async def test_the_form_works_without_a_script():

@@ -40,6 +40,8 @@ async def test_the_refund_follows_the_choice_of_what_to_give_back(tmp_path):
             await tab.open(f"{url}/r/{link}")
             await tab.click("Manage")
             await tab.open_dialog("Give back tickets")
+            assert "You get" not in await tab.run(shown), "nothing is preselected"
+            await tab.run("document.querySelector('dialog [type=radio]').click()")
             assert "You get €25 back" in await tab.run(shown)
             await tab.run("[...document.querySelectorAll('dialog [type=radio]')].at(-1).click()")
             text = await tab.run(shown)

@@ -344,6 +344,56 @@ async def test_the_order_button_leads_to_the_payment(tmp_path, scripts):
         assert len((await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]) == 1
 
 
+async def test_going_back_from_the_payment_changes_the_order(tmp_path):
+    """Both steps name the reservation. The last ticket, the code and the details are still the buyer's."""
+
+    async def app(scope, receive, send):
+        await house.service.app(scope, receive, send)
+
+    async def type_price(text):
+        await tab.fill({"Your price": text})
+        await tab.run(
+            "document.querySelector('[data-reprices]').dispatchEvent(new Event('input', {bubbles: true}))"
+        )
+
+    reserved = "document.body?.innerText.includes('You have reserved 1 ticket')"
+    async with served_app(app) as url, a_house(quick(base_url=url)) as house:
+        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        event = await house.open_event(
+            pools=[{"key": "hall", "capacity": 1}],
+            categories=[
+                {"key": "std", "pools": ["hall"], "price": {"amount_minor": 2500}, "minimum_minor": 500}
+            ],
+            access_codes=[{"code": "HALF", "discount": {"percent": 50}}],
+            waitlist={"size": 5},
+            payment={"online": {}},
+        )
+        with browser(tmp_path) as tab:
+            await tab.look(width=390, dark=False, language="en")
+            await tab.open(f"{url}/e/{event}?lang=en&code=half")
+            await tab.follow("Continue")
+            await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
+            await type_price("4")
+            await eventually(lambda: tab.run("document.querySelector('[aria-invalid]')?.value === '4'"))
+            await type_price("20")
+            await eventually(lambda: tab.run("!document.querySelector('[aria-invalid]')"))
+            await tab.follow("Buy now")
+            await tab.run("history.back()")
+            await tab.until(reserved)
+            assert await tab.run("document.getElementById('order').textContent") == "Buy now"
+            assert (await tab.violations(), await tab.off_screen()) == ([], [])
+            await tab.open(f"{url}/e/{event}?lang=en")
+            await eventually(lambda: tab.run(reserved))
+            await tab.follow("Change order")
+            assert "code=half" in await tab.run("location.search")
+            await tab.follow("Continue")
+            await eventually(lambda: tab.run("document.getElementById('total').textContent === '€10.00'"))
+            await tab.fill({"E-mail": "ada@example.com"})
+            await tab.follow("Buy now")
+        orders = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        assert sorted(order["status"] for order in orders) == ["cancelled", "held"]
+
+
 async def test_an_operation_of_the_api_can_be_tried(tmp_path):
     """In its dialog, which shows the answer."""
     async with a_house() as house, served(house) as url:

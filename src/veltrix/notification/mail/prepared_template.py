@@ -478,11 +478,13 @@ class PreparedTemplate:
 
     def _short_lines(self, above: Lines, below: Lines, personal: PersonalValues, pictures: list[str]) -> None:
         """What Veltrix's text has above and below its button."""
-        layout, balance = self.layout, personal.balance
+        layout, balance, seats = self.layout, personal.balance, personal.seats
+        if balance is not None and balance.hides_prices:
+            seats = [seat.without_prices() for seat in seats]
         if balance is not None:
             self._lines.payment(above, balance, personal.notice, pictures)
         if layout.tickets and not layout.codes:
-            seats = [seat._replace(ticket="") for seat in personal.seats]
+            seats = [seat._replace(ticket="") for seat in seats]
             self._lines.tickets(below, seats, personal.notice, pictures)
         if balance is not None and balance.has_money:
             sums = balance.other_sums() if layout.sums else {}
@@ -490,7 +492,7 @@ class PreparedTemplate:
         elif layout.tickets and layout.sums and not layout.ended:
             self._lines.costs(below, personal.seats)
         if layout.codes:  # they take much room
-            self._lines.tickets(below, personal.seats, personal.notice, pictures)
+            self._lines.tickets(below, seats, personal.notice, pictures)
         self._lines.files(below, personal.files, personal.file_urls)
 
 

@@ -46,6 +46,11 @@ class SeatLine(NamedTuple):
     full_minor: int = 0
     addons: Sequence[AddOnLine] = ()
 
+    def without_prices(self) -> SeatLine:
+        return self._replace(
+            price_minor=0, addons=tuple(addon._replace(price_minor=0) for addon in self.addons)
+        )
+
 
 class AddOnLine(NamedTuple):
     """An add-on of a ticket."""
@@ -86,6 +91,11 @@ class Balance(NamedTuple):
         """The amount and reference of one occurrence are not those for a booking, which its page shows."""
         return self.booked and self.statement.due_minor > 0
 
+    @property
+    def hides_prices(self) -> bool:
+        """A new holder gets the ticket, not its price, unless that explains a debt."""
+        return self.statement.others_minor > 0 and not self.statement.due_minor
+
     def sums(self) -> dict[str, int]:
         """The amounts by their label in `words.j2`."""
         statement = self.statement
@@ -118,7 +128,9 @@ class Balance(NamedTuple):
         """The sums that say more than the main amount."""
         main_label, main_minor = self.main_label, self.main_minor
         said = _SAME_AMOUNTS.get(main_label, (main_label,))
-        omitted = ("total", "paid", "paid_by_others") if main_label == "refunded" else ()
+        omitted: tuple[str, ...] = ("total", "paid", "paid_by_others") if main_label == "refunded" else ()
+        if self.hides_prices:
+            omitted = (*omitted, "total", "paid_by_others")
         sums = {
             label: minor
             for label, minor in self.sums().items()

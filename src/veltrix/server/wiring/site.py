@@ -9,10 +9,12 @@ from veltrix.site.common.pages import Pages
 from veltrix.site.common.transferred_tickets import TransferredTickets
 from veltrix.site.event.embedding import EmbeddedPages
 from veltrix.site.event.event_list import PublicEventListPages
-from veltrix.site.event.event_page import EventPages, EventViews
+from veltrix.site.event.event_page import EventPages
 from veltrix.site.event.event_previews import EventPreviewOperations
+from veltrix.site.event.event_views import EventViews
 from veltrix.site.event.legal_page import LegalPages
 from veltrix.site.event.queue_page import QueuedRegistrationOperations
+from veltrix.site.event.reservations import Reservations
 from veltrix.site.event.series_page import SeriesPages
 from veltrix.site.registration.attendee_bounces import AttendeeBouncePages, BouncedAttendeesSection
 from veltrix.site.registration.checkout_redirect import CheckoutRedirect
@@ -71,6 +73,7 @@ def site_handlers(base: Foundation, features: Features, pages: Pages) -> list[ob
             pages,
             features.online_payments.purchases,
         ).together,
+        "by_transfer": _reservations(base, features).transfer_path,
         "unreached": friends.unreached,
         "refund_failed": refunds.refund_failed,
         "invoices": InvoicePart(pages, features.invoices).part,
@@ -103,6 +106,11 @@ def site_handlers(base: Foundation, features: Features, pages: Pages) -> list[ob
     ]
 
 
+def _reservations(base: Foundation, features: Features) -> Reservations:
+    ports = base.ports
+    return Reservations(ports.queries, ports.clock, base.signer, base.submitter, features.online_payments)
+
+
 def _event_pages(base: Foundation, features: Features, pages: Pages) -> list[object]:
     """The pages before registering."""
     registrations, ports = features.registrations, base.ports
@@ -131,6 +139,7 @@ def _event_pages(base: Foundation, features: Features, pages: Pages) -> list[obj
         pages,
         lists,
         views,
+        _reservations(base, features),
     )
     return [
         lists,
@@ -203,7 +212,9 @@ def _registration_pages(
         EditRegistrationPages(base.ports.vault, base.ports.clock, pages, actions, features.corrections),
         AttendeeBouncePages(base.ports.vault, pages, own_page, features.corrections, friends),
         pay_pages,
-        CheckoutRedirect(base.settings, base.signer, pages, actions, pay_pages),
+        CheckoutRedirect(
+            base.settings, base.signer, pages, actions, pay_pages, _reservations(base, features)
+        ),
         DoorPayPages(
             base.ports.queries,
             base.signer,

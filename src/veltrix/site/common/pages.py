@@ -49,8 +49,8 @@ FORM_MEDIA_TYPES: Final = ("application/x-www-form-urlencoded",)
 RERENDER_FIELD: Final = "redraw"
 """The name of the buttons that only render a form again: in another language, or with more seats."""
 _BUNDLES: Final = {
-    "event.js": ("checkout_base.js", "ticket_card.js"),
-    "checkout.js": ("checkout_base.js", "line.js", "typed_details.js", "order_form.js"),
+    "event.js": ("checkout_base.js", "reservation.js", "ticket_card.js"),
+    "checkout.js": ("checkout_base.js", "reservation.js", "line.js", "typed_details.js", "order_form.js"),
     "form.js": ("checkout_base.js", "typed_details.js", "plain_form.js"),
 }
 """Assets that are concatenated from several source files."""

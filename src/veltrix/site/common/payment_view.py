@@ -189,22 +189,27 @@ def describe_cancellation(
 
 
 def paid_phrases(statement: Statement, fmt: Formatter) -> list[str]:
-    """Refunds with a time have sentences of their own."""
+    """Refunds with a time have sentences of their own. What others paid is named only to explain a debt: a
+    new holder gets the ticket, not its price."""
     sources = {line.payment.source for line in statement.payments}
     is_one_method = len(sources) == 1 and not statement.others_minor
     method = _METHODS.get(sources.pop(), _BY_HAND) if is_one_method else _BY_HAND
     dated_minor = sum(refund.amount_minor for refund in statement.sent_refunds if refund.at_ms)
     amounts = {
         f"money_paid_{method}": statement.own_minor,
-        "money_paid_by_others": statement.others_minor,
+        "money_paid_by_others": statement.others_minor if statement.due_minor else 0,
         "money_refunded": statement.refunded_minor if statement.refunded_minor != dated_minor else 0,
         "money_fee": statement.fee_minor,
     }
-    return [
-        texts(fmt.language, "pages")[key].format(amount=fmt.money(amount_minor, statement.currency))
+    text = texts(fmt.language, "pages")
+    phrases = [
+        text[key].format(amount=fmt.money(amount_minor, statement.currency))
         for key, amount_minor in amounts.items()
         if amount_minor
     ]
+    if statement.others_minor and not statement.due_minor:
+        phrases.append(text["paid_rest_by_others" if statement.own_minor else "paid_by_others"])
+    return phrases
 
 
 def _refunds_by_method(statement: Statement) -> Counter[str]:

@@ -10,6 +10,7 @@ from typing import Any, Final, NamedTuple
 
 from veltrix.domain import limits
 from veltrix.domain.currencies import MINOR_DIGITS
+from veltrix.domain.event import EventSpec
 from veltrix.domain.money.pricing import (
     AppliedCode,
     Quote,
@@ -18,6 +19,7 @@ from veltrix.domain.money.pricing import (
     price_steps,
     quote,
     seats_across_steps,
+    sells_at,
 )
 from veltrix.domain.registration import PaymentMethod
 from veltrix.formatting.formatter import Formatter
@@ -26,6 +28,8 @@ from veltrix.site.common.event_view import EventPageView
 from veltrix.site.common.forms import (
     QUANTITY_PREFIX,
     assign_addons,
+    chosen_prices,
+    price_field,
     requested_seat_count,
     ticket_choices,
 )
@@ -77,6 +81,16 @@ def quote_form(
     spec = view.event.spec
     choices = ticket_choices(values, tickets, spec, fmt.language)
     return quote(spec, choices, fmt.now_ms, free_by_pool(view), applied)
+
+
+def has_too_low_price(
+    values: Mapping[str, str], tickets: Sequence[str], spec: EventSpec, language: str
+) -> bool:
+    prices = chosen_prices(values, tickets, spec, language)
+    return any(
+        price is not None and category is not None and not sells_at(category, price)
+        for category, price in zip(map(spec.category, tickets), prices, strict=True)
+    )
 
 
 class Checkout:
@@ -262,6 +276,25 @@ class Checkout:
             SummaryLine(title, count, count * price_minor, count * full_minor, waits)
             for (title, price_minor, full_minor, waits), count in counts.items()
         ]
+
+    @cached_property
+    def price_errors(self) -> dict[str, str]:
+        """By field, what is wrong with the prices that the buyer typed. With any, there is no total."""
+        prices, errors = chosen_prices(self.values, self._steps, self._spec, self._fmt.language), {}
+        for index, (seat, price) in enumerate(zip(self.seats, prices, strict=True)):
+            category = self._spec.category(seat.category)
+            if not (
+                category and seat.choice and self.values.get(price_field(index, category.key), "").strip()
+            ):
+                continue
+            if price is None:
+                errors[f"s{index}.price_minor"] = self._text["price_unreadable"].format(
+                    usual=seat.choice.usual
+                )
+            elif not sells_at(category, price):
+                least = self._fmt.money(category.minimum_minor or 0, category.currency)
+                errors[f"s{index}.price_minor"] = self._text["price_too_low"].format(least=least)
+        return errors
 
     @property
     def total_minor(self) -> int:

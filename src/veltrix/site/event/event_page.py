@@ -2,42 +2,40 @@
 
 Both steps have the event's address; the second is `?step=details`. They work without JavaScript: whenever
 more input is needed, a step is rendered again with the submitted values. A hidden Idempotency-Key in the
-details makes resubmitting safe. Blank pages are served from `PageCache`.
+details makes resubmitting safe. Blank pages are served from `PageCache`. A buyer with an unpaid
+order gets pages of their own for any `step`: see `reservations`.
 """
 
 from __future__ import annotations
 
 import re
-from collections import OrderedDict
+from collections import Counter
 from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
 
 from markupsafe import Markup
+from msgspec import UNSET
 
 from veltrix.commands.code_lookup import AccessCodeLookup
 from veltrix.commands.event_cache import PUBLIC, REGISTER, CachedEvent, EventCache
-from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.commands.gateway import CommandGateway, DecidedCommand
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.codes import times_used
 from veltrix.domain.commands import Actor, Envelope, Register
-from veltrix.domain.event import Event, EventSpec, EventStatus, QuestionScope
-from veltrix.domain.identifiers import EVENT, SERIES, is_id
+from veltrix.domain.event import Event, EventSpec, QuestionScope
+from veltrix.domain.identifiers import EVENT, SERIES
 from veltrix.domain.money.pricing import (
     AppliedCode,
     Quote,
 )
-from veltrix.domain.money.refunds import Course
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.registration import PaymentMethod, Source
+from veltrix.domain.registration import PaymentMethod, Registration, RegistrationStatus, Source
 from veltrix.formatting.formatter import Formatter
-from veltrix.invoices.issuer import InvoiceDetailsOperations
-from veltrix.payments.online.accounts import NOT_SET_UP, AccountStore
-from veltrix.ports.queries import EventView, Queries
+from veltrix.payments.online.accounts import NOT_SET_UP
+from veltrix.ports.queries import EventView
 from veltrix.ports.registration import Ports
-from veltrix.ports.system import Clock
 from veltrix.registrations.register import RegisterHandler
 from veltrix.site.common.cover_images import cover_svg
 from veltrix.site.common.event_summary import event_venue, programme
@@ -71,13 +69,16 @@ from veltrix.site.common.pages import (
     is_framed,
 )
 from veltrix.site.common.ticket_types import (
+    ON_SALE,
     CategoryAvailability,
     would_be_waitlisted,
 )
-from veltrix.site.event.checkout_view import Checkout, quote_form
+from veltrix.site.event.checkout_view import Checkout, has_too_low_price, quote_form
 from veltrix.site.event.event_list import PublicEventListPages
+from veltrix.site.event.event_views import EventViews, event_address
 from veltrix.site.event.page_metadata import event_head
 from veltrix.site.event.recent_registrations import RecentRegistrationCookie
+from veltrix.site.event.reservations import Reservations, code_uses_of, is_reservation, without_reservation
 from veltrix.texts import texts
 from veltrix.web.authorization import Audience
 from veltrix.web.headers import is_strong_key
@@ -89,12 +90,12 @@ from veltrix.web.requests import HttpRequest, HttpResponse, require_media_type
 from veltrix.web.url_repair import lenient_query
 
 _KEY_ATTEMPTS_MAX: Final = 10
-"""How many Idempotency-Keys one submission tries, skipping those used by refused attempts."""
+"""How many Idempotency-Keys one submission tries, skipping those of refused attempts and replaced orders."""
 _CODE_MAX_CHARS: Final = 200
 _OPENS_PLACEHOLDER: Final = "opens "
 _DETAILS: Final = "details"
 _TICKETS: Final = "tickets"
-_SELECTION_FIELDS: Final = ("step", "seats", "s0.category", "code", "new_code")
+_SELECTION_FIELDS: Final = ("step", "seats", "s0.category", "code", "new_code", "payment")
 """With the quantities, what a URL may say."""
 _ATTENDEE_FIELD: Final = re.compile(r"s[0-9]+\.(attendee|email)")
 _PREVIEW_NOTICE: Final = "preview"
@@ -115,88 +116,8 @@ class AccessCodeCheck(NamedTuple):
 NO_CODE: Final = AccessCodeCheck()
 
 
-class _RecentView(NamedTuple):
-    view: EventView
-    course: Course | None
-    until_s: float
-
-
-class EventViews:
-    """Loads a page's event, and stores its languages, branding and related settings on the request."""
-
-    def __init__(
-        self,
-        queries: Queries,
-        clock: Clock,
-        series_reader: SeriesReader,
-        pages: Pages,
-        lists: PublicEventListPages,
-        details: InvoiceDetailsOperations,
-        accounts: AccountStore,
-    ) -> None:
-        self._queries = queries
-        self._clock = clock
-        self._recent: OrderedDict[str, _RecentView] = OrderedDict()
-        self._series_reader = series_reader
-        self._pages = pages
-        self._lists = lists
-        self._details = details
-        self._accounts = accounts
-
-    async def view(self, request: HttpRequest) -> EventView:
-        """The event in the path, by id or by slug. Raises `Problem` unknown_event, also for drafts."""
-        queries = self._queries
-        if "slug" in request.params:
-            view = await queries.event_by_slug(request.params["organizer"], request.params["slug"])
-        else:
-            event = request.params["event"]
-            view = await queries.event(event) if is_id(EVENT, event) else None
-        if view is None or view.event.status is EventStatus.DRAFT:
-            raise Problem("unknown_event")
-        first = await self._series_reader.first_of_course(view.event)
-        course = None if first is None else Course.beginning_with(first.spec)
-        self._remember(view, course)
-        return await self._prepare(request, view, course)
-
-    async def recent(self, request: HttpRequest) -> EventView:
-        """Like `view`, but from memory: of all who ask within a second, at most one reads the ledger."""
-        event = request.params.get("event", "")
-        known = self._recent.get(event)
-        if known is not None and self._clock.monotonic_s() < known.until_s:
-            return await self._prepare(request, known.view, known.course)
-        if known is not None:
-            self._remember(known.view, known.course)
-        try:
-            return await self.view(request)
-        except Problem:
-            self._recent.pop(event, None)
-            raise
-
-    def _remember(self, view: EventView, course: Course | None) -> None:
-        until_s = self._clock.monotonic_s() + limits.CHECKOUT_VIEW_FRESH_S
-        self._recent[view.event.id] = _RecentView(view, course, until_s)
-        self._recent.move_to_end(view.event.id)
-        if len(self._recent) > limits.PAGES_CACHED:
-            self._recent.popitem(last=False)
-
-    async def _prepare(self, request: HttpRequest, view: EventView, course: Course | None) -> EventView:
-        request.use_event_languages(view.event.spec)
-        await self._pages.load_branding(request, view.event.organizer, view.event.id)
-        details = await self._details.offered(view.event.organizer)
-        request.invoices = None if details is None else details.buyer_form
-        request.course = course
-        request.series_path = await self._lists.series.path_of(view.event)
-        request.few_dates = await self._lists.series.remaining_if_too_few(view.event)
-        terms = view.event.spec.payment
-        if terms is not None and terms.online is not None:
-            request.caution = await self._accounts.caution(view.event.organizer)
-        if is_framed(request):
-            request.sites = tuple(await self._lists.sites(view.event.organizer))
-        return view
-
-
 class EventPages:
-    def __init__(
+    def __init__(  # noqa: PLR0913, PLR0917 - it connects all parts of the checkout
         self,
         ports: Ports,
         settings: LiveSettings,
@@ -208,6 +129,7 @@ class EventPages:
         pages: Pages,
         lists: PublicEventListPages,
         views: EventViews,
+        reservations: Reservations,
     ) -> None:
         self._ports = ports
         self._settings = settings
@@ -219,6 +141,7 @@ class EventPages:
         self._register_handler = intake
         self._pages = pages
         self._views = views
+        self._reservations = reservations
         self._recent_cookie = RecentRegistrationCookie(links.signer)
         self._blank_pages = PageCache()
         self._selection_pages = PageCache()  # apart, so that many selections displace no event page
@@ -241,23 +164,42 @@ class EventPages:
             if value and (name in _SELECTION_FIELDS or name.startswith(QUANTITY_PREFIX))
         }
         step = _DETAILS if values.get("step") == _DETAILS else _TICKETS
-        view = await (self._views.recent(request) if step == _DETAILS else self._views.view(request))
-        if not values.keys() & {"code", "new_code"}:
+        view = await (self._view(request, recent=True) if "step" in values else self._views.view(request))
+        if request.last_order is None and not values.keys() & {"code", "new_code"}:
             return self._cached_page(request, view, values, step)
         apply_quantities(values, view.event.spec)
         code = await self._check_access_code(request, view, values)
         return self._render(request, view, values, code=code, step=step)
+
+    async def _view(self, request: HttpRequest, *, recent: bool = False) -> EventView:
+        """The event as it is for this browser, whose reserved seats count as free."""
+        view = await (self._views.recent(request) if recent else self._views.view(request))
+        request.last_order = await self._reservations.last_order(request, view.event.id)
+        if recent and request.last_order is not None:
+            view = await self._views.view(request)
+        return without_reservation(view, request.last_order)
+
+    @html_page("GET", "/reserved/{event}", "reservationNotice", Audience.EVERYBODY)
+    async def reservation_notice(self, request: HttpRequest) -> HttpResponse:
+        """The notice about this browser's unpaid order, for the script of a page that lacks it."""
+        event = (await self._view(request, recent=True)).event
+        notice = self._reservations.notice(request.last_order, event)
+        if notice is None:
+            return HttpResponse(204, b"")
+        path = f"/e/{event.organizer}/{event.spec.slug}"
+        return self._pages.page(request, "reservation.html", reservation=notice, path=path)
 
     def preview(self, request: HttpRequest, view: EventView) -> HttpResponse:
         """Render the page of an event that is not public, with registration disabled."""
         return self._render(request, view, {}, notice=_PREVIEW_NOTICE, step=_TICKETS)
 
     @html_page("POST", "/e/{event}", "eventForm", Audience.EVERYBODY)
+    @html_page("POST", "/e/{organizer}/{slug}", "eventFormBySlug", Audience.EVERYBODY)
     async def register(self, request: HttpRequest) -> HttpResponse:
         """Register from the submitted form. Submitting the same form again does not register twice."""
         require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
         values = read_form(await request.body(self._settings.current.body_max_bytes))
-        view = await (self._views.recent(request) if RERENDER_FIELD in values else self._views.view(request))
+        view = await self._view(request, recent=RERENDER_FIELD in values)
         if request.few_dates == 0:
             return self._render(request, view, values, status=409)
         added = apply_quantities(values, view.event.spec)
@@ -277,6 +219,8 @@ class EventPages:
         if any(lacks_fields(values, seat, view.event.spec) for seat in seats):
             return self._render(request, view, values, notice="fields_added", code=code)
         tickets = [values.get(f"s{seat}.category", "") for seat in seats]
+        if has_too_low_price(values, tickets, view.event.spec, self._pages.language(request)):
+            return self._render(request, view, values, status=422, code=code)
         return await self._order(request, view, values, code, tickets)
 
     async def _order(
@@ -291,12 +235,14 @@ class EventPages:
             notice = _PRICE_NOTICE
         elif values.get("gets") == "seat" and self._would_be_waitlisted(request, view, code, tickets):
             notice = "waits_now"
+        if notice != _PRICE_NOTICE and self._would_lose_reservation(request, view, code, tickets):
+            notice = "reserved_stays"
         try:
             redirect = await self._submit_registration(request, values, view, shown_minor, asks=bool(notice))
         except Problem as problem:
             if is_decided(problem):
                 values["key"] = next_idempotency_key(values["key"])
-                view = await self._views.view(request)  # free seats may have changed
+                view = await self._view(request)  # free seats may have changed
                 code = await self._check_access_code(request, view, values)
                 latest = quote_form(view, values, tickets, code.applied, self._pages.formatter(request))
                 is_dearer = problem.code == Refusal.PRICE_REFUSED and latest.total_minor > shown_minor
@@ -319,7 +265,7 @@ class EventPages:
         if redirect is None:
             notice = "" if values.get("registered") and notice != _PRICE_NOTICE else notice
             return self._render(
-                request, await self._views.view(request), values, status=409, notice=notice, code=code
+                request, await self._view(request), values, status=409, notice=notice, code=code
             )
         return redirect
 
@@ -335,6 +281,7 @@ class EventPages:
             request.course,
             request.few_dates,
             request.series_path,
+            event_address(request),
             is_framed(request),
             forces_light_theme(request),
             _shows_seats_only(request),
@@ -379,7 +326,8 @@ class EventPages:
             return AccessCodeCheck(fault=problem.code, stops=True)
         if code is None or (code.valid is not None and not code.valid.contains(self._ports.clock.now_ms())):
             return AccessCodeCheck(fault=Refusal.ACCESS_CODE_INVALID.value, stops=code is None)
-        uses_left = None if code.uses is None else code.uses - times_used(view.code_uses or {}, code.hash)
+        used = times_used(view.code_uses or {}, code.hash) - code_uses_of(request.last_order, code.hash)
+        uses_left = None if code.uses is None else code.uses - max(0, used)
         if uses_left is not None and uses_left <= 0:
             # Do not block the form: it may be a resubmission of the one that used the code up.
             return AccessCodeCheck(fault=Refusal.ACCESS_CODE_USED_UP.value)
@@ -398,6 +346,22 @@ class EventPages:
         }
         return page_view.waits or (offered.issuperset(tickets) and would_be_waitlisted(view, tickets))
 
+    def _would_lose_reservation(
+        self, request: HttpRequest, view: EventView, code: AccessCodeCheck, tickets: Sequence[str]
+    ) -> bool:
+        """Whether this browser has a reservation, and would not get these tickets instead."""
+        if request.last_order is None or not is_reservation(request.last_order):
+            return False
+        language, now_ms = self._pages.language(request), self._ports.clock.now_ms()
+        page_view = event_view(view.event, language, now_ms, view.pools, view.waiting, code.applied)
+        if page_view.closed or page_view.opens or page_view.waits or code.fault:
+            return True
+        offered = {ticket.key: ticket for ticket in page_view.orderable if ticket.offer in ON_SALE}
+        if not offered.keys() >= set(tickets) or (page_view.needs_code and code.applied is None):
+            return True
+        needed = Counter(pool for key in tickets for pool in offered[key].pools)
+        return any(pool.free < needed[pool.key] for pool in view.pools)
+
     async def _submit_registration(
         self, request: HttpRequest, values: dict[str, str], view: EventView, shown_minor: int, *, asks: bool
     ) -> HttpResponse | None:
@@ -405,7 +369,8 @@ class EventPages:
 
         Returns None if the visitor must confirm first: the event's terms have changed, the caller `asks`
         about a price or the waitlist, or this browser recently registered the same address (then
-        `values["registered"]` is set to the time).
+        `values["registered"]` is set to the time). Also if the form did not say that it replaces the
+        browser's reservation. One that was paid meanwhile is shown instead.
 
         Raises `Problem`: key_reused if the form's key was used for another accepted request. If that request
         was refused, the visitor has corrected the form, and it is submitted with the next key.
@@ -415,17 +380,25 @@ class EventPages:
         for _ in range(_KEY_ATTEMPTS_MAX):
             envelope = await self._envelope(request, values, event, entry)
             await self._register_handler.limit_total(entry, envelope, shown_minor)
-            earlier_ms = self._registered_before(request, values, envelope)
             changed = asks or bool(self._changed_terms(request, values, event))
-            if earlier_ms is not None or changed:
-                prior_decision = await self._ports.queries.decision(envelope.id)
-                if prior_decision is None and earlier_ms is not None:
-                    values["registered"] = str(earlier_ms)
-                    return None
-                if changed and (
-                    prior_decision is None or prior_decision[0].fingerprint != envelope.fingerprint
-                ):
-                    return None
+            if (last_order := request.last_order) is not None:
+                own_id = await self._order_of_key(envelope)
+                if await self._is_replaced(own_id):
+                    values["key"] = next_idempotency_key(values["key"])
+                    continue
+                if is_reservation(last_order) and not await self._is_repeated(envelope):
+                    is_meant = last_order.id in (own_id, values.get("replaces"))
+                    if changed or not is_meant:
+                        return None
+                    if not await self._reservations.release(request, last_order, entry):
+                        link = self._links.signer.link(last_order.id, last_order.holder)
+                        return self._pages.redirect(request, f"/r/{link}/paid")
+                    request.last_order, values["again"] = None, "yes"
+                    if own_id:
+                        values["key"] = next_idempotency_key(values["key"])
+                    continue
+            if await self._must_confirm(request, values, envelope, changed=changed):
+                return None
             try:
                 outcome = await self._gateway.append_and_wait(
                     envelope, entry.partition, self._settings.current.line_shown_after_s, request.trace
@@ -446,12 +419,38 @@ class EventPages:
             return self._pages.redirect(request, f"/d/{receipt}")
         raise Problem("key_reused")
 
+    async def _must_confirm(
+        self, request: HttpRequest, values: dict[str, str], envelope: Envelope, *, changed: bool
+    ) -> bool:
+        """A form that is only sent again needs no confirmation."""
+        earlier_ms = self._registered_before(request, values, envelope)
+        if earlier_ms is not None and await self._ports.queries.decision(envelope.id) is None:
+            values["registered"] = str(earlier_ms)
+            return True
+        return changed and not await self._is_repeated(envelope)
+
+    async def _order_of_key(self, envelope: Envelope) -> str:
+        """The id of the order that was made with the form's key; empty if there is none."""
+        prior = await self._ports.queries.decision(envelope.id)
+        return prior[0].subject if prior is not None and prior[0].outcome is Outcome.ACCEPTED else ""
+
+    async def _is_repeated(self, envelope: Envelope) -> bool:
+        prior = await self._ports.queries.decision(envelope.id)
+        return prior is not None and prior[0].fingerprint == envelope.fingerprint
+
+    async def _is_replaced(self, order_id: str) -> bool:
+        return bool(order_id) and _ended_unpaid(await self._ports.queries.registration(order_id))
+
     def _registered_before(
         self, request: HttpRequest, values: dict[str, str], envelope: Envelope
     ) -> int | None:
         """When this browser recently registered the same address; None if it did not, or if the visitor
         confirmed the repetition."""
-        if values.get("again") or not isinstance(envelope.body, Register):
+        if (
+            values.get("again")
+            or _ended_unpaid(request.last_order)
+            or not isinstance(envelope.body, Register)
+        ):
             return None
         now_ms = self._ports.clock.now_ms()
         return self._recent_cookie.find(request.headers, envelope.event, envelope.body.person, now_ms)
@@ -503,13 +502,16 @@ class EventPages:
             locale=self._pages.mail_locale(request, view.event),
             key=placeholder("key") if everybody else self._idempotency_key(values),
             opens=_opens_placeholder(page_view, fmt.now_ms) if everybody else page_view.opens_in_ms,
+            reservation=self._reservations.notice(request.last_order, event),
+            offers_change=is_details,
             waiting=view.waiting,
             is_posted=request.method == "POST",
             applied=code.applied,
             values=checkout.values,
-            errors=errors,
+            errors=checkout.price_errors | errors,
             changes=self._changed_terms(request, values, view.event),
             notice=texts(fmt.language, "pages")[notice] if notice else obstacle,
+            is_ordered=notice == "sent_before",
             waits=checkout.waits or notice == "waits_now",
             earlier=fmt.time(int(earlier), event.spec.time_zone) if earlier else "",
             again=earlier or values.get("again", ""),
@@ -525,7 +527,11 @@ class EventPages:
         self, request: HttpRequest, event: Event, page_view: EventPageView, *, is_preview: bool
     ) -> dict[str, Any]:
         """Template variables that do not depend on the selection."""
-        public_path = f"{EMBED_PATH_PREFIX if is_framed(request) else '/e/'}{event.id}"
+        public_path = (
+            f"/e/{event.organizer}/{event.spec.slug}" if "slug" in request.params else f"/e/{event.id}"
+        )
+        if is_framed(request):
+            public_path = EMBED_PATH_PREFIX + event.id
         language, branding = self._pages.language(request), request.branding
         return {
             "spec": event.spec,
@@ -558,6 +564,13 @@ class EventPages:
         chosen = {value for name, value in values.items() if re.fullmatch(r"s[0-9]+\.category", name)}
         translated_spec = self._pages.translated(request, event).spec
         return describe_changes(seen, terms, translated_spec, chosen, self._pages.formatter(request))
+
+
+def _ended_unpaid(order: Registration | None) -> bool:
+    """Whether an online order has expired or was replaced, so that ordering again is no mistake."""
+    if order is None or order.status not in (RegistrationStatus.CANCELLED, RegistrationStatus.EXPIRED):
+        return False
+    return order.payment is not UNSET and order.payment.method is PaymentMethod.ONLINE
 
 
 def _has_other_steps(current: Quote, tickets: Sequence[str]) -> bool:

@@ -8,6 +8,7 @@ from veltrix.payments.online.records import Stage
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.site.common.pages import SECURITY_HEADERS, Pages, awaits_online_payment
 from veltrix.site.event.recent_registrations import RecentRegistrationCookie
+from veltrix.site.event.reservations import Reservations
 from veltrix.site.registration.pay_page import PayPages
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import html_page
@@ -24,11 +25,13 @@ class CheckoutRedirect:
         pages: Pages,
         registrations: RegistrationOperations,
         pay_pages: PayPages,
+        reservations: Reservations,
     ) -> None:
         self._settings = settings
         self._pages = pages
         self._registrations = registrations
         self._pay_pages = pay_pages
+        self._reservations = reservations
         self._recent_cookie = RecentRegistrationCookie(signer)
 
     @html_page("GET", "/r/{link}/checkout", "checkoutRedirect", Audience.CONTACT)
@@ -46,6 +49,7 @@ class CheckoutRedirect:
                 request.headers, order.event, order.person, order.decided_ms, secure=secure
             )
         )
+        response.headers.append(self._reservations.set_cookie_header(order, secure=secure))
         return response
 
     async def _to_payment(self, request: HttpRequest, subject: RegistrationAccess) -> HttpResponse:

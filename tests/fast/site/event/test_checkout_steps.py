@@ -136,6 +136,7 @@ async def test_an_order_leads_straight_to_its_payment():
         (provider,) = {answer.headers["location"] for answer in direct}
         assert "/practice-payments/" in provider and cookie_name(event) in direct[0].cookies
         assert f'content="0;url={provider}"' in await shown(house, location)
+        house.public.cookies.clear()
         at_door = sent | {"key": strong_key(), "email": "bob@example.org", "payment": "at_door"}
         assert (await house.public.post(f"/e/{event}", data=at_door)).headers["location"].endswith("register")
         waiting = (await house.register(event, person("Eve", 2))).json()["link"]

@@ -62,8 +62,17 @@ async def test_other_prices_are_explained_and_nothing_is_lost():
         answer = await submitted(house, event, **{"s0.price.conf": "-12"})
         assert answer.status_code == 422
         answer = await submitted(house, event, **{"s0.price.conf": "9"})
-        assert (answer.status_code, "This price is not possible" in answer.text) == (422, True)
+        assert (answer.status_code, 'conf-error">Please enter at least €10.' in answer.text) == (422, True)
         assert 'value="9"' in answer.text
+
+
+@pytest.mark.parametrize("typed", ["4", "abc", "-7", "1.250"])
+async def test_a_price_that_is_not_possible_has_no_total(typed):
+    """Its field is marked while typing."""
+    async with a_house() as house:
+        event = await house.open_event(**EVENING)
+        page = (await submitted(house, event, redraw="total", **{"s0.price.conf": typed})).text
+        assert 'id="s0.price.conf-error"' in page and total(page) == "–"
 
 
 async def test_programs_that_do_not_know_it_pay_the_usual_price():

@@ -344,7 +344,7 @@ async def test_tickets_say_when_they_are_sold():
             ]
         )
         page = (await house.public.get(f"/e/{event}")).text.replace("\u00a0", " ")
-        assert notes(page) == ["3 left", "On sale from Friday 1 March 2030, 10:00 Berlin time (UTC+1)"]
+        assert notes(page) == ["3 left", "On sale from Friday 1 March 2030, 10:00"]
         assert Outline(page).values == {"n.std": "1", "lang": "en"}
 
 

@@ -36,8 +36,8 @@ async def test_neither_sees_anything_of_the_other(way, by):
         assert (received == registration) == (adas != first_link) == (way == "all")
         assert "You get €37 back" in await scene.page("ada", adas)
         page = await scene.page("bo", bos)
-        assert "€40 paid by someone else" in page
-        assert "Paid by others: €40 " in scene.seen["bo"][0]
+        assert "Paid by someone else" in page and "€" not in page
+        assert "€" not in scene.seen["bo"][0]
         assert "Someone else paid for this ticket" in await scene.page("bo", bos, dialog="cancel")
         assert "refund-account" not in scene.seen["bo"][-1]
 

@@ -365,7 +365,9 @@ async def test_each_option_to_give_back_has_its_own_refund_and_form():
         payments = f"/v1/registrations/{made['registration']['id']}/payments"
         assert (await house.organizer.post(payments, json={"amount_minor": 22500})).is_success
         assert "Refund of up to €225" in await read(house, path)
-        options = (await read(house, f"{path}/cancel")).split('<div class="option">')[1:]
+        dialog = await read(house, f"{path}/cancel")
+        assert "option" not in Outline(dialog).values, "nothing is preselected"
+        options = dialog.rpartition('<div class="actions">')[0].split('<div class="option">')[1:]
         assert [
             re.findall(r"You get (\S+) back.* Give back (.+)", words_on(option)) for option in options
         ] == [

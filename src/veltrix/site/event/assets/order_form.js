@@ -61,6 +61,7 @@ function updateOutlook() {
 }
 
 function takeSeats(latest) {
+  if (hasReservation()) return; // the stream counts the buyer's own seats as taken
   seats = latest;
   nameButton();
   updateOutlook();
@@ -254,15 +255,23 @@ form.addEventListener("submit", (event) => {
   setSending(true);
   say("", "");
   // The server knows whether this address was registered here a moment ago, and asks before it does so again.
-  const mayRepeat = document.cookie.includes(`registered_${settings.event}=`) && !field("again");
-  if (mayRepeat || offer() === "step") return submitAsPage();
+  const mayRepeat = hasOrdered() && !field("again");
+  if (mayRepeat || hasReservation() || offer() === "step") return submitAsPage();
   [turnedAwayAt, retries] = [0, 0];
   query = new URLSearchParams({ gets: field("gets").value, total: field("total").value });
   send();
 });
 for (const type of ["input", "summary"]) form.addEventListener(type, nameButton);
+form.addEventListener("reservation", () => {
+  field("replaces")?.remove();
+  if (!hasReservation()) return;
+  const replaces = { type: "hidden", name: "replaces", value: byId("reservation").dataset.order };
+  form.append(Object.assign(document.createElement("input"), replaces));
+  [seats, field("gets").value, waitsSince] = [null, "seat", -Infinity];
+  nameButton();
+});
 
-// Back from the payment: the form is as it was sent, and leads to the same order.
+// Back from the payment: the form is as it was sent. Unchanged, it leads to the same order.
 addEventListener("pageshow", ({ persisted }) => {
   if (!persisted) return;
   setSending(false);

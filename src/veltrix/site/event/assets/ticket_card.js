@@ -56,6 +56,7 @@ update();
 addEventListener("pageshow", update);
 
 function showSeats({ pools, waiting }) {
+  if (hasReservation()) return; // the stream counts the buyer's own seats as taken
   const { few, strict, texts, waitlist } = settings;
   const freeIn = Object.fromEntries(pools.map(({ key, free }) => [key, strict && waiting ? 0 : free]));
   let isOpen = waiting < waitlist;

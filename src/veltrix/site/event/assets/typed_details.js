@@ -5,7 +5,7 @@ const typedFields = () =>
   [...form.elements].filter(({ name, type }) => name && !["hidden", "submit"].includes(type));
 const isTicked = ({ type }) => type === "checkbox" || type === "radio";
 
-// `isSent`: only going back or reloading brings it up again, not the next order in this tab.
+// `isSent`: only going back, reloading or changing the order brings it up again, not the next order in this tab.
 export function keepDetails(isSent = false) {
   const values = typedFields().map((
     input,
@@ -14,6 +14,7 @@ export function keepDetails(isSent = false) {
   const earlier = stored("details");
   stored("details", {
     key: field("key")?.value,
+    code: field("code")?.value,
     isSent,
     values: { ...(!earlier?.isSent && earlier?.values), ...shown },
   });
@@ -21,12 +22,15 @@ export function keepDetails(isSent = false) {
 
 function restoreDetails() {
   const { key, isSent, values } = stored("details") ?? {};
-  if (!values || (isSent && !isRevisited)) return;
+  if (!values || (isSent && !isRevisited && !byId("reservation"))) return;
   if (isRevisited && key) field("key").value = key;
+  // "Pay by bank transfer instead" changes nothing else.
+  const payment = !isRevisited && new URLSearchParams(location.search).get("payment");
+  if (payment) values.payment = payment;
   let reprices = false;
   for (const input of typedFields().filter(({ name }) => name in values && name !== "new_code")) {
     // Quantities and add-ons were just chosen in the first step.
-    if (!isRevisited && /^n\.|^s\d+\.[ag]\./.test(input.name)) continue;
+    if (!isRevisited && !payment && /^n\.|^s\d+\.[ag]\./.test(input.name)) continue;
     const [property, value] = isTicked(input)
       ? ["checked", values[input.name] === input.value]
       : ["value", values[input.name]];
@@ -37,6 +41,15 @@ function restoreDetails() {
     reprices ||= input.closest("[data-reprices]");
   }
   if (reprices) updateSummary();
+}
+
+// Marks a field as the server has marked it, without disturbing who types in it.
+function copyError(checked) {
+  const [input, errorId] = [byId(checked.id), `${checked.id}-error`];
+  input.ariaInvalid = checked.getAttribute("aria-invalid");
+  input.setAttribute("aria-describedby", checked.getAttribute("aria-describedby"));
+  byId(errorId)?.remove();
+  input.after(checked.ownerDocument.getElementById(errorId) ?? "");
 }
 
 let summaryTimer, summaryRequest;
@@ -52,6 +65,7 @@ async function updateSummary() {
     for (const part of page.querySelectorAll("[data-switched]")) {
       Object.assign(byId(part.id) ?? {}, { hidden: part.hidden, disabled: part.disabled });
     }
+    for (const price of page.querySelectorAll("input[data-reprices]")) copyError(price);
     byId("order").textContent = page.getElementById("order").textContent;
     form.dispatchEvent(new Event("summary"));
   } catch {
