@@ -384,6 +384,7 @@ async def test_going_back_from_the_payment_changes_the_order(tmp_path):
             assert (await tab.violations(), await tab.off_screen()) == ([], [])
             await tab.open(f"{url}/e/{event}?lang=en")
             await eventually(lambda: tab.run(reserved))
+            assert "waitlist" not in await tab.run("document.body.innerText")
             await tab.follow("Change order")
             assert "code=half" in await tab.run("location.search")
             await tab.follow("Continue")

@@ -1,6 +1,7 @@
 // A buyer who comes back from the payment has an order already. Only the server knows their browser's.
 export const hasOrdered = () => document.cookie.includes(`registered_${settings.event}=`);
 export const hasReservation = () => Boolean(byId("reservation"));
+const isForEverybody = !hasReservation();
 
 async function showReservation() {
   const answer = await fetch(`${root}reserved/${settings.event}?lang=${document.documentElement.lang}`);
@@ -11,6 +12,10 @@ async function showReservation() {
   const [change, code] = [notice?.querySelector("[href*='step=']"), stored("details")?.code];
   if (change && code) change.href += `&code=${encodeURIComponent(code)}`;
   if (notice) byId("page").querySelector(".steps, .buy > :has(+ form)").after(notice);
+  // The page for everybody counts the buyer's own tickets as taken. "Change order" leads to one that does not.
+  if (isForEverybody) {
+    for (const part of document.querySelectorAll("form.tickets, #closed")) part.hidden = Boolean(notice);
+  }
   form.dispatchEvent(new Event("reservation"));
 }
 
@@ -25,6 +30,6 @@ function keepCode() {
 
 if (hasReservation()) keepCode();
 addEventListener("pageshow", ({ persisted }) => {
-  const isCurrent = hasReservation() && !persisted && navigationType !== "back_forward";
+  const isCurrent = !isForEverybody && !persisted && navigationType !== "back_forward";
   if (hasOrdered() && !isCurrent) showReservation().catch(() => {});
 });
