@@ -10,9 +10,18 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.spreadsheets import exported_columns
-from veltrix.spreadsheets.column_topics import COUNTED, Topic, are_counts, is_varied, mostly, topic_of
+from veltrix.spreadsheets.column_topics import (
+    COUNTED,
+    Topic,
+    are_counts,
+    field_by_stem,
+    is_varied,
+    mostly,
+    topic_of,
+)
 from veltrix.spreadsheets.layouts import layout_key, ordinary_layout, recognize_layout, status_meaning
 from veltrix.spreadsheets.reader_protocol import ReaderFault, ReadOptions, UnreadableFile
+from veltrix.spreadsheets.standing import is_entry
 
 REQUIRED_COLUMNS: Final = ("name", "email", "categories")
 API_COLUMNS: Final = (*REQUIRED_COLUMNS, "locale", "form_version")
@@ -175,9 +184,28 @@ class HeadingMatcher:
                 fields[unused[key]] = name
         if _OWN_NAME_FIELDS.isdisjoint(fields) and (index := self._name_column(heading, columns)) is not None:
             fields[index] = "name"
-        if samples and not layout.name:
+        if not layout.name:
+            self._add_by_stem(fields, heading, columns, len(samples))
             self._add_by_topic(fields, heading, columns, len(samples))
         return fields
+
+    def _add_by_stem(
+        self, fields: list[str | None], heading: list[str], columns: Sequence[list[str]], rows: int
+    ) -> None:
+        """The first rows may have no cancellation or payment, but they have addresses."""
+        for index, (text, cells) in enumerate(zip(heading, columns, strict=True)):
+            if fields[index] is not None:
+                continue
+            name = field_by_stem(text)
+            if name in ("cancelled", "paid"):
+                fits = not cells or mostly(lambda cell: is_entry(cell, self._meanings), cells)
+            elif name == "email":
+                fits = not rows or mostly(lambda cell: "@" in cell, cells)
+            else:
+                name = "categories"
+                fits = bool(cells) and all(self.is_ticket(cell) and not cell.isdigit() for cell in cells)
+            if fits and name not in present_fields(fields):
+                fields[index] = name
 
     def _drop_implausible(self, fields: list[str | None], columns: Sequence[list[str]]) -> None:
         """A column "Tickets" may count them, and a second column "Mail" may say who wants some."""
@@ -310,6 +338,15 @@ def guess_fields(headings: HeadingMatcher, heading: list[str], rows: list[list[s
     fields: list[str | None] = []
     for name in headings.fields(heading, rows):
         fields.append(None if name in fields else name)
+
+    def may_be_ticket(cell: str) -> bool:
+        return headings.is_ticket(cell) or (headings.is_name(cell) and not any(map(str.isdigit, cell)))
+
+    for index, text in enumerate(heading[: len(fields)]):
+        is_open = fields[index] is None and "categories" not in fields
+        is_about_tickets = is_open and field_by_stem(text) == "categories"
+        if is_about_tickets and mostly(may_be_ticket, filled_cells(rows, index)):
+            fields[index] = "categories"
 
     def is_full_name(cell: str) -> bool:
         return (

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 from enum import Enum, auto
+from functools import cache
 from typing import Final
 
 from veltrix.domain import limits
@@ -25,6 +26,7 @@ class Topic(Enum):
     ATTENDING = auto()
     NAME = auto()
     PAYMENT = auto()
+    CANCELLATION = auto()
 
 
 COUNTED: Final = frozenset({Topic.PEOPLE, Topic.ADULTS, Topic.CHILDREN, Topic.GUESTS})
@@ -35,7 +37,7 @@ def topic_of(heading: str) -> Topic | None:
     "Will you attend the dinner?" has none."""
     words, topics = _words(heading) - set(ordinary_layout().filler_words), topics_in(heading)
     vocabulary = ordinary_layout().topics
-    is_plain = all(any(word in vocabulary[topic.name.lower()] for topic in topics) for word in words)
+    is_plain = all(any(word in vocabulary.get(topic.name.lower(), ()) for topic in topics) for word in words)
     if not is_plain or (Topic.NAME in topics and len(topics) > 1):
         return None
     return next(iter(topics), None)
@@ -43,7 +45,34 @@ def topic_of(heading: str) -> Topic | None:
 
 def topics_in(heading: str) -> list[Topic]:
     words, vocabulary = _words(heading), ordinary_layout().topics
-    return [topic for topic in Topic if not words.isdisjoint(vocabulary[topic.name.lower()])]
+    topics = [topic for topic in Topic if not words.isdisjoint(vocabulary.get(topic.name.lower(), ()))]
+    is_about_cancelling = any(word.startswith(tuple(ordinary_layout().stems["cancelled"])) for word in words)
+    return [*topics, Topic.CANCELLATION] if is_about_cancelling else topics
+
+
+def field_by_stem(heading: str) -> str | None:
+    """The field that a heading names in any of its forms, if it says nothing else."""
+    layout, words = ordinary_layout(), _words(heading)
+    for name in layout.stems:
+        matching = set(filter(_word_forms(name).fullmatch, words))
+        if matching and (words - matching).issubset(layout.qualifiers):
+            return name
+    return None
+
+
+def mentions_cancellation(cell: str) -> bool:
+    """Whether a note has a word such as "abgesagt", or is one such as "not coming"."""
+    text = fold_name(cell)
+    is_ended = text.replace(" ", "") in ordinary_layout().words[Meaning.ENDED]
+    return is_ended or _word_forms("cancelled").search(text) is not None
+
+
+@cache
+def _word_forms(name: str) -> re.Pattern[str]:
+    """The stems of a field with their endings, also joined to a qualifier."""
+    layout = ordinary_layout()
+    stems, endings, qualifiers = map("|".join, (layout.stems[name], layout.endings, layout.qualifiers))
+    return re.compile(rf"\b(?:{stems})(?:{endings})?s?(?:{qualifiers})?\b")
 
 
 def mostly(fits: Callable[[str], object], cells: Sequence[str]) -> bool:
@@ -70,12 +99,13 @@ def is_noteworthy(topics: Sequence[Topic], cell: str, meaning: Meaning | None) -
         return False
     if meaning in (Meaning.NO, Meaning.ENDED):
         return Topic.ATTENDING in topics
-    if Topic.GUESTS in topics or Topic.PAYMENT in topics:
+    if Topic.GUESTS in topics or Topic.PAYMENT in topics or Topic.CANCELLATION in topics:
         return True
     return is_count(cell) and not COUNTED.isdisjoint(topics)
 
 
 def _words(heading: str) -> set[str]:
     """`Number of guests` counts them, but `Guest number` and `Guest #` do not."""
-    text = re.sub(r"(?:number|no\.?|#) of\b", "", fold_name(heading.replace("#", " number ")))
+    heading = re.sub(r"\b([dl])['’]", r"\1 ", heading.replace("#", " number "), flags=re.IGNORECASE)
+    text = re.sub(r"(?:number|no\.?|#) of\b", "", fold_name(heading))
     return set(map(layout_key, re.findall(r"[^\W_]+", text)))

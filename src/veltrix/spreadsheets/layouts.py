@@ -45,6 +45,9 @@ class Layout(msgspec.Struct, forbid_unknown_fields=True):
     prepaid: bool = False
     method_headings: list[str] = []
     filler_words: list[str] = []
+    endings: list[str] = []
+    qualifiers: list[str] = []
+    stems: dict[str, list[str]] = {}
     topics: dict[str, list[str]] = {}
     columns: dict[str, list[str]] = {}
     words: dict[Meaning, list[str]] = {}
@@ -92,6 +95,8 @@ def _layouts() -> list[Layout]:
         for texts in (
             layout.method_headings,
             layout.filler_words,
+            layout.qualifiers,
+            *layout.stems.values(),
             *layout.topics.values(),
             *layout.marks,
             *layout.columns.values(),

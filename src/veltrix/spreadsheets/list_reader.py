@@ -8,7 +8,7 @@ output are the messages of `reader_protocol.py`.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from itertools import groupby
+from itertools import groupby, takewhile
 from typing import BinaryIO, Final
 
 import msgspec
@@ -166,7 +166,7 @@ def _read_rows(
 
 
 def _find_header_row(rows: list[list[str]], headings: HeadingMatcher) -> int:
-    """The index of the heading row; if none is recognized, of the first row with content."""
+    """The index of the heading row; if none is recognized, of the first row that is no title."""
     first = next((index for index, row in enumerate(rows) if any(map(str.strip, row))), None)
     if first is None:
         raise UnreadableFile(*(ReaderFault(f"/{name}", "no_column") for name in REQUIRED_COLUMNS))
@@ -174,7 +174,12 @@ def _find_header_row(rows: list[list[str]], headings: HeadingMatcher) -> int:
         return first
     best = max(range(first, min(len(rows), first + limits.SPREADSHEET_HEADER_ROWS_MAX)),
                key=lambda index: headings.score(rows[index]))  # fmt: skip
-    return best if headings.score(rows[best]) else first
+    if headings.score(rows[best]):
+        return best
+    top = rows[first : first + limits.SPREADSHEET_HEADER_ROWS_MAX]
+    above_people = takewhile(lambda row: "@" not in "".join(row), top)
+    widths = [sum(bool(cell.strip()) for cell in row) for row in above_people]
+    return next((index for index, width in enumerate(widths, first) if width * 2 > max(widths)), first)
 
 
 def _trimmed(row: list[str]) -> list[str]:

@@ -4,10 +4,11 @@ addresses, ticket categories and answers. Runs in the reader process (`list_read
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from decimal import Decimal
 from typing import Any, Final, NamedTuple
 
+from veltrix.domain import limits
 from veltrix.domain.registration import Arrangement
 from veltrix.spreadsheets.answer_cells import (
     AmbiguousCell,
@@ -15,12 +16,18 @@ from veltrix.spreadsheets.answer_cells import (
     extract_email,
     unescape_cell,
 )
-from veltrix.spreadsheets.column_mapping import ColumnMapping, normalize_heading
-from veltrix.spreadsheets.column_topics import is_noteworthy, topics_in
+from veltrix.spreadsheets.column_mapping import ColumnMapping, column_letters, filled_cells, normalize_heading
+from veltrix.spreadsheets.column_topics import (
+    Topic,
+    field_by_stem,
+    is_noteworthy,
+    mentions_cancellation,
+    topics_in,
+)
 from veltrix.spreadsheets.date_parsing import DayMonth
 from veltrix.spreadsheets.layouts import Meaning, recognize_layout
 from veltrix.spreadsheets.reader_protocol import AMOUNT_KEY, ORDER_KEY, ParsedRow, ReaderFault, ReadOptions
-from veltrix.spreadsheets.standing import SHOWN_CHARS, Standing, StandingReader
+from veltrix.spreadsheets.standing import FURTHER_CANCELLED, SHOWN_CHARS, Standing, StandingReader, is_entry
 from veltrix.spreadsheets.ticket_names import TicketNames, ticket_name
 
 _LAST_FIRST: Final = re.compile(r"[^,\d]{2,40}, *[^,\d]{1,40}")
@@ -44,6 +51,15 @@ class ListRow(NamedTuple):
     number: int
     cells: dict[str, str]
     standing: Standing
+
+
+class _UnusedColumn(NamedTuple):
+    """`pointer` names it in a warning."""
+
+    position: int
+    pointer: str
+    topics: list[Topic]
+    may_say_unpaid: bool
 
 
 class _Person(NamedTuple):
@@ -88,13 +104,20 @@ class RowConverter:
         self._exported = not columns.fields.keys().isdisjoint(("id", "registration"))
         statuses = () if self._exported else (self._cells(row).get("status", "") for row in rows)
         self._standings = StandingReader(layout, options, columns.headings, statuses)
-        used = set(columns.fields.values())
-        self._unused = [
-            (index, text.strip(), topics)
-            for index, text in enumerate(() if self._exported else heading)
-            if index not in used
-            and ((topics := [] if layout.name else topics_in(text)) or _MAY_SAY_UNPAID.search(text))
-        ]
+        used, meanings = set(columns.fields.values()), layout.meanings()
+        has_cancelled = "cancelled" in columns.fields and not layout.name
+        self._unused: list[_UnusedColumn] = []
+        self._further_cancelled: dict[str, int] = {}
+        for index, text in enumerate(() if self._exported else heading[: limits.SPREADSHEET_COLUMNS_MAX]):
+            if index in used:
+                continue
+            name = text.strip()[:SHOWN_CHARS] or column_letters(index)
+            is_further = has_cancelled and field_by_stem(text) == "cancelled"
+            if is_further and all(is_entry(cell, meanings) for cell in set(filled_cells(rows, index))):
+                self._further_cancelled[FURTHER_CANCELLED + name] = index
+            else:
+                topics, may_say_unpaid = [] if layout.name else topics_in(text), _MAY_SAY_UNPAID.search(text)
+                self._unused.append(_UnusedColumn(index, f"unused/{name}", topics, bool(may_say_unpaid)))
         self._swap_names = not own and not self._exported and self._last_names_first(rows)
 
     def group_orders(self, rows: Iterable[tuple[int, list[str]]]) -> list[list[ListRow]]:
@@ -106,8 +129,7 @@ class RowConverter:
             cells = self._cells(row)
             categories, _ = self._tickets.parse(cells)
             price = sum((self._prices.get(category, Decimal()) for category in categories), Decimal())
-            standing = self._standings.read(cells | {"status": ""} if self._exported else cells, price)
-            standing.warnings += self._unused_cells(row)
+            standing = self._standing(row, cells, price)
             if self._tickets.is_left_out(cells):
                 given = {"given": ticket_name(cells)[:SHOWN_CHARS]}
                 standing.left_out = ReaderFault("/categories", "ticket_left_out", given)
@@ -183,15 +205,28 @@ class RowConverter:
                 self._add_seat(seats, key, seat_answers, attendee if has_attendee else None)
         return self._build_body(first_cells, self._person(first_cells, "contact_"), seats, answers)
 
-    def _unused_cells(self, row: list[str]) -> Iterator[ReaderFault]:
-        """A warning for each cell that looks relevant, but is in no chosen column."""
-        for index, heading, topics in self._unused:
-            cell = row[index].strip() if index < len(row) else ""
-            is_unpaid = self._standings.meaning(cell.rpartition(" - ")[2]) is Meaning.UNPAID
-            if is_unpaid or is_noteworthy(topics, cell, self._standings.meaning(cell)):
-                yield ReaderFault(
-                    f"/unused/{heading[:SHOWN_CHARS]}", "unused_column", {"given": cell[:SHOWN_CHARS]}
-                )
+    def _standing(self, row: list[str], cells: dict[str, str], price: Decimal) -> Standing:
+        """With a warning for each cell that looks relevant, but is in no chosen column."""
+        unused = [(column, cell) for column in self._unused if (cell := _cell(row, column.position))]
+        further = {name: _cell(row, index) for name, index in self._further_cancelled.items()}
+        about_payment = {column.pointer: cell for column, cell in unused if column.may_say_unpaid}
+        cells = cells | ({"status": ""} if self._exported else further)
+        standing = self._standings.read(cells, price, about_payment)
+        warned = {warning.field for warning in standing.warnings}
+        standing.warnings += [
+            ReaderFault(f"/{column.pointer}", "unused_column", {"given": cell[:SHOWN_CHARS]})
+            for column, cell in unused
+            if f"/{column.pointer}" not in warned and self._is_relevant(column, cell)
+        ]
+        return standing
+
+    def _is_relevant(self, column: _UnusedColumn, cell: str) -> bool:
+        if mentions_cancellation(cell[:_NOTE_CHARS]):
+            return True
+        if not column.topics and not column.may_say_unpaid:
+            return False
+        meaning = self._standings.meaning(cell)
+        return self._standings.says_unpaid(cell) or is_noteworthy(column.topics, cell, meaning)
 
     def _last_names_first(self, rows: Sequence[list[str]]) -> bool:
         """Whether names are written "Last, First", judged by the heading or by the rows with an e-mail
@@ -272,6 +307,10 @@ def last_names_first(names: Iterable[str]) -> bool:
     """Whether a column clearly has names such as `Müller, Hans`."""
     filled = [name for name in names if name]
     return bool(filled) and sum(map(_is_last_first, filled)) >= len(filled) * _LAST_FIRST_MIN_SHARE
+
+
+def _cell(row: list[str], index: int) -> str:
+    return row[index].strip() if index < len(row) else ""
 
 
 def _is_last_first(name: str) -> bool:

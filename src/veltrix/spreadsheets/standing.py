@@ -15,7 +15,13 @@ from veltrix.spreadsheets.layouts import Layout, Meaning, layout_key, ordinary_l
 from veltrix.spreadsheets.reader_protocol import ReaderFault, ReadOptions
 
 SHOWN_CHARS: Final = 80
-_DATE: Final = re.compile(r"\d{1,4}[./-]\d{1,2}(?:[/-]\d{1,4}|\.(?:\d{2,4})?)(?:[T ].*)?")
+FURTHER_CANCELLED: Final = "unused/"
+"""Before the heading of a second column of cancellations, as its field."""
+_DATE: Final = re.compile(
+    r"\b(?:\d{1,4}[./-]\d{1,2}(?:[/-]\d{1,4}|\.(?:\d{2,4})?)|[0-3]\d/[0-3]\d"
+    r"|(?:\d{1,2}\.? [^\W\d]{3,9}\.?|[^\W\d]{3,9}\.? \d{1,2},) \d{4})(?:[T ].*)?$"
+)
+_PREPOSITIONS: Final = re.compile(r"\b(?:on|by|in|via|am|per|le|par|en)\b", re.IGNORECASE)
 _DIGIT_MEANINGS: Final = {"0": Meaning.NO, "1": Meaning.YES}
 _PAID: Final = (Meaning.YES, Meaning.PAID, Meaning.ATTENDING)
 _UNPAID: Final = (Meaning.NO, Meaning.UNPAID, Meaning.UNDECIDED)
@@ -51,8 +57,13 @@ class StandingReader:
         """None for an unknown word."""
         return self._meanings.get(layout_key(text)) if text else Meaning.BLANK
 
-    def read(self, cells: Mapping[str, str], price_here: Decimal) -> Standing:
-        """`price_here` is what the row's ticket costs at this event."""
+    def says_unpaid(self, text: str) -> bool:
+        """Also after a way of paying, as in "Check - Payment Not Received"."""
+        return self.meaning(text.rpartition(" - ")[2]) is Meaning.UNPAID
+
+    def read(self, cells: Mapping[str, str], price_here: Decimal, unused: Mapping[str, str]) -> Standing:
+        """`price_here` is what the row's ticket costs at this event. `unused` has the cells of other columns
+        that may be about payment, by pointer: "unpaid" there overrules what is only inferred."""
         standing, status = Standing(), status_meaning(cells.get("status", ""), self._meanings)
         ended = self._ended_by(cells, status)
         if ended and not self._options.again:
@@ -65,6 +76,10 @@ class StandingReader:
             standing.warnings.append(_fault("status", "unknown_status", cells))
         self._count_tickets(cells, standing)
         payment = Meaning.UNPAID if ended else self._payment(cells, status, standing)
+        unpaid = next((name for name, text in unused.items() if self.says_unpaid(text)), "")
+        if unpaid and (payment is Meaning.FREE or (self._is_prepaid and payment is Meaning.PAID)):
+            payment = Meaning.UNPAID
+            standing.warnings.append(_fault(unpaid, "not_paid", unused))
         chosen = self._options.arrangement
         if payment is Meaning.PAID:
             standing.arrangement = Arrangement.PAID_ELSEWHERE
@@ -82,8 +97,11 @@ class StandingReader:
         """The field that says that the person cancelled or declined, if any."""
         if status in (Meaning.ENDED, Meaning.NO):
             return "status"
-        if self.meaning(cells.get("cancelled", "")) not in (Meaning.BLANK, Meaning.NO, Meaning.ATTENDING):
-            return "cancelled"
+        for name, text in cells.items():
+            if name == "cancelled" or name.startswith(FURTHER_CANCELLED):
+                is_empty = self.meaning(text) in (Meaning.BLANK, Meaning.NO, Meaning.ATTENDING)
+                if not is_empty and _amount(text) != 0:
+                    return name
         return "paid" if self.meaning(cells.get("paid", "")) is Meaning.ENDED else ""
 
     def _count_tickets(self, cells: Mapping[str, str], standing: Standing) -> None:
@@ -114,10 +132,11 @@ class StandingReader:
             meaning, paid = self.meaning(text), _amount(text)
             if meaning is Meaning.FREE or (paid == 0 and (price == 0 or self._is_prepaid)):
                 return Meaning.FREE
-            if meaning in self._paid or _DATE.fullmatch(text) or (paid and paid >= (price or 0)):
+            if meaning in self._paid or _is_dated(text, self._meanings) or (paid and paid >= (price or 0)):
                 return Meaning.PAID
-            is_known = meaning in _UNPAID or paid is not None
-            standing.warnings.append(_fault("paid", "not_paid" if is_known else "unknown_payment", cells))
+            is_known = meaning in _UNPAID or paid is not None or self.says_unpaid(text)
+            code = "not_paid" if is_known else "unknown_payment"
+            standing.warnings.append(_fault("paid", "part_unrecorded" if paid and paid > 0 else code, cells))
             return Meaning.UNPAID
         if status is Meaning.FREE:
             return Meaning.FREE
@@ -126,10 +145,24 @@ class StandingReader:
         return Meaning.UNPAID if "paid" in self._fields else None
 
 
+def is_entry(text: str, meanings: Mapping[str, Meaning]) -> bool:
+    """Whether a cell is a date, a mark, a known word or an amount, as in a column of payments."""
+    return layout_key(text) in meanings or _is_dated(text, meanings) or _amount(text) is not None
+
+
+def _is_dated(text: str, meanings: Mapping[str, Meaning]) -> bool:
+    """A date, alone or after a mark or a way of paying: "bar 12.11.", but not "bis 12.11."."""
+    date = _DATE.search(text[:SHOWN_CHARS])
+    if date is None:
+        return False
+    before = _PREPOSITIONS.sub("", text[: date.start()]).strip()
+    return not before or meanings.get(layout_key(before)) in (*_PAID, Meaning.METHOD)
+
+
 def _may_be_part_payment(cells: Mapping[str, str], tickets: int, price_here: Decimal) -> bool:
     """Whether the amount paid covers neither the prices here nor the list's price for each ticket."""
     text, price = cells.get("paid", ""), _amount(cells.get("price", ""))
-    paid = None if text in _DIGIT_MEANINGS or _DATE.fullmatch(text) else _amount(text)
+    paid = None if text in _DIGIT_MEANINGS or _DATE.search(text[:SHOWN_CHARS]) else _amount(text)
     return paid is not None and paid < tickets * (min(price, price_here) if price else price_here)
 
 

@@ -96,6 +96,20 @@ def test_the_organizer_refunds_what_was_paid_elsewhere(kind):
     assert run_in_process(1, scenario) == {True, False}
 
 
+def test_the_mail_about_a_cancelled_order_says_who_refunds():
+    """It promises no refund."""
+
+    async def scenario(transport):
+        player = await imported(transport, "event", "arrangement=paid_elsewhere")
+        player.sightings.clear()
+        (entry,) = player.snapshot.registrations
+        await player.require("POST", f"/v1/registrations/{entry.id}/cancel", {})
+        await player.observe()
+        return " ".join(word for seen in player.sightings if seen.address for word in seen.text.split())
+
+    assert "any refund comes directly from the organizer" in run_in_process(1, scenario)
+
+
 def test_an_organizers_own_mail_does_not_call_it_free():
     """Such a text has the price of each ticket."""
     about = registration(CONFIRMED)

@@ -25,12 +25,17 @@ def run(task, rows, **options):
     return output.getvalue().splitlines()
 
 
-def imported(rows):
-    """The name, address and number of tickets of each registration, with the columns as suggested."""
+def parsed_rows(rows):
+    """With the columns as suggested."""
     overview = msgspec.json.decode(run(inspect_import_file, rows)[0], type=FileOverview)
     columns = {column.column: column.field for column in overview.columns if column.field}
     lines = run(read_import_file, rows, columns=columns, seats_max=10)[1:]
-    parsed = [msgspec.json.decode(line, type=ParsedRow) for line in lines]
+    return [msgspec.json.decode(line, type=ParsedRow) for line in lines]
+
+
+def imported(rows):
+    """The name, address and number of tickets of each registration."""
+    parsed = parsed_rows(rows)
     bodies = [json.loads(bytes(row.body)) for row in parsed if not row.left_out and not row.faults]
     return [(body["contact"]["name"], body["contact"]["email"], len(body["seats"])) for body in bodies]
 
@@ -77,6 +82,67 @@ def test_unrelated_columns_never_change_who_is_imported(seed):
             for row, cell in zip(rows, (heading, *random.choice(OTHER_CELLS)), strict=True):
                 row.insert(index, cell)
         assert [person[:2] for person in imported(rows)] == [INA, TOM], rows
+
+
+CANCELLED = (
+    "Cancelled on;Canceled at;Cancellation;Cancellation date;Date of cancellation;Abgemeldet am;Abmeldung;"
+    "Abmeldedatum;Storniert am;Stornierung;Stornodatum;Abgesagt am;Annulé le;Annulée le;Date d’annulation"
+)
+PAID = "Paid at;Payment date;Date paid;Gezahlt am;Zahlungsdatum;Beitrag bezahlt am;Réglé le;Date de paiement"
+LOOKALIKES = "Stornofrist;Cancellation deadline;Cancel by;Zahlungsziel;Payment due;To be paid;Geburtsdatum"
+MARKS = ["1.12.2026", "2026-12-01", "01/12/2026", "1 Dec 2026", "x", "oui"]
+PAYMENTS = [*MARKS, "bar 12.11.", "cash", "chèque le 12/11", "Überweisung am 3.5.2026", "ja, 12.11."]
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_who_cancelled_and_who_paid_is_read_in_any_wording(seed):
+    """Below a title, beside deadlines, and in any of several columns of cancellations."""
+    random = Random(seed)
+    for _ in range(60):
+        first, second = random.sample(CANCELLED.split(";"), 2)
+        address = random.choice(["E-Mail", "Mail privat", "Work email", "Courriel perso", "Erreichbar"])
+        columns = [
+            ["Name", "Ina Berg", "Tom Wolf", "Eva Lind", "Kai Ott"],
+            [address, *(f"{name}@example.org" for name in ("ina", "tom", "eva", "kai"))],
+            [first, random.choice(["", "nein", "-"]), "", random.choice(MARKS), ""],
+            [second, "", "", "", random.choice(MARKS)],
+            [random.choice(PAID.split(";")), random.choice(PAYMENTS), "", random.choice(PAYMENTS), ""],
+            [random.choice(LOOKALIKES.split(";")), *["1.11.2026"] * 4],
+        ]
+        random.shuffle(columns)
+        rows = [["Chortag 2027", *[""] * 5]] * random.randint(0, 1) + list(
+            map(list, zip(*columns, strict=True))
+        )
+        outcomes = ["left out" if row.left_out else row.arrangement for row in parsed_rows(rows)]
+        assert outcomes == ["paid_elsewhere", None, "left out", "left out"], rows
+
+
+@pytest.mark.parametrize(
+    ("column", "tickets"),
+    [
+        ("Karte|Vollzahler|ermäßigt", ["Vollzahler", "low"]),
+        ("Gruppe|Regular|Ermäßigt", ["std", "low"]),
+        ("Karte|ja|nein", ["std", "std"]),
+    ],
+)
+def test_the_column_of_tickets_is_recognized_by_its_values(column, tickets):
+    """Under a heading about tickets, the organizer is asked about unknown names."""
+    rows = [row + more for row, more in zip(table(LISTS[0]), table(column), strict=True)]
+    assert [json.loads(bytes(row.body))["seats"][0]["category"] for row in parsed_rows(rows)] == tickets
+
+
+@pytest.mark.parametrize("chosen", [{}, {"D": "paid"}])
+def test_an_unpaid_order_is_never_free(chosen):
+    """Whether or not the organizer chooses the column that says so."""
+    rows = table(
+        "Attendee #;Name;Email;Order Type;Total Paid|"
+        "1;Ina Berg;ina@example.org;Pay at the Door - Payment Not Received;0.00|"
+        "2;Tom Wolf;tom@example.org;Eventbrite Completed;25.00|3;Eva Lind;eva@example.org;Free Order;0.00"
+    )
+    columns = {"B": "name", "C": "email", "E": "price"} | chosen
+    lines = run(read_import_file, rows, columns=columns, arrangement="pay_later")[1:]
+    arrangements = [msgspec.json.decode(line, type=ParsedRow).arrangement for line in lines]
+    assert arrangements == ["pay_later", "paid_elsewhere", "free"]
 
 
 @pytest.mark.parametrize(
@@ -127,6 +193,11 @@ def test_pretix_positions_need_no_column_of_positions():
         ("Preis;Bezahlt", "20,00;20,00", ""),
         ("Guest", "Kai Wolf", "Guest: says 'Kai Wolf', but this column is not used"),
         ("Guest", "no", ""),
+        ("Betrag;Bezahlt", "49,90;20,00", "Bezahlt: '20,00' is only a part and is not recorded"),
+        ("Bemerkung", "hat am Montag abgesagt", "Bemerkung: says 'hat am"),
+        ("Notes", "not coming", "Notes: says 'not coming'"),
+        ("Stornogrund", "krank", "Stornogrund: says 'krank'"),
+        ("Refunded", "0.00", ""),
         ("Personen;Kinder", "2;1", "Kinder: says '1'"),
         ("Anzahlung bezahlt", "ja", "Anzahlung bezahlt: says 'ja'"),
         ("Attendee #;Order Type", "5;Pay at the Door - Payment Not Received", "Order Type: says"),

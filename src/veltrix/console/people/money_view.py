@@ -148,7 +148,7 @@ def _arranged_lines(visitor: Visitor, order: Order) -> Iterator[MoneyLine]:
     words, written = visitor.text["jobs"]["arrangements"], (order.view.metadata or {}).get(AMOUNT_KEY, "")
     if Arrangement.PAID_ELSEWHERE in arrangements or written:
         yield MoneyLine(words["paid_elsewhere"], amount_paid_elsewhere(visitor, order.event, written))
-    if Arrangement.FREE in arrangements:
+    if Arrangement.FREE in arrangements and not (order.payment and order.payment.total_minor):
         yield MoneyLine(words["free"], "")
 
 

@@ -14,6 +14,7 @@ from veltrix.console.people.order import Order, api_path, is_disputed, read_orde
 from veltrix.console.people.payment_reversal import plan_reversal, reverse_payment
 from veltrix.console.people.person_dialogs import DIALOGS, holder_address, note_fields, person_dialog
 from veltrix.console.people.person_view import person_page
+from veltrix.domain.registration import Arrangement
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.number_parsing import ParseFailure, parse_amount
 from veltrix.ports.access import Scope
@@ -142,6 +143,8 @@ async def _question(visitor: Visitor, order: Order, fields: Fields) -> HttpRespo
     if action == "erase":
         money, note = await erasure_preview(visitor, order.event, contact.email)
         name = "erase_owed" if money else name
+    if action == "cancel" and _is_paid_elsewhere(order, fields.get("seat", "")):
+        note = visitor.text["asks"]["paid_elsewhere_text"]
     guests = {
         seat.attendee.email
         for seat in order.registration.seats
@@ -151,6 +154,12 @@ async def _question(visitor: Visitor, order: Order, fields: Fields) -> HttpRespo
     return ask(
         visitor, order.event, fields, name, people, contact.name, money, choice, note=note, seats=seats
     )
+
+
+def _is_paid_elsewhere(order: Order, number: str) -> bool:
+    """Whether the ticket with this number is, or without a number any ticket."""
+    tickets = (seat for seat in order.tickets if number in ("", str(seat.number)))
+    return any(seat.arrangement is Arrangement.PAID_ELSEWHERE for seat in tickets)
 
 
 def _question_name(order: Order, fields: Fields, amount: int | ParseFailure) -> str | None:

@@ -144,6 +144,10 @@ async def test_a_trial_of_a_bank_file_says_that_it_is_one():
             )
             assert said in answer.text
             assert ("Nothing is recorded yet" in answer.text) == (action == "check")
+        again = await owner.client.post(
+            path, data=fields | {"action": "check", "kind": "payments"}, files={"file": ("a.csv", bank)}
+        )
+        assert "No new payments" in again.text and "Record payments" not in again.text
         other = await house.open_event(**TERMS, slug="spring")
         await a_series(house, event=desk.event)
         answer = await owner.client.post(

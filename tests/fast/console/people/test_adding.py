@@ -37,6 +37,30 @@ async def test_an_added_person_has_no_deadline(fields, due_minor, shown):
         assert due_minor or "€0.00" not in member.page.text
 
 
+@pytest.mark.parametrize("arrangement", ["paid_elsewhere", "free"])
+async def test_cancelling_mentions_money_paid_elsewhere(arrangement):
+    """Veltrix cannot refund it."""
+    async with a_console() as (house, _, browser):
+        event, member = await house.open_event(**PAID), await browser()
+        await member.open(f"/console/events/{event}/add")
+        await added(house, member, event, {"arrangement": arrangement})
+        question = await member.client.post(member.page.url.path, data=member.hidden() | {"action": "cancel"})
+        assert ("outside Veltrix" in question.text) == (arrangement == "paid_elsewhere")
+
+
+async def test_an_order_with_an_amount_due_is_not_called_free():
+    """A change to a dearer ticket costs the difference."""
+    categories = [*PAID["categories"], {"key": "vip", "price": {"amount_minor": 7000, "currency": "EUR"}}]
+    async with a_console() as (house, _, browser):
+        event, member = await house.open_event(**PAID | {"categories": categories}), await browser()
+        await member.open(f"/console/events/{event}/add")
+        registration = await added(house, member, event, {"arrangement": "free"})
+        body = {"seat": registration["seats"][0]["number"], "category": "vip"}
+        await house.organizer.post(f"/v1/registrations/{registration['id']}/move", json=body)
+        text = await member.open(member.page.url.path)
+        assert "€20.00" in text and "Free of charge" not in text
+
+
 async def test_only_organizers_make_an_arrangement():
     """A buyer cannot declare a ticket free."""
     async with a_house() as house:

@@ -365,6 +365,7 @@ async def test_an_export_of_another_product_is_previewed():
         assert 'name="mail" value="1">' in shown
         await ada.send({"action": "begin"})
         await finished(ada)
+        assert "Left out" in ada.page.text and "Not possible" not in ada.page.text
         (job,) = (await house.organizer.get("/v1/jobs")).json()["items"]
         assert job["order"]["quiet"] is True
         (ina,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
