@@ -174,6 +174,14 @@ async def test_nothing_typed_is_lost_for_several_dates_or_an_offered_ticket(tmp_
             await tab.follow("Buy now")
             await tab.open(f"{url}/e/acme/{series}/dates?all=1&n.std=1")
             assert (await tab.run(SENT))["email"] == "", "the next order begins empty"
+            await type_in(tab, typed | {"email": "bo@example.org"})
+            await tab.follow("Buy now")
+            order = await tab.run("location.pathname")
+            await tab.run("history.back()")
+            await tab.until("location.pathname.endsWith('/dates') && document.readyState == 'complete'")
+            await tab.leave("location.reload()")
+            await tab.follow("Buy now")
+            assert await tab.run("location.pathname") == order, "the tab has kept the key"
             await tab.open(f"{url}/o/{offer}")
             await type_in(tab, typed)
             await tab.leave("location.reload()")

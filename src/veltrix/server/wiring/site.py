@@ -253,6 +253,7 @@ def _series_pages(
         ),
         BookingPages(
             base.ports,
+            base.settings,
             base.signer,
             base.event_cache,
             pages,

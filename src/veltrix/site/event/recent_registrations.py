@@ -2,7 +2,7 @@
 registered twice by mistake.
 
 It holds the time and a keyed hash of event, address and time, so it reveals nothing without the address. The
-registration page sets it, and only the event page reads it.
+registration page sets it, and only the event page reads it. The booking page keeps one for each series.
 """
 
 from __future__ import annotations
@@ -23,7 +23,8 @@ _ENTRY: Final = re.compile(rf"([0-9]{{1,12}})\.([0-9a-f]{{{_TAG_CHARS}}})")
 class RecentRegistrationCookie:
     """Writes and reads the cookie; there is one for each event."""
 
-    def __init__(self, signer: Signer) -> None:
+    def __init__(self, signer: Signer, path: str = "/e/") -> None:
+        self._path = path
         self._key = hmac.digest(signer.secret, b"recent registrations", "sha256")
 
     def set_cookie_header(
@@ -38,7 +39,7 @@ class RecentRegistrationCookie:
             if f"{timestamp}.{tag}" != entry
         ]
         value = "_".join([entry, *others][: limits.RECENT_REGISTRATIONS_MAX])
-        cookie = f"{cookie_name(event)}={value}; Path=/e/; Max-Age={limits.RECENT_REGISTRATION_S}"
+        cookie = f"{cookie_name(event)}={value}; Path={self._path}; Max-Age={limits.RECENT_REGISTRATION_S}"
         return b"set-cookie", f"{cookie}; SameSite=Lax{'; Secure' if secure else ''}".encode()
 
     def find(self, headers: Mapping[bytes, bytes], event: str, person: str, now_ms: int) -> int | None:

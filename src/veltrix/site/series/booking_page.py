@@ -16,6 +16,7 @@ from urllib.parse import quote
 from msgspec import UNSET, structs
 
 from veltrix.commands.event_cache import PUBLIC, EventCache
+from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
@@ -29,7 +30,7 @@ from veltrix.invoices.issuer import InvoiceDetailsOperations
 from veltrix.payments.online.accounts import AccountStore
 from veltrix.ports.queries import EventView
 from veltrix.ports.registration import Ports
-from veltrix.records.bookings import BookingStage
+from veltrix.records.bookings import Booking, BookingStage
 from veltrix.schemas.registration_requests import SeatIn
 from veltrix.series.bookings.booking_actions import BookingActions
 from veltrix.series.bookings.operations import ROUTE, BookingBody, BookingOperations, DateIn
@@ -50,6 +51,7 @@ from veltrix.site.common.seat_forms import SeatForm, seat_form
 from veltrix.site.common.ticket_types import CategoryView, free_by_pool
 from veltrix.site.event.checkout_view import DETAILS_FIELD, SummaryLine
 from veltrix.site.event.event_page import next_idempotency_key
+from veltrix.site.event.recent_registrations import RecentRegistrationCookie
 from veltrix.site.event.series_page import (
     SeriesPages,
     allows_booking,
@@ -300,9 +302,10 @@ def _is_as_shown(occurrence: EventView, seen: str, now_ms: int) -> bool:
 
 
 class BookingPages:
-    def __init__(
+    def __init__(  # noqa: PLR0913, PLR0917 - it connects all parts of the checkout
         self,
         ports: Ports,
+        settings: LiveSettings,
         signer: Signer,
         event_cache: EventCache,
         pages: Pages,
@@ -315,7 +318,9 @@ class BookingPages:
     ) -> None:
         self._accounts = accounts
         self._ports = ports
+        self._settings = settings
         self._signer = signer
+        self._recent_cookie = RecentRegistrationCookie(signer, "/")  # a series has two addresses
         self._event_cache = event_cache
         self._pages = pages
         self._series_pages = series
@@ -354,6 +359,10 @@ class BookingPages:
             return await self._render(request, values, orders=not _stays_in_selection(values))
         key = values.get("key", "")
         identity = RequestIdentity(ROUTE, PUBLIC, key[:256], False, Actor.REGISTRANT)
+        if (earlier_ms := await self._booked_before(request, values, identity)) is not None:
+            response = await self._render(request, values, orders=True, earlier_ms=earlier_ms)
+            response.status = 409
+            return response
         if not await self._may_book(request, values, identity):
             response = await self._render(request, values, orders=True, changed=True)
             response.status = 409
@@ -374,13 +383,43 @@ class BookingPages:
         except Problem as problem:
             if problem.code in ("dates_refused", "key_reused"):  # another attempt may succeed
                 values["key"] = next_idempotency_key(key)
+            if problem.code == "key_reused":
+                values["again"] = "yes"  # this notice already asks for confirmation
             return await self._render(request, values, orders=True, problem=problem)
-        first_registration = await self._ports.queries.registration(booking.value.dates[0].registration)
+        return await self._redirect_to_order(request, values, booking.value)
+
+    async def _redirect_to_order(
+        self, request: HttpRequest, values: dict[str, str], booking: Booking
+    ) -> HttpResponse:
+        """Go to the payment or to the order, and remember in the browser that this address has booked."""
+        first_registration = await self._ports.queries.registration(booking.dates[0].registration)
         assert first_registration is not None, "its date was taken"
         path = f"/r/{self._signer.link(first_registration.id, 1)}"
         if awaits_online_payment(first_registration):
-            return self._pages.redirect(request, f"{path}/checkout", "&form=1")
-        return self._pages.redirect(request, path, "&done=register")
+            response = self._pages.redirect(request, f"{path}/checkout", "&form=1")
+        else:
+            response = self._pages.redirect(request, path, "&done=register")
+        cookie = self._recent_cookie.set_cookie_header(
+            request.headers,
+            await self._series_pages.id_in_path(request),
+            _email_address(values),
+            first_registration.decided_ms,
+            secure=self._settings.current.base_url.startswith("https:"),
+        )
+        response.headers.append(cookie)
+        return response
+
+    async def _booked_before(
+        self, request: HttpRequest, values: dict[str, str], identity: RequestIdentity
+    ) -> int | None:
+        """When this browser recently booked in this series with the same address. None if it did not, if the
+        visitor has confirmed a second order, or if the form is only sent again."""
+        series, now_ms = await self._series_pages.id_in_path(request), self._ports.clock.now_ms()
+        earlier_ms = self._recent_cookie.find(request.headers, series, _email_address(values), now_ms)
+        if earlier_ms is None or values.get("again"):
+            return None
+        is_repeated = await self._operations.has_booking(request.params["organizer"], identity)
+        return None if is_repeated else earlier_ms
 
     async def _may_book(
         self, request: HttpRequest, values: dict[str, str], identity: RequestIdentity
@@ -465,9 +504,10 @@ class BookingPages:
         orders: bool,
         problem: Problem | None = None,
         changed: bool = False,
+        earlier_ms: int | None = None,
     ) -> HttpResponse:
         """Render the selection or, with `orders`, the order form. `changed`: the occurrences differ from
-        those that the visitor saw."""
+        those that the visitor saw. `earlier_ms`: see `_booked_before`."""
         organizer = request.params["organizer"]
         bookable, is_course = await self._bookable_occurrences(request)
         values = values | {"all": "1"} if is_course else values
@@ -495,6 +535,7 @@ class BookingPages:
             values,
             None if sent_before else problem,
             sent_before=sent_before,
+            earlier="" if earlier_ms is None else fmt.time(earlier_ms, event.spec.time_zone),
             series=await self._series_pages.id_in_path(request),
             is_posted=request.method == "POST",
             event=page_view,
@@ -532,6 +573,10 @@ def _choice_context(
         "policy": common_value([choice.returning for choice in chosen]),
         "carried": {name: text for name, text in values.items() if DETAILS_FIELD.fullmatch(name)},
     }
+
+
+def _email_address(values: Mapping[str, str]) -> str:
+    return values.get("email", "").strip().casefold()
 
 
 def _stays_in_selection(values: Mapping[str, str]) -> bool:

@@ -59,6 +59,43 @@ async def test_a_form_that_is_changed_after_ordering_asks_before_it_orders_again
         assert (await house.public.post(path, data=hidden(asked.text) | other)).status_code == 303
 
 
+@pytest.mark.parametrize(("prefix", "name"), [("/e", "id"), ("/series", "slug")])
+async def test_a_reloaded_form_asks_before_the_same_address_books_again(prefix, name):
+    """Without a script it has a new key, which proves nothing: the page has no link to the first order."""
+    async with a_shop(**TIMES) as (house, _, event):
+        series = (await house.organizer.get(f"/v1/series/{await a_series(house, event=event)}")).json()
+        path = f"{prefix}/acme/{series[name]}/dates"
+
+        async def new_form(email):
+            page = await house.public.get(f"{path}?all=1&n.std=1")
+            return hidden(page.text) | {"name": "Ada", "email": email, "payment": "online"}
+
+        form = await new_form("ada@example.org")
+        payment = (await house.public.post(path, data=form)).headers["location"]
+        reloaded = await new_form("Ada@example.org")
+        asked = await house.public.post(path, data=reloaded)
+        assert asked.status_code == 409
+        assert "You already ordered with this address at" in asked.text
+        assert "/r/" not in asked.text
+        assert (await house.public.post(path, data=form)).headers["location"] == payment
+        assert (await house.public.post(path, data=await new_form("bo@example.org"))).status_code == 303
+        second = await house.public.post(path, data=reloaded | hidden(asked.text))
+        assert second.headers["location"] != payment
+
+
+async def test_a_changed_form_with_the_same_address_asks_only_once():
+    """The notice about the form's key is the question."""
+    async with a_house() as house:
+        series, _ = await a_course(house)
+        path = f"/e/acme/{series}/dates"
+        form = hidden((await house.public.get(f"{path}?n.std=1")).text) | ADA
+        assert (await house.public.post(path, data=form)).status_code == 303
+        renamed = ADA | {"name": "Ada King"}
+        asked = await house.public.post(path, data=form | renamed)
+        assert "already ordered" in asked.text
+        assert (await house.public.post(path, data=hidden(asked.text) | renamed)).status_code == 303
+
+
 async def test_the_page_of_a_paid_course_leads_with_the_whole_amount():
     """Its first mail has dates to add to a calendar, and none to update."""
     async with a_house() as house:
