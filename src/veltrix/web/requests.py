@@ -146,7 +146,7 @@ class HttpRequest:
     `invoices` is set if buyers can get invoices: the seller's country, and whether they are receipts.
     `course` is set if the event is sold only as part of a course, and `few_dates` if it sells passes with
     more visits than there are occurrences left. `series_path` is the page of its series. `last_order` is the
-    one with which this browser last went to the event's payment.
+    one with which this tab last went to the event's payment.
     """
 
     __slots__ = (

@@ -399,6 +399,12 @@ async def test_going_back_from_the_payment_changes_the_order(tmp_path):
             await eventually(lambda: tab.run("document.getElementById('total').textContent === '€10.00'"))
             await tab.fill({"E-mail": "ada@example.com"})
             await tab.follow("Buy now")
+            await tab.open(f"{url}/e/{event}?lang=en")
+            await eventually(lambda: tab.run(reserved))
+            await tab.run("sessionStorage.clear()")  # as in a new tab
+            await tab.open(f"{url}/e/{event}?step=details&lang=en")
+            await tab.until("performance.getEntries().some(({name}) => name.includes('/reserved/'))")
+            assert not await tab.run(reserved)
         orders = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert sorted(order["status"] for order in orders) == ["cancelled", "held"]
 

@@ -107,8 +107,7 @@ def site_handlers(base: Foundation, features: Features, pages: Pages) -> list[ob
 
 
 def _reservations(base: Foundation, features: Features) -> Reservations:
-    ports = base.ports
-    return Reservations(ports.queries, ports.clock, base.signer, base.submitter, features.online_payments)
+    return Reservations(base.ports, base.event_cache, base.signer, base.submitter, features.online_payments)
 
 
 def _event_pages(base: Foundation, features: Features, pages: Pages) -> list[object]:

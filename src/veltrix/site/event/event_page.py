@@ -3,7 +3,7 @@
 Both steps have the event's address; the second is `?step=details`. They work without JavaScript: whenever
 more input is needed, a step is rendered again with the submitted values. A hidden Idempotency-Key in the
 details makes resubmitting safe. Blank pages are served from `PageCache`. A buyer with an unpaid
-order gets pages of their own for any `step`: see `reservations`.
+order gets pages of their own: see `reservations`.
 """
 
 from __future__ import annotations
@@ -14,7 +14,6 @@ from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
 
 from markupsafe import Markup
-from msgspec import UNSET
 
 from veltrix.commands.code_lookup import AccessCodeLookup
 from veltrix.commands.event_cache import PUBLIC, REGISTER, CachedEvent, EventCache
@@ -31,7 +30,7 @@ from veltrix.domain.money.pricing import (
     Quote,
 )
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.registration import PaymentMethod, Registration, RegistrationStatus, Source
+from veltrix.domain.registration import PaymentMethod, Source
 from veltrix.formatting.formatter import Formatter
 from veltrix.payments.online.accounts import NOT_SET_UP
 from veltrix.ports.queries import EventView
@@ -78,7 +77,16 @@ from veltrix.site.event.event_list import PublicEventListPages
 from veltrix.site.event.event_views import EventViews, event_address
 from veltrix.site.event.page_metadata import event_head
 from veltrix.site.event.recent_registrations import RecentRegistrationCookie
-from veltrix.site.event.reservations import Reservations, code_uses_of, is_reservation, without_reservation
+from veltrix.site.event.reservations import (
+    KEY_ATTEMPTS_MAX,
+    Reservations,
+    code_uses_of,
+    has_code,
+    has_ended_unpaid,
+    is_reservation,
+    next_idempotency_key,
+    without_reservation,
+)
 from veltrix.texts import texts
 from veltrix.web.authorization import Audience
 from veltrix.web.headers import is_strong_key
@@ -89,13 +97,11 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, HttpResponse, require_media_type
 from veltrix.web.url_repair import lenient_query
 
-_KEY_ATTEMPTS_MAX: Final = 10
-"""How many Idempotency-Keys one submission tries, skipping those of refused attempts and replaced orders."""
 _CODE_MAX_CHARS: Final = 200
 _OPENS_PLACEHOLDER: Final = "opens "
 _DETAILS: Final = "details"
 _TICKETS: Final = "tickets"
-_SELECTION_FIELDS: Final = ("step", "seats", "s0.category", "code", "new_code", "payment")
+_SELECTION_FIELDS: Final = ("step", "seats", "s0.category", "code", "new_code", "payment", "replaces")
 """With the quantities, what a URL may say."""
 _ATTENDEE_FIELD: Final = re.compile(r"s[0-9]+\.(attendee|email)")
 _PREVIEW_NOTICE: Final = "preview"
@@ -164,26 +170,32 @@ class EventPages:
             if value and (name in _SELECTION_FIELDS or name.startswith(QUANTITY_PREFIX))
         }
         step = _DETAILS if values.get("step") == _DETAILS else _TICKETS
-        view = await (self._view(request, recent=True) if "step" in values else self._views.view(request))
+        view = await (
+            self._view(request, values, recent=True) if "step" in values else self._views.view(request)
+        )
+        values.pop("replaces", None)
         if request.last_order is None and not values.keys() & {"code", "new_code"}:
             return self._cached_page(request, view, values, step)
         apply_quantities(values, view.event.spec)
         code = await self._check_access_code(request, view, values)
         return self._render(request, view, values, code=code, step=step)
 
-    async def _view(self, request: HttpRequest, *, recent: bool = False) -> EventView:
-        """The event as it is for this browser, whose reserved seats count as free."""
+    async def _view(self, request: HttpRequest, values: dict[str, str], *, recent: bool = False) -> EventView:
+        """The event as it is for the sender of these values, whose reserved seats count as free."""
         view = await (self._views.recent(request) if recent else self._views.view(request))
-        request.last_order = await self._reservations.last_order(request, view.event.id)
+        request.last_order = await self._reservations.own_order(request, view.event.id, values)
         if recent and request.last_order is not None:
             view = await self._views.view(request)
         return without_reservation(view, request.last_order)
 
     @html_page("GET", "/reserved/{event}", "reservationNotice", Audience.EVERYBODY)
     async def reservation_notice(self, request: HttpRequest) -> HttpResponse:
-        """The notice about this browser's unpaid order, for the script of a page that lacks it."""
-        event = (await self._view(request, recent=True)).event
-        notice = self._reservations.notice(request.last_order, event)
+        """The notice about this tab's unpaid order, for the script of a page that lacks it."""
+        key = request.headers.get(b"idempotency-key", b"").decode("latin-1")
+        query = lenient_query(request.scope)
+        proof = {"key": key, "replaces": query.get("replaces", "")}
+        event = (await self._view(request, proof, recent=True)).event
+        notice = self._reservations.notice(request.last_order, event, query.get("code", "")[:_CODE_MAX_CHARS])
         if notice is None:
             return HttpResponse(204, b"")
         path = f"/e/{event.organizer}/{event.spec.slug}"
@@ -199,7 +211,7 @@ class EventPages:
         """Register from the submitted form. Submitting the same form again does not register twice."""
         require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
         values = read_form(await request.body(self._settings.current.body_max_bytes))
-        view = await self._view(request, recent=RERENDER_FIELD in values)
+        view = await self._view(request, values, recent=RERENDER_FIELD in values)
         if request.few_dates == 0:
             return self._render(request, view, values, status=409)
         added = apply_quantities(values, view.event.spec)
@@ -228,6 +240,9 @@ class EventPages:
         tickets: list[str],
     ) -> HttpResponse:  # fmt: skip
         """Submit a complete form, unless the buyer would get or pay something else than it showed."""
+        own = request.last_order
+        if own is not None and is_reservation(own) and has_code(own) and not values.get("code"):
+            return self._render(request, view, values, status=409, notice="reserved_code", step=_TICKETS)
         fmt, notice = self._pages.formatter(request), ""
         shown_minor = _shown_total_minor(view, values, tickets, code.applied, fmt)
         current = quote_form(view, values, tickets, code.applied, fmt)
@@ -242,7 +257,7 @@ class EventPages:
         except Problem as problem:
             if is_decided(problem):
                 values["key"] = next_idempotency_key(values["key"])
-                view = await self._view(request)  # free seats may have changed
+                view = await self._view(request, values)  # free seats may have changed
                 code = await self._check_access_code(request, view, values)
                 latest = quote_form(view, values, tickets, code.applied, self._pages.formatter(request))
                 is_dearer = problem.code == Refusal.PRICE_REFUSED and latest.total_minor > shown_minor
@@ -265,7 +280,7 @@ class EventPages:
         if redirect is None:
             notice = "" if values.get("registered") and notice != _PRICE_NOTICE else notice
             return self._render(
-                request, await self._view(request), values, status=409, notice=notice, code=code
+                request, await self._view(request, values), values, status=409, notice=notice, code=code
             )
         return redirect
 
@@ -349,7 +364,7 @@ class EventPages:
     def _would_lose_reservation(
         self, request: HttpRequest, view: EventView, code: AccessCodeCheck, tickets: Sequence[str]
     ) -> bool:
-        """Whether this browser has a reservation, and would not get these tickets instead."""
+        """Whether the buyer has a reservation, and would not get these tickets instead."""
         if request.last_order is None or not is_reservation(request.last_order):
             return False
         language, now_ms = self._pages.language(request), self._ports.clock.now_ms()
@@ -369,34 +384,33 @@ class EventPages:
 
         Returns None if the visitor must confirm first: the event's terms have changed, the caller `asks`
         about a price or the waitlist, or this browser recently registered the same address (then
-        `values["registered"]` is set to the time). Also if the form did not say that it replaces the
-        browser's reservation. One that was paid meanwhile is shown instead.
+        `values["registered"]` is set to the time). The buyer's reservation is replaced; one that was paid
+        meanwhile is shown instead.
 
         Raises `Problem`: key_reused if the form's key was used for another accepted request. If that request
         was refused, the visitor has corrected the form, and it is submitted with the next key.
         """
         entry = await self._event_cache.find(view.event.id)
         event = max(view.event, entry.event, key=lambda candidate: candidate.version)
-        for _ in range(_KEY_ATTEMPTS_MAX):
+        has_ordered = await self._reservations.browser_order(request, event.id) is not None
+        for _ in range(KEY_ATTEMPTS_MAX):
             envelope = await self._envelope(request, values, event, entry)
             await self._register_handler.limit_total(entry, envelope, shown_minor)
             changed = asks or bool(self._changed_terms(request, values, event))
-            if (last_order := request.last_order) is not None:
-                own_id = await self._order_of_key(envelope)
-                if await self._is_replaced(own_id):
+            if has_ordered and await self._reservations.is_key_spent(entry, values):
+                values["key"] = next_idempotency_key(values["key"])
+                continue
+            own = request.last_order
+            if own is not None and is_reservation(own) and not await self._is_repeated(envelope):
+                if changed:
+                    return None
+                if not await self._reservations.release(request, own, entry):
+                    link = self._links.signer.link(own.id, own.holder)
+                    return self._pages.redirect(request, f"/r/{link}/paid")
+                request.last_order, values["again"] = None, "yes"
+                if await self._ports.queries.decision(envelope.id) is not None:
                     values["key"] = next_idempotency_key(values["key"])
-                    continue
-                if is_reservation(last_order) and not await self._is_repeated(envelope):
-                    is_meant = last_order.id in (own_id, values.get("replaces"))
-                    if changed or not is_meant:
-                        return None
-                    if not await self._reservations.release(request, last_order, entry):
-                        link = self._links.signer.link(last_order.id, last_order.holder)
-                        return self._pages.redirect(request, f"/r/{link}/paid")
-                    request.last_order, values["again"] = None, "yes"
-                    if own_id:
-                        values["key"] = next_idempotency_key(values["key"])
-                    continue
+                continue
             if await self._must_confirm(request, values, envelope, changed=changed):
                 return None
             try:
@@ -423,32 +437,24 @@ class EventPages:
         self, request: HttpRequest, values: dict[str, str], envelope: Envelope, *, changed: bool
     ) -> bool:
         """A form that is only sent again needs no confirmation."""
-        earlier_ms = self._registered_before(request, values, envelope)
+        earlier_ms = await self._registered_before(request, values, envelope)
         if earlier_ms is not None and await self._ports.queries.decision(envelope.id) is None:
             values["registered"] = str(earlier_ms)
             return True
         return changed and not await self._is_repeated(envelope)
 
-    async def _order_of_key(self, envelope: Envelope) -> str:
-        """The id of the order that was made with the form's key; empty if there is none."""
-        prior = await self._ports.queries.decision(envelope.id)
-        return prior[0].subject if prior is not None and prior[0].outcome is Outcome.ACCEPTED else ""
-
     async def _is_repeated(self, envelope: Envelope) -> bool:
         prior = await self._ports.queries.decision(envelope.id)
         return prior is not None and prior[0].fingerprint == envelope.fingerprint
 
-    async def _is_replaced(self, order_id: str) -> bool:
-        return bool(order_id) and _ended_unpaid(await self._ports.queries.registration(order_id))
-
-    def _registered_before(
+    async def _registered_before(
         self, request: HttpRequest, values: dict[str, str], envelope: Envelope
     ) -> int | None:
         """When this browser recently registered the same address; None if it did not, or if the visitor
         confirmed the repetition."""
         if (
             values.get("again")
-            or _ended_unpaid(request.last_order)
+            or has_ended_unpaid(await self._reservations.browser_order(request, envelope.event))
             or not isinstance(envelope.body, Register)
         ):
             return None
@@ -502,7 +508,7 @@ class EventPages:
             locale=self._pages.mail_locale(request, view.event),
             key=placeholder("key") if everybody else self._idempotency_key(values),
             opens=_opens_placeholder(page_view, fmt.now_ms) if everybody else page_view.opens_in_ms,
-            reservation=self._reservations.notice(request.last_order, event),
+            reservation=self._reservations.notice(request.last_order, event, values.get("code", "")),
             offers_change=is_details,
             waiting=view.waiting,
             is_posted=request.method == "POST",
@@ -564,13 +570,6 @@ class EventPages:
         chosen = {value for name, value in values.items() if re.fullmatch(r"s[0-9]+\.category", name)}
         translated_spec = self._pages.translated(request, event).spec
         return describe_changes(seen, terms, translated_spec, chosen, self._pages.formatter(request))
-
-
-def _ended_unpaid(order: Registration | None) -> bool:
-    """Whether an online order has expired or was replaced, so that ordering again is no mistake."""
-    if order is None or order.status not in (RegistrationStatus.CANCELLED, RegistrationStatus.EXPIRED):
-        return False
-    return order.payment is not UNSET and order.payment.method is PaymentMethod.ONLINE
 
 
 def _has_other_steps(current: Quote, tickets: Sequence[str]) -> bool:
@@ -665,15 +664,6 @@ def _new_seats_need_input(values: dict[str, str], added: Sequence[int], spec: Ev
     return spec.attendee_names or any(
         question.required for category in categories for question in seat_questions(spec.form, (category,))
     )
-
-
-def next_idempotency_key(key: str) -> str:
-    """The Idempotency-Key for another attempt after a refusal.
-
-    It is computed from the previous key, so that repeating both attempts registers only once.
-    """
-    base, _, number = key[:200].partition("~")
-    return f"{base}~{int(number) + 1 if re.fullmatch('[0-9]{1,6}', number) else 2}"
 
 
 def _opens_placeholder(page_view: EventPageView, now_ms: int) -> str:

@@ -1,7 +1,8 @@
 """The unpaid online order of a buyer who comes back from the payment. A new order replaces it.
 
-Only the browser that was sent to the payment may see or replace it, which a signed cookie proves. A form's
-key proves nothing: somebody else may have prepared the form.
+It takes two proofs to see or replace it. A signed cookie names the browser, which others may use next. The
+tab shows the key of the form that ordered, or the `replaces` token of a page that had the order's link. These
+are not enough either: somebody else may have prepared the form.
 """
 
 from __future__ import annotations
@@ -10,13 +11,15 @@ import hashlib
 import hmac
 import re
 from collections import Counter
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final, NamedTuple
 from urllib.parse import urlencode
 
 from msgspec import UNSET
 
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.booked_occurrences import decrypt_contact
+from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
@@ -25,24 +28,29 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventSpec, EventStatus
 from veltrix.domain.money.pricing import first_step
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.registration import PaymentMethod, Registration
+from veltrix.domain.registration import PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.rules.bookings import awaits_payment
+from veltrix.formatting.email_addresses import same_email
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.payments.online.records import Stage
-from veltrix.ports.queries import EventView, Queries
-from veltrix.ports.system import Clock
+from veltrix.ports.queries import EventView
+from veltrix.ports.registration import Ports
 from veltrix.registrations.actions import RegistrationAccess
+from veltrix.site.common.event_view import event_view
 from veltrix.site.common.forms import QUANTITY_PREFIX
 from veltrix.web.requests import HttpRequest
 
+KEY_ATTEMPTS_MAX: Final = 10
+"""How many Idempotency-Keys one submission tries, skipping those of refused attempts and other orders."""
 _TAG_CHARS: Final = 32
 _COOKIE_VALUE: Final = re.compile(rf"([a-z0-9_]{{1,64}})\.([0-9]{{1,9}})\.([0-9a-f]{{{_TAG_CHARS}}})")
 
 
 class ReservationNotice(NamedTuple):
-    """`selection` is the query that chooses the same tickets and add-ons."""
+    """`selection` is the query that chooses the same tickets, add-ons and code; empty if the code is not
+    known, of which the order has only a hash."""
 
-    id: str
+    token: str
     link: str
     ticket_count: int
     selection: str
@@ -51,14 +59,16 @@ class ReservationNotice(NamedTuple):
 class Reservations:
     def __init__(
         self,
-        queries: Queries,
-        clock: Clock,
+        ports: Ports,
+        event_cache: EventCache,
         signer: Signer,
         submitter: CommandSubmitter,
         payments: OnlinePayments,
     ) -> None:
-        self._queries = queries
-        self._clock = clock
+        self._queries = ports.queries
+        self._clock = ports.clock
+        self._vault = ports.vault
+        self._event_cache = event_cache
         self._signer = signer
         self._submitter = submitter
         self._payments = payments
@@ -70,17 +80,39 @@ class Reservations:
         cookie = f"{_cookie_name(order.event)}={value}; Path=/; Max-Age={limits.RECENT_REGISTRATION_S}"
         return b"set-cookie", f"{cookie}; HttpOnly; SameSite=Lax{'; Secure' if secure else ''}".encode()
 
-    async def last_order(self, request: HttpRequest, event: str) -> Registration | None:
+    async def browser_order(self, request: HttpRequest, event: str) -> Registration | None:
         """The order with which this browser last went to the payment, whatever has become of it."""
         identity, holder = self._read_cookie(request, event)
         order = await self._queries.registration(identity) if identity else None
         return order if order is not None and order.holder == holder else None
 
-    def notice(self, order: Registration | None, event: Event) -> ReservationNotice | None:
+    async def own_order(
+        self, request: HttpRequest, event: str, values: Mapping[str, str]
+    ) -> Registration | None:
+        """The browser's order, if these values come from its tab and do not name another person."""
+        order = await self.browser_order(request, event)
+        if order is None:
+            return None
+        has_token = hmac.compare_digest(values.get("replaces", "").encode(), self._token(order).encode())
+        if not (has_token or await self._was_made_with(order, values.get("key", ""))):
+            return None
+        return None if await self._names_another_person(values, order) else order
+
+    async def is_key_spent(self, entry: CachedEvent, values: Mapping[str, str]) -> bool:
+        """Whether the form's key belongs to an order that has ended unpaid or is another person's."""
+        prior = await self._queries.decision(entry.public_ids.of(values["key"][:256]))
+        if prior is None or prior[0].outcome is not Outcome.ACCEPTED:
+            return False
+        order = await self._queries.registration(prior[0].subject)
+        return order is not None and (
+            has_ended_unpaid(order) or await self._names_another_person(values, order)
+        )
+
+    def notice(self, order: Registration | None, event: Event, code: str) -> ReservationNotice | None:
         if order is None or not is_reservation(order) or event.status is EventStatus.CANCELLED:
             return None
-        link = self._signer.link(order.id, order.holder)
-        return ReservationNotice(order.id, link, len(order.tickets()), _selection(order, event.spec))
+        link, selection = self._signer.link(order.id, order.holder), self._selection(order, event.spec, code)
+        return ReservationNotice(self._token(order), link, len(order.tickets()), selection)
 
     async def transfer_path(self, request: HttpRequest, subject: RegistrationAccess) -> str:
         """Where this browser can order the same by bank transfer instead; empty if it cannot."""
@@ -91,7 +123,13 @@ class Reservations:
         is_own = subject.seat is None and self._read_cookie(request, event.id) == (order.id, order.holder)
         if not (is_own and is_reservation(order) and event.status is EventStatus.OPEN):
             return ""
-        query = f"step=details&{_selection(order, event.spec)}&payment={PaymentMethod.TRANSFER}"
+        selection, view = self._selection(order, event.spec, ""), await self._queries.event(event.id)
+        if not selection or view is None or view.waiting:
+            return ""
+        pools = without_reservation(view, order).pools
+        if event_view(event, "en", self._clock.now_ms(), pools, 0, None).closed:
+            return ""
+        query = f"step=details&{selection}&payment={PaymentMethod.TRANSFER}"
         return f"/e/{event.organizer}/{event.spec.slug}?{query}"
 
     async def release(self, request: HttpRequest, order: Registration, entry: CachedEvent) -> bool:
@@ -115,6 +153,38 @@ class Reservations:
         )
         return isinstance(outcome, DecidedCommand) and outcome.decision.outcome is Outcome.ACCEPTED
 
+    async def _was_made_with(self, order: Registration, key: str) -> bool:
+        """Whether it was this key, or one that followed from it when the form was sent again."""
+        entry = await self._event_cache.find(order.event)
+        for _ in range(KEY_ATTEMPTS_MAX):
+            prior = await self._queries.decision(entry.public_ids.of(key[:256])) if key else None
+            if prior is None:
+                return False
+            if prior[0].outcome is Outcome.ACCEPTED and prior[0].subject == order.id:
+                return True
+            key = next_idempotency_key(key)
+        return False
+
+    async def _names_another_person(self, values: Mapping[str, str], order: Registration) -> bool:
+        """Whether both name and address differ from the order's. One of them may be a correction."""
+        name, email = values.get("name", "").casefold().split(), values.get("email", "").strip()
+        if not (name and email):
+            return False
+        contact = await decrypt_contact(self._vault, order)
+        return contact is None or not (
+            name == contact.name.casefold().split() or same_email(email, contact.email)
+        )
+
+    def _selection(self, order: Registration, spec: EventSpec, code: str) -> str:
+        if has_code(order) and not code:
+            return ""
+        counts = Counter(QUANTITY_PREFIX + first_step(spec, seat.category) for seat in order.active_seats())
+        codes = {"code": code} if has_code(order) else {}
+        return urlencode({**counts, **codes, "replaces": self._token(order)})
+
+    def _token(self, order: Registration) -> str:
+        return self._tag("replaces", order.id, order.holder)
+
     def _read_cookie(self, request: HttpRequest, event: str) -> tuple[str, int]:
         """The order's id and holder version; an empty id without a valid cookie."""
         for pair in request.headers.get(b"cookie", b"").decode("latin-1").split(";"):
@@ -124,8 +194,8 @@ class Reservations:
                 return match[1], int(match[2])
         return "", 0
 
-    def _tag(self, event: str, order: str, holder: int) -> str:
-        content = f"{event}\0{order}\0{holder}".encode()
+    def _tag(self, scope: str, order: str, holder: int) -> str:
+        content = f"{scope}\0{order}\0{holder}".encode()
         return hmac.new(self._key, content, hashlib.sha256).hexdigest()[:_TAG_CHARS]
 
 
@@ -149,6 +219,10 @@ def without_reservation(view: EventView, order: Registration | None) -> EventVie
     return replace(view, pools=pools)
 
 
+def has_code(order: Registration) -> bool:
+    return bool(order.access_code) or any(ticket.code is not UNSET for ticket in order.tickets())
+
+
 def code_uses_of(order: Registration | None, code: str) -> int:
     """How many uses of the code with this hash become free when the order is replaced."""
     if order is None or not is_reservation(order):
@@ -156,9 +230,20 @@ def code_uses_of(order: Registration | None, code: str) -> int:
     return sum(ticket.code == code for ticket in order.tickets())
 
 
-def _selection(order: Registration, spec: EventSpec) -> str:
-    keys = (first_step(spec, seat.category) for seat in order.active_seats())
-    return urlencode(Counter(QUANTITY_PREFIX + key for key in keys))
+def has_ended_unpaid(order: Registration | None) -> bool:
+    """Whether an online order has expired or was replaced, so that ordering again is no mistake."""
+    if order is None or order.status not in (RegistrationStatus.CANCELLED, RegistrationStatus.EXPIRED):
+        return False
+    return order.payment is not UNSET and order.payment.method is PaymentMethod.ONLINE
+
+
+def next_idempotency_key(key: str) -> str:
+    """The Idempotency-Key for another attempt after a refusal.
+
+    It is computed from the previous key, so that repeating both attempts registers only once.
+    """
+    base, _, number = key[:200].partition("~")
+    return f"{base}~{int(number) + 1 if re.fullmatch('[0-9]{1,6}', number) else 2}"
 
 
 def _cookie_name(event: str) -> str:

@@ -50,8 +50,8 @@ from veltrix.site.common.pages import RERENDER_FIELD, Pages, awaits_online_payme
 from veltrix.site.common.seat_forms import SeatForm, seat_form
 from veltrix.site.common.ticket_types import CategoryView, free_by_pool
 from veltrix.site.event.checkout_view import DETAILS_FIELD, SummaryLine
-from veltrix.site.event.event_page import next_idempotency_key
 from veltrix.site.event.recent_registrations import RecentRegistrationCookie
+from veltrix.site.event.reservations import next_idempotency_key
 from veltrix.site.event.series_page import (
     SeriesPages,
     allows_booking,

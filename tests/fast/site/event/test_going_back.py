@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import html
+import re
 from contextlib import asynccontextmanager
+from urllib.parse import urlencode
 
 import pytest
 
@@ -11,12 +14,15 @@ from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import details, order_button, registrations, shown, total, words
 
 ADA = {"name": "Ada", "email": "ada@example.org"}
+GUS = {"name": "Gus", "email": "gus@example.org"}
+HALF = {"code": "HALF", "uses": 2, "discount": {"percent": 50}}
 PAYMENT = {"online": {}, "transfer": {"account_holder": "Acme", "iban": "DE89370400440532013000", "days": 10}}
 TWO_SEATS = {
     "pools": [{"key": "hall", "capacity": 2}],
     "categories": [{"key": "std", "pools": ["hall"], "price": {"amount_minor": 2500}}],
     "payment": PAYMENT,
 }
+FOUR_SEATS = [{"key": "hall", "capacity": 4}]
 RESERVED = "You have reserved 2 tickets"
 
 
@@ -38,6 +44,23 @@ async def ordered(house, event, form):
     if "/checkout" in location:
         location = (await house.public.get(location.removesuffix("&form=1"))).headers["location"]
     return "/" + location.split("/", 3)[3] if "://" in location else location
+
+
+async def notice_for(house, event, form, query=""):
+    """What the script of the tab with this form is told."""
+    headers = {"Idempotency-Key": form["key"]}
+    return html.unescape((await house.public.get(f"/reserved/{event}?{query}", headers=headers)).text)
+
+
+async def order_path(house, event, form):
+    """The page of the order that was made with this form."""
+    return (await house.public.post(f"/e/{event}", data=form)).headers["location"].partition("/checkout")[0]
+
+
+def link_to(page, label):
+    """Where the link with this label leads."""
+    assert label in page
+    return re.findall(r'href="([^"]*)"', page.partition(label)[0])[-1]
 
 
 async def statuses(house, event):
@@ -66,13 +89,13 @@ async def test_a_change_can_be_taken_back():
 
 async def test_the_steps_offer_the_reserved_tickets_and_their_code():
     """The event's page stays the same for everybody; its script asks for the notice."""
-    code = {"code": "HALF", "uses": 2, "discount": {"percent": 50}}
-    async with at_the_payment("code=half", access_codes=[code]) as (house, event, _, _):
+    async with at_the_payment("code=half", access_codes=[HALF]) as (house, event, form, _):
         assert RESERVED not in await shown(house, f"/e/{event}")
-        notice = await shown(house, f"/reserved/{event}")
-        assert RESERVED in notice and "Continue to payment" in notice and "step=tickets&n.std=2" in notice
-        assert Outline(await shown(house, f"/e/{event}?step=tickets&n.std=2")).values["n.std"] == "2"
-        page = await shown(house, f"/e/{event}?step=details&n.std=1&code=half")
+        notice = await notice_for(house, event, form, "code=half")
+        assert RESERVED in notice and "Continue to payment" in notice
+        tickets = Outline(await shown(house, link_to(notice, "Change order"))).values
+        assert tickets["n.std"] == "2"
+        page = await shown(house, f"/e/{event}?" + urlencode(tickets | {"step": "details", "n.std": "1"}))
         assert RESERVED in page and (order_button(page), total(page)) == ("Buy now", "€12.50")
         await ordered(house, event, Outline(page).values | ADA)
         assert await statuses(house, event) == ["cancelled", "held"]
@@ -87,7 +110,7 @@ async def test_another_browser_gets_nothing_from_the_form_key():
         answer = await house.public.post(f"/e/{event}", data=form | {"name": "Eve", "replaces": order["id"]})
         assert answer.status_code == 409 and 'href="/r/' not in answer.text
         assert "e-mail you the link" not in answer.text, "this server sends no mails"
-        assert (await house.public.get(f"/reserved/{event}")).status_code == 204
+        assert await notice_for(house, event, form) == ""
         assert await statuses(house, event) == ["held"]
 
 
@@ -111,25 +134,74 @@ async def test_a_change_that_would_fail_keeps_the_reservation():
         assert await statuses(house, event) == ["held", "waitlisted"]
 
 
-async def test_another_form_says_first_that_it_replaces_the_order():
-    """It was opened before there was one."""
-    async with at_the_payment() as (house, event, form, _):
+@pytest.mark.parametrize("is_paid", [False, True])
+async def test_a_newly_opened_page_knows_nothing_of_the_order(is_paid):
+    """The next person at this browser neither gets its link nor ends it, even with its id and name."""
+    async with at_the_payment(pools=FOUR_SEATS) as (house, event, form, payment):
+        (order,), path = await registrations(house, event), await order_path(house, event, form)
+        if is_paid:
+            await house.public.post(payment, data={"do": "pay"})
+        page = await details(house, event, f"n.std=2&replaces={order['id']}")
+        assert RESERVED not in page and path not in page
+        other = Outline(page).values | GUS | {"name": "Ada", "replaces": order["id"]}
+        assert await notice_for(house, event, other) == ""
+        assert await order_path(house, event, other) != path
+        assert await statuses(house, event) in (["held", "held"], ["confirmed", "held"])
+
+
+async def test_another_person_in_the_same_tab_makes_an_order_of_their_own():
+    """Once for a double click, and a change replaces only theirs."""
+    async with at_the_payment(pools=FOUR_SEATS) as (house, event, form, payment):
+        path = await order_path(house, event, form)
+        refused = await house.public.post(f"/e/{event}", data=form | GUS | {"email": "gus"})
+        assert RESERVED not in refused.text and path not in refused.text
+        assert await ordered(house, event, form | GUS) == await ordered(house, event, form | GUS) != payment
+        assert await statuses(house, event) == ["held", "held"]
+        await ordered(house, event, form | GUS | {"name": "Gus King"})
+        assert await statuses(house, event) == ["cancelled", "held", "held"]
+        assert await order_path(house, event, form) == path
+
+
+async def test_another_form_warns_of_a_second_order():
+    """It proves nothing, so it replaces nothing."""
+    async with at_the_payment(pools=FOUR_SEATS) as (house, event, form, _):
         asked = await house.public.post(f"/e/{event}", data=form | {"key": form["key"][::-1]})
-        assert RESERVED in asked.text and await statuses(house, event) == ["held"]
-        await ordered(house, event, Outline(asked.text).values)
-        assert await statuses(house, event) == ["cancelled", "held"]
+        assert "You already ordered with this address" in asked.text and RESERVED not in asked.text
+        assert await statuses(house, event) == ["held"]
+
+
+async def test_a_replacement_never_drops_the_code():
+    """No link leads to a form without it, and such a form asks for it."""
+    async with at_the_payment("code=half", access_codes=[HALF]) as (house, event, form, _):
+        assert "bank transfer instead" not in await shown(house, await order_path(house, event, form))
+        notice = await notice_for(house, event, form)
+        assert RESERVED in notice and "Change order" not in notice
+        asked = await house.public.post(f"/e/{event}", data=form | {"code": "", "total": "5000"})
+        assert "enter the code again" in asked.text and 'name="new_code"' in asked.text
+        assert await statuses(house, event) == ["held"]
 
 
 async def test_the_order_offers_a_bank_transfer_instead():
     """In the browser that may replace it."""
     async with at_the_payment() as (house, event, form, _):
-        path = (
-            (await house.public.post(f"/e/{event}", data=form)).headers["location"].partition("/checkout")[0]
-        )
-        link = (await shown(house, path)).partition("Pay by bank transfer instead")[0].rpartition('href="')[2]
-        again = Outline(await shown(house, link.partition('"')[0])).values
+        path = await order_path(house, event, form)
+        link = link_to(await shown(house, path), "Pay by bank transfer instead")
+        again = Outline(await shown(house, link)).values
         assert (again["payment"], again["seats"]) == ("transfer", "2")
+        cookies = dict(house.public.cookies)
         house.public.cookies.clear()
+        assert "bank transfer instead" not in await shown(house, path)
+        assert RESERVED not in await shown(house, link)
+        house.public.cookies.update(cookies)
+        await ordered(house, event, again | ADA)
+        assert await statuses(house, event) == ["cancelled", "held"]
+
+
+async def test_no_bank_transfer_is_offered_while_others_wait():
+    """They would get the tickets."""
+    async with at_the_payment(waitlist={"size": 5}) as (house, event, form, _):
+        path = await order_path(house, event, form)
+        await house.register(event, person("Eve"))
         assert "bank transfer instead" not in await shown(house, path)
 
 

@@ -252,6 +252,7 @@ form.addEventListener("submit", (event) => {
   // They may have meant the button that was there a moment ago.
   if (performance.now() - waitsSince < 1_500) return byId("waits").focus();
   keepDetails(true);
+  stored("ordered", proofOfOrder());
   setSending(true);
   say("", "");
   // The server knows whether this address was registered here a moment ago, and asks before it does so again.
@@ -263,10 +264,7 @@ form.addEventListener("submit", (event) => {
 });
 for (const type of ["input", "summary"]) form.addEventListener(type, nameButton);
 form.addEventListener("reservation", () => {
-  field("replaces")?.remove();
   if (!hasReservation()) return;
-  const replaces = { type: "hidden", name: "replaces", value: byId("reservation").dataset.order };
-  form.append(Object.assign(document.createElement("input"), replaces));
   [seats, field("gets").value, waitsSince] = [null, "seat", -Infinity];
   nameButton();
 });

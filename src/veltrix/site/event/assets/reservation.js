@@ -1,16 +1,29 @@
-// A buyer who comes back from the payment has an order already. Only the server knows their browser's.
+// A buyer who comes back from the payment has an order already. The server tells only the tab that made it.
 export const hasOrdered = () => document.cookie.includes(`registered_${settings.event}=`);
 export const hasReservation = () => Boolean(byId("reservation"));
 const isForEverybody = !hasReservation();
 
+// What this form can prove, once it is sent.
+export function proofOfOrder() {
+  const { key, code, replaces } = form.elements;
+  return { key: key?.value ?? "", code: code?.value ?? "", replaces: replaces?.value ?? "" };
+}
+
 async function showReservation() {
-  const answer = await fetch(`${root}reserved/${settings.event}?lang=${document.documentElement.lang}`);
+  const shown = proofOfOrder();
+  const { key, code, replaces } = stored("ordered") ?? shown;
+  const lang = document.documentElement.lang;
+  const query = new URLSearchParams({ lang, code, replaces: replaces || shown.replaces });
+  const answer = await fetch(`${root}reserved/${settings.event}?${query}`, {
+    headers: { "Idempotency-Key": key },
+  });
   if (!answer.ok) return;
   const page = new DOMParser().parseFromString(await answer.text(), "text/html");
   byId("reservation")?.remove();
   const notice = page.getElementById("reservation");
-  const [change, code] = [notice?.querySelector("[href*='step=']"), stored("details")?.code];
-  if (change && code) change.href += `&code=${encodeURIComponent(code)}`;
+  form.elements.replaces?.remove();
+  const token = { type: "hidden", name: "replaces", value: notice?.dataset.token };
+  if (notice) form.append(Object.assign(document.createElement("input"), token));
   if (notice) byId("page").querySelector(".steps, .buy > :has(+ form)").after(notice);
   // The page for everybody counts the buyer's own tickets as taken. "Change order" leads to one that does not.
   if (isForEverybody) {
@@ -19,17 +32,7 @@ async function showReservation() {
   form.dispatchEvent(new Event("reservation"));
 }
 
-// The order does not tell which code was typed for it, so links from the server lack it.
-function keepCode() {
-  const { code, isSent } = stored("details") ?? {};
-  const url = new URL(location);
-  if (!code || !isSent || settings.posted || form.elements.code || url.searchParams.has("code")) return;
-  url.searchParams.set("code", code);
-  location.replace(url);
-}
-
-if (hasReservation()) keepCode();
 addEventListener("pageshow", ({ persisted }) => {
-  const isCurrent = !isForEverybody && !persisted && navigationType !== "back_forward";
+  const isCurrent = (settings.posted || !isForEverybody) && !persisted && navigationType !== "back_forward";
   if (hasOrdered() && !isCurrent) showReservation().catch(() => {});
 });

@@ -14,7 +14,6 @@ export function keepDetails(isSent = false) {
   const earlier = stored("details");
   stored("details", {
     key: field("key")?.value,
-    code: field("code")?.value,
     isSent,
     values: { ...(!earlier?.isSent && earlier?.values), ...shown },
   });
