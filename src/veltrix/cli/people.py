@@ -49,7 +49,7 @@ def erase(
     if found and not yes:
         titles = ", ".join(each["title"] for each in found)
         owed = _sums(_owed_to(email, found, url, key))
-        first = f"{owed} of their money have not gone back, and afterwards nobody knows whom to pay. "
+        first = f"Refund the {owed} first: afterwards you won't know whom to pay. "
         question = f"{first if owed else ''}Erase {email} in {titles}? This cannot be undone."
         typer.confirm(question, abort=True, err=True)
     body = {"email": email}
