@@ -605,13 +605,22 @@ class OnlinePayments:
                 refund = self.refunds.add(value, record.id, amount_minor, RefundReason.TOO_LATE, registration)
                 refund.recorded = False
             elif after is not None:
-                holding = holding_of((await self._event_cache.latest(after.event)).event, after, record.id)
-                requested = [refund for refund in value.refunds if refund.registration == after.id]
-                late_minor = too_late_minor(holding) - sum(refund.amount_minor for refund in requested)
-                if holding.is_gone and late_minor > 0:  # the organizer may have been faster
-                    late.append((holding, late_minor))
+                for holding in await self._holdings_after_payment(record.id, after):
+                    holder_id = holding.registration.id
+                    requested = [refund for refund in value.refunds if refund.registration == holder_id]
+                    late_minor = too_late_minor(holding) - sum(refund.amount_minor for refund in requested)
+                    if holding.is_gone and late_minor > 0:  # the organizer may have been faster
+                        late.append((holding, late_minor))
         self.refunds.add_late(value, record.id, late)
         return value
+
+    async def _holdings_after_payment(self, payment_id: str, registration: Registration) -> list[Holding]:
+        """Where a payment that was just recorded may be too late. Earlier rules also pay for transferred
+        tickets of a cancelled event."""
+        event = (await self._event_cache.latest(registration.event)).event
+        if event.status is not EventStatus.CANCELLED:
+            return [holding_of(event, registration, payment_id)]
+        return list((await self.failures.holdings.follow(payment_id, [registration], ())).values())
 
     async def _closed(self, record: Record[PaymentRecord], problem: str = "") -> Record[PaymentRecord]:
         """Record that the checkout is closed."""

@@ -262,6 +262,23 @@ async def test_a_payment_for_tickets_that_are_gone_is_refunded_as_too_late(rules
         assert [refund["reason"] for refund in listed["refunds"]] == ["too_late"]
 
 
+@both_rules
+async def test_a_late_payment_for_a_transferred_ticket_of_a_cancelled_event_is_refunded(rules):
+    """Rules 10 pass its share on to the new holder even then."""
+    async with a_shop(rules_version=rules) as (house, provider, event):
+        registration, link = await bought(house, event, seats=2)
+        payment = (await begun(house, link))["id"]
+        provider.pay(payment)
+        seat = (await house.ledger.registration(registration)).seats[1].number
+        passed = await house.organizer.post(
+            f"/v1/registrations/{registration}/transfer", json=BO | {"seat": seat}
+        )
+        assert passed.is_success, passed.text
+        assert (await house.organizer.post(f"/v1/events/{event}/cancel", json={})).is_success
+        await noticed(house, payment)
+        await gone_back(provider, payment, 5000)
+
+
 @pytest.mark.parametrize("updates", [False, True])
 @both_rules
 async def test_a_failed_refund_is_not_sent_again_after_rebooking(rules, updates):
