@@ -48,7 +48,8 @@ async def test_the_readme_and_then_the_tour_of_the_api_do_what_they_say(platform
         f"{method.upper()} {path}" for path, each in described.items() for method in METHODS & each.keys()
     }
     named = [named_operations(pages.prose(pages.read(page))) for page in (API, TICKETING, PAYMENTS, INVOICES)]
-    assert set().union(*named) == operations
+    about_mail = named_operations(pages.prose(pages.read(pages.DOCS / "mail.md"))) & operations
+    assert about_mail.union(*named) == operations
 
 
 async def test_the_tour_of_ticketing_does_what_it_says(shared_platform, tmp_path):

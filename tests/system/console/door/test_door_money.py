@@ -177,7 +177,7 @@ async def test_a_helper_undoes_what_was_tapped_by_mistake(tab):
         await tab.click("Paid in cash: €25.00")
         _, said = await result_of(tab, said)
         await tab.click("Undo")
-        await seen(tab, "document.querySelector('[data-part=title]').textContent === 'Payment taken back'")
+        await seen(tab, "document.querySelector('[data-part=title]').textContent === 'Payment undone'")
         assert (await payment_of(house, held))[1:] == (0, 2500)
         rows = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert [seat["checked_in_at"] for row in rows for seat in row["seats"]] == [None] * 3

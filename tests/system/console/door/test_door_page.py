@@ -183,14 +183,16 @@ async def test_scripts_choose_plural_forms_by_the_language_of_the_page(tab):
     forms = {"by": "n", "0": "none", "one": "{n} one", "few": "{n} few", "many": "{n} many", "other": "{n}"}
     async with a_console() as (house, _, _), served(house) as url:
         await tab.open(f"{url}/console/sign-in")
-        await tab.run("document.documentElement.lang = 'pl'")
-        for source in (
-            'const { fill } = await import("/console/assets/door_elements.js");',
-            (files("veltrix.site.event") / "assets" / "fill.js").read_text("utf-8"),
+        await tab.run("document.documentElement.lang = document.body.dataset.locale = 'pl'")
+        await tab.run("""document.body.innerHTML = '<form id="form" data-settings="{}"></form>'""")
+        checkout = (files("veltrix.site.event") / "assets/checkout_base.js").read_text("utf-8")
+        for source, large in (  # the door formats numbers beforehand, the checkout while filling
+            ('const { fill } = await import("/console/assets/door_elements.js");', "'10\u00a0002'"),
+            (checkout.replace("export ", ""), "10002"),
         ):
-            filled = f"[0, 1, 2, 5, 22, '1 002'].map((n) => fill({json.dumps(forms)}, {{ n }}))"
+            filled = f"[0, 1, 2, 5, 22, {large}].map((n) => fill({json.dumps(forms)}, {{ n }}))"
             written = await tab.run(f"(async () => {{ {source} return {filled}; }})()")
-            assert written == ["none", "1 one", "2 few", "5 many", "22 few", "1 002 few"]
+            assert written == ["none", "1 one", "2 few", "5 many", "22 few", "10\u00a0002 few"]
 
 
 async def test_a_phone_shows_amounts_as_the_server_does(tab):
