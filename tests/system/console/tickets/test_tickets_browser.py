@@ -15,8 +15,7 @@ async def test_a_ticket_and_its_code_are_added_and_deleted(tab):
         await tab.follow(texts("en", "console")["sign_in"]["button"])
         await tab.open(f"{url}/console/events/{event}/tickets")
         await tab.open_dialog("Change: VAT")
-        await tab.run("document.querySelector('[name=tax][value=included]').click()")
-        await tab.fill({"Rate in percent": "19"})
+        await tab.fill({"Rate included in your prices (%)": "19"})
         await look(tab)
         await tab.follow("Save")
 
