@@ -235,6 +235,16 @@ class Browser:
             " check(); })"
         )
 
+    async def back(self, condition: str) -> None:
+        """Go back, and wait until an expression is true on the loaded page.
+
+        It polls from outside: a script that waits in the page that is left can be frozen with that page.
+        """
+        await self.run("history.back()")
+        async with asyncio.timeout(60):
+            while not await self.run(f"document.readyState === 'complete' && !!({condition})"):  # noqa: ASYNC110 - a restored page has no load event
+                await asyncio.sleep(0.02)
+
     async def allow_scripts(self, allowed: bool) -> None:
         """Switch the pages' JavaScript on or off. `run` works either way, but timers do not."""
         await asyncio.to_thread(self._ask, "Emulation.setScriptExecutionDisabled", {"value": not allowed})

@@ -115,8 +115,7 @@ async def test_nothing_typed_is_lost(tmp_path):
             before = await tab.run(SENT)
             await tab.leave("location.reload()")
             assert await tab.run(SENT) == before
-            await tab.run("history.back()")
-            await tab.until("document.querySelector('[data-key=vip]')")
+            await tab.back("document.querySelector('[data-key=vip]')")
             await tab.follow("Continue")
             await tab.follow("Same as ticket 1")
             assert (await tab.run(SENT)).items() >= typed.items()
@@ -161,8 +160,7 @@ async def test_nothing_typed_is_lost_for_several_dates_or_an_offered_ticket(tmp_
             await tab.until(f"{TOTAL} == '€60.00'")
             assert await tab.run(SENT) == before
             assert await tab.violations() == []
-            await tab.run("history.back()")
-            await tab.until("document.querySelector('[name=step]')")
+            await tab.back("document.querySelector('[name=step]')")
             await tab.follow("Continue")
             await tab.follow("Dates")
             await tab.click("English")
@@ -177,8 +175,7 @@ async def test_nothing_typed_is_lost_for_several_dates_or_an_offered_ticket(tmp_
             await type_in(tab, typed | {"email": "bo@example.org"})
             await tab.follow("Buy now")
             order = await tab.run("location.pathname")
-            await tab.run("history.back()")
-            await tab.until("location.pathname.endsWith('/dates') && document.readyState == 'complete'")
+            await tab.back("location.pathname.endsWith('/dates')")
             await tab.leave("location.reload()")
             await tab.follow("Buy now")
             assert await tab.run("location.pathname") == order, "the tab has kept the key"
@@ -346,8 +343,7 @@ async def test_the_order_button_leads_to_the_payment(tmp_path, scripts):
                 await eventually(lambda: tab.run("!location.pathname.endsWith('/checkout')"))
             assert (await tab.run("location.pathname")).startswith("/practice-payments/")
             if scripts:
-                await tab.run("history.back()")
-                await tab.until("document.getElementById('name')?.value === 'Ada'")
+                await tab.back("document.getElementById('name')?.value === 'Ada'")
                 await tab.follow("Buy now")
         assert len((await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]) == 1
 
@@ -386,8 +382,7 @@ async def test_going_back_from_the_payment_changes_the_order(tmp_path):
             await type_price("20")
             await eventually(lambda: tab.run("!document.querySelector('[aria-invalid]')"))
             await tab.follow("Buy now")
-            await tab.run("history.back()")
-            await tab.until(reserved)
+            await tab.back(reserved)
             assert await tab.run("document.getElementById('order').textContent") == "Buy now"
             assert (await tab.violations(), await tab.off_screen()) == ([], [])
             await tab.open(f"{url}/e/{event}?lang=en")
