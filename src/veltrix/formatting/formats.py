@@ -111,6 +111,11 @@ def format_time_span(starts_ms: int, ends_ms: int, zone: str, language: str) -> 
     return f"{_join_day_and_time(_weekday_and_day(starts, language), first, language)} – {until}"
 
 
+def is_overnight(starts: datetime, ends: datetime) -> bool:
+    """Whether an event is short enough, and ends early enough, to belong to the day on which it starts."""
+    return ends - starts < _NIGHT and ends.hour < _MORNING_H
+
+
 def format_day_and_hours(starts_ms: int, ends_ms: int, zone: str, language: str) -> tuple[str, str]:
     """The time of an event in two lines: its day and its hours, or else its start and its end.
 
@@ -118,7 +123,7 @@ def format_day_and_hours(starts_ms: int, ends_ms: int, zone: str, language: str)
     """
     starts, ends = local_datetime(starts_ms, zone), local_datetime(ends_ms, zone)
     if starts.utcoffset() == ends.utcoffset() and (
-        starts.date() == ends.date() or (ends - starts < _NIGHT and ends.hour < _MORNING_H)
+        starts.date() == ends.date() or is_overnight(starts, ends)
     ):
         return _weekday_and_day(starts, language), _hours(starts, ends, language)
     first, _, last = format_time_span(starts_ms, ends_ms, zone, language).partition(" – ")

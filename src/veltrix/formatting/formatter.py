@@ -23,8 +23,6 @@ Instant = int | str
 # Together shorter than a year, so that a day without a year can mean only one day.
 _DAYS_BACK_WITHOUT_YEAR: Final = 90
 _DAYS_AHEAD_WITHOUT_YEAR: Final = 270
-_LONGEST_NIGHT: Final = timedelta(hours=16)
-_END_OF_NIGHT_HOUR: Final = 9
 _MINUTE: Final = timedelta(minutes=1)
 _HOUR: Final = timedelta(hours=1)
 _UTC: Final = ZoneInfo("UTC")
@@ -202,7 +200,7 @@ def _local(at: Instant, zone: str) -> datetime:
 
 
 def _last_day(starts: datetime, ends: datetime) -> date:
-    if ends - starts < _LONGEST_NIGHT and ends.hour < _END_OF_NIGHT_HOUR:
+    if formats.is_overnight(starts, ends):
         return starts.date()
     return max(starts, ends - _MINUTE).date()
 

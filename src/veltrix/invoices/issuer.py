@@ -31,8 +31,6 @@ from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 T = TypeVar("T")
-_KIND: Final = INVOICE_DETAILS
-_ID: Final = INVOICE_DETAILS_ID
 _PROFILE_ID: Final = "profiles"
 
 
@@ -138,14 +136,14 @@ class InvoiceDetailsOperations:
         self._brandings = brandings
         self._clock = clock
         self._settings = settings
-        self._records = RecordStore(documents, signer, entropy, _KIND, _BasicDetails)
+        self._records = RecordStore(documents, signer, entropy, INVOICE_DETAILS, _BasicDetails)
         self._recent = RecordCache(self._records, clock, _BasicDetails(""))
-        self._profile_records = RecordStore(documents, signer, entropy, _KIND, _ProfileDetails)
+        self._profile_records = RecordStore(documents, signer, entropy, INVOICE_DETAILS, _ProfileDetails)
         self._recent_profiles = RecordCache(self._profile_records, clock, _ProfileDetails())
 
     async def offered(self, organizer: str) -> InvoiceDetails | None:
         """The details, at most some seconds old; None if people can get no invoices."""
-        basic = await self._recent.get(organizer, _ID)
+        basic = await self._recent.get(organizer, INVOICE_DETAILS_ID)
         if not basic.name:
             return None
         return InvoiceDetails(
@@ -153,7 +151,7 @@ class InvoiceDetailsOperations:
         )
 
     async def exist(self, organizer: str) -> bool:
-        return await self._records.get(organizer, _ID) is not None
+        return await self._records.get(organizer, INVOICE_DETAILS_ID) is not None
 
     async def postal_address(self, organizer: str) -> PostalAddress | None:
         """None unless street, town and country are known."""
@@ -164,7 +162,7 @@ class InvoiceDetailsOperations:
 
     async def of(self, organizer: str) -> InvoiceDetails:
         """The organizer's details. Raises `Problem` no_invoice_details."""
-        basic = await self._records.get(organizer, _ID)
+        basic = await self._records.get(organizer, INVOICE_DETAILS_ID)
         if basic is None:
             raise Problem("no_invoice_details")
         profile = await self._profile_records.get(organizer, _PROFILE_ID)
@@ -209,10 +207,10 @@ class InvoiceDetailsOperations:
         body.vat_id = parse_vat_id(body.vat_id, body.country) or ""
         organizer, now_ms = request.organizer_key.organizer, self._clock.now_ms()
         basic = _BasicDetails(**{name: getattr(body, name) for name in _BasicDetails.__struct_fields__})
-        before = await self._records.get(organizer, _ID)
-        await _replace(self._records, organizer, _ID, basic, now_ms)
+        before = await self._records.get(organizer, INVOICE_DETAILS_ID)
+        await _replace(self._records, organizer, INVOICE_DETAILS_ID, basic, now_ms)
         await self._brandings.follow_seller(organizer, asdict(before.value) if before else {}, asdict(basic))
-        self._recent.invalidate(organizer, _ID)
+        self._recent.invalidate(organizer, INVOICE_DETAILS_ID)
         profile = _ProfileDetails(body.contact, body.phone, body.late_penalty, body.region)
         await _replace(self._profile_records, organizer, _PROFILE_ID, profile, now_ms)
         self._recent_profiles.invalidate(organizer, _PROFILE_ID)
