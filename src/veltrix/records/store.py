@@ -13,6 +13,7 @@ from typing import Generic, TypeVar
 
 import msgspec
 
+from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.encoding.encryption import NONCE_BYTES, decrypt_secret, encrypt_secret
 from veltrix.ports.documents import Document, Documents, Selection
@@ -106,8 +107,11 @@ class RecordStore(Generic[T]):
 
     async def latest(self, organizer: str, about: Sequence[str]) -> list[Record[T]]:
         """The newest record for each of these `about` values that has one."""
-        documents = await self._documents.latest(organizer, self._kind, about) if about else []
-        return [self._decrypt(document) for document in documents]
+        records: list[Record[T]] = []
+        for start in range(0, len(about), limits.PAGE_MAX_ROWS):
+            page = about[start : start + limits.PAGE_MAX_ROWS]
+            records += map(self._decrypt, await self._documents.latest(organizer, self._kind, page))
+        return records
 
     async def due(self, now_ms: int, limit: int) -> Sequence[Record[T]]:
         """The due records of all organizers, the longest overdue first."""

@@ -261,6 +261,11 @@ class RefundAccounts:
             }
         return next((order for order in orders if order in owners), None)
 
+    async def not_remembered(self, organizer: str, references: Collection[str]) -> list[str]:
+        """The references of payments whose bank transfer is not stored."""
+        stored = await self._accounts.transfers(organizer, references)
+        return [reference for reference in references if reference not in stored]
+
     async def remember_paying(
         self, registration: Registration, reference: str, transfer: ImportedTransfer
     ) -> None:

@@ -174,6 +174,7 @@ class StatementImporter:
                 await self._record(request, plan, reports[plan.payment.key])
 
         await run_concurrently(record_in_order, by_balance.values())
+        await self._recorder.complete(request.organizer_key.organizer, plans_to(Action.KNOWN, plans))
         await run_concurrently(
             lambda plan: self._ask(request, plan), [plan for plan in plans if plan.question]
         )

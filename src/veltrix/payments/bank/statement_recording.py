@@ -18,8 +18,10 @@ from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.orders import only_payer
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import MoneySource, Registration
+from veltrix.domain.statement import statement_of
 from veltrix.payments.bank.booking_payments import BookingTransferAllocator
 from veltrix.payments.bank.refund_accounts import RefundAccounts
+from veltrix.payments.bank.statement_plan import Plan
 from veltrix.payments.bank.unmatched_payments import BankPayerDetails, Part
 from veltrix.payments.operations import bank_day, imported_reference
 from veltrix.ports.queries import Queries
@@ -80,6 +82,17 @@ class BankTransferRecorder:
             updated = None if settled.own is None else settled.own.fact.registration
         await self._refund_accounts.remember_paying(updated or registration, command.reference, transfer)
         return updated
+
+    async def complete(self, organizer: str, known: Iterable[Plan]) -> None:
+        """Remember the transfers of payments whose import was interrupted after it had recorded them."""
+        plans = {imported_reference(plan.payment.key): plan for plan in known if plan.matches}
+        for reference in await self._refund_accounts.not_remembered(organizer, plans):
+            plan = plans[reference]
+            registration = plan.matches[0].current
+            arrivals = statement_of(await self.find_event(registration.event), registration).arrivals
+            if any(payment.reference == reference for payment in arrivals):
+                transfer = imported_transfer(plan.payer, plan.payment.day, plan.payment.key)
+                await self._refund_accounts.remember_paying(registration, reference, transfer)
 
     async def mark(
         self, request: HttpRequest, parts: Iterable[Part], question: str, *, answered: bool

@@ -10,12 +10,14 @@ import pytest
 
 from tests.support.house import a_house
 from tests.support.payments.questions import CSV, Treasurer, statement
+from tests.support.payments.refund_files import Office
 from tests.support.payments.transfers import TERMS, paid_by_transfer
 from tests.support.series.course_transfers import a_school, booked, reference_on
 from tests.support.series.date_changes import a_course
 from tests.support.series.priced_dates import PRICED, balances
 from veltrix.domain import limits
 from veltrix.ports.errors import Unavailable
+from veltrix.records.refund_accounts import RefundAccountStore
 
 ADA = "Ada Example,DE89370400440532013000"
 BOB = "Bob Sample,DE02120300000000202051"
@@ -183,6 +185,24 @@ async def test_an_interrupted_import_is_completed_by_the_same_file(house, monkey
     assert failed.status_code == 503
     assert await Treasurer(house).results(*rows) == ["recorded", "no_reference"]
     assert (await Treasurer(house).paid(ada), len(await Treasurer(house).questions())) == ([2500], 1)
+
+
+async def test_an_import_that_ended_after_a_payment_still_learns_its_account(house, monkeypatch):
+    """The payment is known when the file comes again, and its refund goes to the account that paid."""
+    ada, reference = await an_order(house)
+    row = f"2026-04-20,50.00,{ADA},{reference}"
+
+    async def unavailable(*_):
+        raise Unavailable("the process ends")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(RefundAccountStore, "save_paying", unavailable)
+        failed = await house.organizer.post("/v1/bank-statements", content=statement(row), headers=CSV)
+    assert failed.status_code == 503
+    assert await Treasurer(house).results(row) == ["known"]
+    office = Office(house, ada["event"])
+    await office.refund(ada)
+    assert await office.transfers(await office.make()) == [(ADA.split(",")[1], "50.00")]
 
 
 @pytest.mark.parametrize("sent_to", [None, 0, 2])
