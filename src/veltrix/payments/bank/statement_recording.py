@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from msgspec import UNSET
 
+from veltrix.commands.buyers import find_buyer
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.gateway import CommandGateway, DecidedCommand, QueuedCommand
 from veltrix.commands.submitter import CommandSubmitter
@@ -84,13 +85,17 @@ class BankTransferRecorder:
         return updated
 
     async def complete(self, organizer: str, known: Iterable[Plan]) -> None:
-        """Remember the transfers of payments whose import was interrupted after it had recorded them."""
+        """Remember the transfers of payments whose import was interrupted after it had recorded them.
+
+        A transfer is stored only under its payer's key, so that it never outlives their erasure.
+        """
         plans = {imported_reference(plan.payment.key): plan for plan in known if plan.matches}
         for reference in await self._refund_accounts.not_remembered(organizer, plans):
             plan = plans[reference]
             registration = plan.matches[0].current
             arrivals = statement_of(await self.find_event(registration.event), registration).arrivals
-            if any(payment.reference == reference for payment in arrivals):
+            payer = next((payment.payer for payment in arrivals if payment.reference == reference), None)
+            if payer is not None and await find_buyer(self._queries, registration, payer):
                 transfer = imported_transfer(plan.payer, plan.payment.day, plan.payment.key)
                 await self._refund_accounts.remember_paying(registration, reference, transfer)
 

@@ -8,7 +8,7 @@ from collections import Counter
 
 import pytest
 
-from tests.support.house import a_house
+from tests.support.house import a_house, person
 from tests.support.payments.questions import CSV, Treasurer, statement
 from tests.support.payments.refund_files import Office
 from tests.support.payments.transfers import TERMS, paid_by_transfer
@@ -16,6 +16,7 @@ from tests.support.series.course_transfers import a_school, booked, reference_on
 from tests.support.series.date_changes import a_course
 from tests.support.series.priced_dates import PRICED, balances
 from veltrix.domain import limits
+from veltrix.domain.statement import statement_of
 from veltrix.ports.errors import Unavailable
 from veltrix.records.refund_accounts import RefundAccountStore
 
@@ -203,6 +204,31 @@ async def test_an_import_that_ended_after_a_payment_still_learns_its_account(hou
     office = Office(house, ada["event"])
     await office.refund(ada)
     assert await office.transfers(await office.make()) == [(ADA.split(",")[1], "50.00")]
+
+
+@pytest.mark.parametrize("rules_version", [10, limits.NEWEST_RULES])
+@pytest.mark.parametrize("was_stored", [True, False])
+async def test_a_repeated_import_does_not_store_an_erased_account(monkeypatch, rules_version, was_stored):
+    """The payer has transferred the ticket, so the registration still has a key: that of the new holder."""
+
+    async def skip(*_):
+        pass
+
+    async with a_house(rules_version=rules_version) as house:
+        ada, reference = await an_order(house)
+        row = f"2026-04-20,50.00,{ADA},{reference}"
+        with monkeypatch.context() as patch:
+            if not was_stored:
+                patch.setattr(RefundAccountStore, "save_paying", skip)
+            assert await Treasurer(house).results(row) == ["recorded"]
+        body = {"contact": person("Bo")["contact"]}
+        assert (await house.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json=body)).is_success
+        erasures = f"/v1/events/{ada['event']}/erasures"
+        assert (await house.organizer.post(erasures, json={"email": "ada@example.org"})).is_success
+        assert await Treasurer(house).results(row) == ["known"]
+        stored = await house.ledger.registration(ada["id"])
+        (payment,) = statement_of((await house.ledger.event(stored.event)).event, stored).arrivals
+        assert await house.service.base.stores.refund_accounts.transfers("acme", [payment.reference]) == {}
 
 
 @pytest.mark.parametrize("sent_to", [None, 0, 2])
