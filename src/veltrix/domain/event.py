@@ -7,9 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime, timedelta
 from enum import StrEnum
 from functools import lru_cache
+from itertools import pairwise
 from types import MappingProxyType
 from typing import Final
 from zoneinfo import ZoneInfo
@@ -352,6 +353,34 @@ class CheckInList:
 
 
 @dataclass(frozen=True, slots=True)
+class DayRefund:
+    """Tickets that were bought by `before_ms` (log time) cost the share of a cancelled day less. `days` were
+    to take place until then."""
+
+    before_ms: int
+    days: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Day:
+    """One of an event's days, such as an evening of a course. Its `key` is also that of its check-in list.
+    `moved_from` is its local start before the last `MoveDay`."""
+
+    key: str
+    starts_local: str
+    ends_local: str
+    cancelled: bool = field(default=False, metadata=ADDED_LATER)
+    moved_from: str | None = field(default=None, metadata=ADDED_LATER)
+    refund: DayRefund | None = field(default=None, metadata=ADDED_LATER)
+
+    def starts_ms(self, zone: str) -> int:
+        return instant_ms(self.starts_local, zone)
+
+    def ends_ms(self, zone: str) -> int:
+        return _end_ms(self.starts_local, self.ends_local, zone)
+
+
+@dataclass(frozen=True, slots=True)
 class OnlinePayment:
     """Seats are held for `minutes` until they are paid at the organizer's payment provider, and for
     `waitlist_minutes` if they come from the waitlist."""
@@ -434,6 +463,7 @@ class EventSpec:
     `refund_steps`, the organizer decides what comes back. `languages` are those of its pages and mails;
     without any, all that there are. With `attendee_names`, the form
     asks who comes with each ticket. `metadata` are the organizer's own data: keys with their texts.
+    With `days`, it begins with the first that is not cancelled, and ends with the last.
     """
 
     slug: str
@@ -470,6 +500,7 @@ class EventSpec:
     attendee_names: bool = field(default=False, metadata=ADDED_LATER)
     metadata: tuple[tuple[str, str], ...] = field(default=(), metadata=ADDED_LATER)
     series: OfSeries | None = field(default=None, metadata=ADDED_LATER)
+    days: tuple[Day, ...] = field(default=(), metadata=ADDED_LATER)
 
     @property
     def limits_people(self) -> bool:
@@ -502,7 +533,44 @@ class EventSpec:
 
     def check_in_list(self, key: str) -> CheckInList | None:
         """The check-in list with that key, if there is one."""
-        return next((each for each in self.check_in_lists if each.key == key), None)
+        return next((entry for entry in self.all_check_in_lists() if entry.key == key), None)
+
+    def all_check_in_lists(self) -> tuple[CheckInList, ...]:
+        """The list of each day that takes place, then the organizer's others.
+
+        An organizer's list with a day's key gives that day's list its title, categories and times.
+        """
+        if not self.days:
+            return self.check_in_lists
+        own, days = {entry.key: entry for entry in self.check_in_lists}, self.scheduled_days()
+        lists = [
+            replace(own.get(day.key) or CheckInList(day.key, _date_as_text(day)), window=window)
+            for day, window in zip(days, _admission_windows(days, self.time_zone), strict=True)
+        ]
+        return (*lists, *(entry for entry in self.check_in_lists if self.day(entry.key) is None))
+
+    def day(self, key: str | None) -> Day | None:
+        return next((day for day in self.days if day.key == key), None)
+
+    def scheduled_days(self) -> tuple[Day, ...]:
+        """The days that are not cancelled."""
+        return tuple(day for day in self.days if not day.cancelled)
+
+    def current_day(self, now_ms: int) -> Day | None:
+        """The day that is on, else the next one, else the last; None without days. A day is on for as long
+        as its check-in list is open."""
+        days = self.scheduled_days()
+        for day, window in zip(days, _admission_windows(days, self.time_zone), strict=True):
+            if now_ms < (window.closes_ms or 0):
+                return day
+        return days[-1] if days else None
+
+    def with_days(self, days: Iterable[Day]) -> EventSpec:
+        """A copy with these days, and the start and end that follow from them."""
+        spec = replace(self, days=tuple(days))
+        if scheduled := spec.scheduled_days():
+            return replace(spec, starts_local=scheduled[0].starts_local, ends_local=scheduled[-1].ends_local)
+        return spec
 
     def read_by(self, wanted: Sequence[str]) -> EventSpec:
         """A copy in which each text has only the language that suits a reader of these languages best."""
@@ -553,21 +621,56 @@ class EventSpec:
         return instant_ms(self.starts_local, self.time_zone)
 
     def ends_ms(self) -> int:
-        """The end, ms since the epoch.
+        """The end, ms since the epoch."""
+        last_start = self.scheduled_days()[-1:] if self.days else ()
+        starts_local = last_start[0].starts_local if last_start else self.starts_local
+        return _end_ms(starts_local, self.ends_local, self.time_zone)
 
-        When clocks are put back during the event, its local end may be earlier than its start. Then the
-        second occurrence of that local time is meant.
-        """
-        ends_ms, starts_ms = instant_ms(self.ends_local, self.time_zone), self.starts_ms()
-        if ends_ms > starts_ms:
-            return ends_ms
-        return max(ends_ms, instant_ms(self.ends_local, self.time_zone, fold=1))
+    def last_start_ms(self) -> int:
+        """The start of the last day, or of an event without days. Nobody is reminded after it."""
+        days = self.scheduled_days()
+        return days[-1].starts_ms(self.time_zone) if days else self.starts_ms()
 
     def reminders_ms(self) -> list[int]:
-        """When reminders are sent, sorted, ms since the epoch."""
+        """When reminders are sent, sorted, ms since the epoch. Each day after the first gets only the last
+        reminder, and not before the previous day is over."""
         hours = limits.REMINDERS_DEFAULT_H if self.reminders is None else self.reminders
-        starts_ms = self.starts_ms()
-        return sorted(starts_ms - each * _HOUR_MS for each in hours)
+        starts_ms, zone = self.starts_ms(), self.time_zone
+        times = sorted(starts_ms - lead_h * _HOUR_MS for lead_h in hours)
+        for previous, day in pairwise(self.scheduled_days() if hours else ()):
+            due_ms = max(day.starts_ms(zone) - min(hours) * _HOUR_MS, previous.ends_ms(zone))
+            if due_ms < day.starts_ms(zone):
+                times.append(due_ms)
+        return times
+
+
+def _end_ms(starts_local: str, ends_local: str, zone: str) -> int:
+    """When clocks are put back, a local end may be earlier than its start. Then the second occurrence of that
+    local time is meant."""
+    ends_ms = instant_ms(ends_local, zone)
+    if ends_ms > instant_ms(starts_local, zone):
+        return ends_ms
+    return max(ends_ms, instant_ms(ends_local, zone, fold=1))
+
+
+def _date_as_text(day: Day) -> Text:
+    return Text("en", {"en": day.starts_local[:10]})
+
+
+@lru_cache(maxsize=64)
+def _admission_windows(days: tuple[Day, ...], zone: str) -> tuple[Window, ...]:
+    """A day admits people on its whole date and until its end, but never while another one does."""
+    opens, closes = [], []
+    for day in days:
+        first = date.fromisoformat(day.starts_local[:10])
+        following = min(first, date.max - timedelta(days=2)) + timedelta(days=1)
+        early_ms = day.starts_ms(zone) - limits.DAY_ADMISSION_LEAD_H * _HOUR_MS
+        opens.append(min(instant_ms(f"{first}T00:00", zone), early_ms))
+        closes.append(max(instant_ms(f"{following}T00:00", zone), day.ends_ms(zone)))
+    for index, day in enumerate(days[:-1]):
+        opens[index + 1] = max(opens[index + 1], day.ends_ms(zone))
+        closes[index] = min(closes[index], opens[index + 1])
+    return tuple(map(Window, opens, closes))
 
 
 @lru_cache(maxsize=1024)

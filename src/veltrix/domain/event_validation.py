@@ -9,6 +9,7 @@ from __future__ import annotations
 import errno
 import re
 from collections.abc import Iterator, Mapping
+from itertools import pairwise
 from typing import NamedTuple
 from zoneinfo import ZoneInfo
 
@@ -17,6 +18,7 @@ from veltrix.domain.event import (
     AccessCode,
     BankTransfer,
     Category,
+    Day,
     Discount,
     DiscountKind,
     EventSpec,
@@ -128,29 +130,75 @@ def _check_identity(spec: EventSpec) -> Iterator[Fault]:
             yield Fault("languages", "language_tag", {"given": tag})
 
 
-def _check_times(spec: EventSpec) -> Iterator[Fault]:
+def is_time_zone(name: str) -> bool:
     try:
-        if _NO_PLACE.match(spec.time_zone):
-            raise ValueError(spec.time_zone)
-        ZoneInfo(spec.time_zone)
+        if _NO_PLACE.match(name):
+            return False
+        ZoneInfo(name)
     except (ValueError, OSError, KeyError) as error:
         if isinstance(error, OSError) and error.errno in _OF_THE_MACHINE:
             raise  # the zone may exist
-        yield Fault("time_zone", "no_time_zone", {"given": spec.time_zone})
-        return
-    instants: dict[str, int] = {}
-    for name, local in (("starts_local", spec.starts_local), ("ends_local", spec.ends_local)):
+        return False
+    return True
+
+
+def _check_period(prefix: str, period: Day, zone: str) -> Iterator[Fault]:
+    readable = 0
+    for name, local in (("starts_local", period.starts_local), ("ends_local", period.ends_local)):
         try:
             if not _LOCAL.fullmatch(local):
                 raise ValueError(local)
-            instants[name] = instant_ms(local, spec.time_zone)
+            at_ms = instant_ms(local, zone)
         except (ValueError, OverflowError):
-            yield Fault(name, "no_local_time", {"given": local})
+            yield Fault(prefix + name, "no_local_time", {"given": local})
         else:
-            if not 0 <= instants[name] <= _INSTANT_MAX_MS:
-                yield Fault(name, "time_out_of_range", {"given": local})
-    if len(instants) == 2 and spec.ends_ms() <= spec.starts_ms():
-        yield Fault("ends_local", "ends_before_start")
+            readable += 1
+            if not 0 <= at_ms <= _INSTANT_MAX_MS:
+                yield Fault(prefix + name, "time_out_of_range", {"given": local})
+    if readable == 2 and period.ends_ms(zone) <= period.starts_ms(zone):
+        yield Fault(f"{prefix}ends_local", "ends_before_start")
+
+
+def _check_days(spec: EventSpec) -> Iterator[Fault]:
+    days, zone = spec.days, spec.time_zone
+    if len(days) > limits.EVENT_DAYS_MAX:
+        yield Fault("days", "many_entries", {"count": len(days), "most": limits.EVENT_DAYS_MAX})
+    if len({day.key for day in days}) != len(days):
+        yield Fault("days", "day_twice")
+    if spec.series is not None or spec.sells_cards:
+        yield Fault("days", "days_in_series")
+    faults = []
+    for index, day in enumerate(days):
+        if not _KEY.fullmatch(day.key):
+            yield Fault(f"days.{index}.key", "key_characters", {"given": day.key})
+        faults += list(_check_period(f"days.{index}.", day, zone))
+    yield from faults
+    if faults:
+        return
+    scheduled = [(index, day) for index, day in enumerate(days) if not day.cancelled]
+    for (_, previous), (index, day) in pairwise(scheduled):
+        if day.starts_ms(zone) < previous.ends_ms(zone):
+            code = "day_order" if day.ends_ms(zone) <= previous.starts_ms(zone) else "day_overlap"
+            yield Fault(f"days.{index}.starts_local", code, {"given": previous.starts_local})
+    if not scheduled:
+        yield Fault("days", "no_day_left")
+    elif spec.with_days(days) != spec:
+        yield Fault("starts_local", "follows_days")
+
+
+def check_sold_days(old: EventSpec, new: EventSpec) -> list[Fault]:
+    """Once somebody has registered, a day stays: it has check-ins, and is in their calendar."""
+    return [Fault("days", "day_missing", {"given": day.key}) for day in old.days if new.day(day.key) is None]
+
+
+def _check_times(spec: EventSpec) -> Iterator[Fault]:
+    if not is_time_zone(spec.time_zone):
+        yield Fault("time_zone", "no_time_zone", {"given": spec.time_zone})
+        return
+    if spec.days:
+        yield from _check_days(spec)
+    else:
+        yield from _check_period("", Day("", spec.starts_local, spec.ends_local), spec.time_zone)
     if len(spec.windows) > limits.WINDOWS_MAX:
         yield Fault("windows", "many_entries", {"count": len(spec.windows), "most": limits.WINDOWS_MAX})
     for index, window in enumerate(spec.windows):

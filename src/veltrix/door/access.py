@@ -448,7 +448,7 @@ def _hashed_id(prefix: str, secret: str) -> str:
 def _validated_expiry_ms(body: DoorLinkIn, cached_event: CachedEvent, now_ms: int) -> int:
     """Validate a new link's body and return when the link expires. Raises `Problem`."""
     faults: list[FieldFault] = []
-    list_keys = [check_in_list.key for check_in_list in cached_event.event.spec.check_in_lists]
+    list_keys = [check_in_list.key for check_in_list in cached_event.event.spec.all_check_in_lists()]
     for index, key in enumerate(body.lists):
         if key not in list_keys:
             expected = ", ".join(list_keys) or "none, because this event has no lists"

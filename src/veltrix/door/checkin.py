@@ -41,7 +41,8 @@ class CheckInBody(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     """A ticket scan. The scanner chooses `scan_id`; a repeated request with the same one is the same scan.
 
     `ticket` is the ticket code, or the whole text of the QR code. `list` is the check-in list, if the event
-    has any. Helpers who found somebody by name send the ticket's `seat` and `holder` instead of its code.
+    has any; of an event with `days`, the default is the day that is on or next. Helpers who found somebody by
+    name send the ticket's `seat` and `holder` instead of its code.
     """
 
     scan_id: Annotated[str, Meta(min_length=1, max_length=200)]
@@ -182,7 +183,7 @@ def _validate_scan(body: CheckInBody, cached_event: CachedEvent) -> int | None:
         faults.append(FieldFault("/scanned_at", "no_time"))
     if body.ticket is UNSET and (body.seat is UNSET or body.holder is UNSET):
         faults.append(FieldFault("/ticket" if body.seat is UNSET else "/holder", "missing"))
-    list_keys = [check_in_list.key for check_in_list in cached_event.event.spec.check_in_lists]
+    list_keys = [check_in_list.key for check_in_list in cached_event.event.spec.all_check_in_lists()]
     if body.list and body.list not in list_keys:
         expected = ", ".join(list_keys) or "none, because this event has no lists"
         faults.append(FieldFault("/list", "wrong_value", {"expected": expected}))

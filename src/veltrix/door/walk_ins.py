@@ -163,7 +163,7 @@ class WalkInOperations:
                     FieldFault("/steps", "wrong_value", {"expected": f"{body.count} × {', '.join(steps)}"})
                 )
         if body.list and spec.check_in_list(body.list) is None:
-            expected = ", ".join(check_in_list.key for check_in_list in spec.check_in_lists)
+            expected = ", ".join(check_in_list.key for check_in_list in spec.all_check_in_lists())
             faults.append(FieldFault("/list", "wrong_value", {"expected": expected}))
         if faults:
             raise invalid_body(*faults)

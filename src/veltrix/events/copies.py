@@ -7,17 +7,17 @@ and keep their local time of day, also across a daylight saving change.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from types import MappingProxyType
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 from veltrix.schemas.access_codes import CodeBatchIn
+from veltrix.schemas.days import existing_times
 from veltrix.schemas.events import EventIn
 
 _INSTANT_FIELDS: Final = ("opens_at", "closes_at")
 _ACCESS_CODE_FIELDS: Final = ("label", "uses", "categories", "discount", "locks", *_INSTANT_FIELDS)
-_LOCAL_TIME_FORMAT: Final = "%Y-%m-%dT%H:%M"
 _MESSAGE_FIELDS: Final = ("texts", "to", "guests", "send")
 _SCHEDULED: Final = ("before_start", "after_end", "at")
 
@@ -28,7 +28,7 @@ def copy_request_body(
     """The request body that creates a copy of `event`, which is the API's response to its organizer.
 
     `codes` are other texts for its access codes, by id. An old code whose text is not stored is left out
-    unless it gets one.
+    unless it gets one. So are cancelled days.
     """
     body = {name: event[name] for name in EventIn.__struct_fields__ if name in event}
     batches = [
@@ -40,6 +40,10 @@ def copy_request_body(
         if (text := codes.get(code["id"], "").strip() or code.get("code"))
     ]
     reset_fields: dict[str, Any] = {"archived": False, "full_refund_until": None, "metadata": {}}
+    if days := [day for day in body.pop("days", ()) if not day["cancelled"]]:
+        cancelled = {day["key"] for day in event["days"] if day["cancelled"]}
+        lists = [entry for entry in body["check_in_lists"] if entry["key"] not in cancelled]
+        body |= {"days": days, "check_in_lists": lists}
     return body | reset_fields | {"code_batches": batches, "access_codes": access_codes}
 
 
@@ -68,21 +72,19 @@ def instant_shifter(zone: str, delta: timedelta) -> Callable[[str], str]:
 
 
 def shift_event(body: Mapping[str, Any], delta: timedelta) -> dict[str, Any]:
-    """The request body with all its times shifted. A time that is skipped when daylight saving time begins
-    moves forward by the gap, as in calendar programs."""
-    starts, ends = (datetime.fromisoformat(body[name]) + delta for name in ("starts_at", "ends_at"))
-    gap = _dst_gap(starts, body["time_zone"])
-    starts, ends = starts + gap, ends + gap
-    ends += _dst_gap(ends, body["time_zone"])
-    times = {"starts_at": f"{starts:{_LOCAL_TIME_FORMAT}}", "ends_at": f"{ends:{_LOCAL_TIME_FORMAT}}"}
-    shifted: dict[str, Any] = shift_instants(dict(body), instant_shifter(body["time_zone"], delta))
-    return shifted | times
+    """The request body with all its times shifted."""
+    zone = body["time_zone"]
 
+    def shifted_times(period: Mapping[str, Any]) -> dict[str, str]:
+        names = ("starts_at", "ends_at")
+        starts, ends = (datetime.fromisoformat(period[name]) + delta for name in names)
+        return dict(zip(names, existing_times(starts, ends, zone), strict=True))
 
-def _dst_gap(local: datetime, zone: str) -> timedelta:
-    """The length of the daylight saving gap that contains a local time; zero if that time exists."""
-    time_zone = ZoneInfo(zone)
-    return local.replace(tzinfo=time_zone).astimezone(UTC).astimezone(time_zone).replace(tzinfo=None) - local
+    shifted: dict[str, Any] = shift_instants(dict(body), instant_shifter(zone, delta))
+    if not body.get("days"):
+        return shifted | shifted_times(body)
+    days = [day | shifted_times(day) for day in body["days"]]
+    return shifted | {"days": days, "starts_at": days[0]["starts_at"], "ends_at": days[-1]["ends_at"]}
 
 
 def copy_scheduled_messages(

@@ -29,7 +29,7 @@ from veltrix.domain.commands import (
     OpenEvent,
 )
 from veltrix.domain.event import Event, EventSpec, EventStatus, FullRefund, OfSeries
-from veltrix.domain.event_validation import check_change, check_spec
+from veltrix.domain.event_validation import check_change, check_sold_days, check_spec
 from veltrix.domain.identifiers import EVENT, command_id, is_id, partition_of
 from veltrix.domain.outcomes import Refusal
 from veltrix.encoding.encryption import KeyedHashes
@@ -392,6 +392,8 @@ class EventOperations:
         if published and not faults and "full_refund_until" not in patch:
             spec = await self._with_full_refund(event, spec)
         faults += faults_in_body(check_change(event.spec, spec, published=published), body)
+        if (lost_days := check_sold_days(event.spec, spec)) and await self._has_registrations(event):
+            faults += faults_in_body(lost_days, body)
         faults = faults or check_plausible(spec, self._clock.now_ms(), event.spec)
         if faults:
             raise invalid_body(*faults)
@@ -487,9 +489,12 @@ class EventOperations:
         moved = spec.starts_ms() != old_spec.starts_ms() or spec.venue != old_spec.venue
         if not moved or until_ms <= now_ms:
             return spec
-        if not await self._queries.registrations(Filter(event.id), -1, 1):
+        if not await self._has_registrations(event):
             return spec
         return replace(spec, full_refund=FullRefund(until_ms))
+
+    async def _has_registrations(self, event: Event) -> bool:
+        return bool(await self._queries.registrations(Filter(event.id), -1, 1))
 
     def _partition_for_slug(self, organizer: str, slug: str) -> int:
         """The partition for new events with this slug, so that a single decider sees which of them came

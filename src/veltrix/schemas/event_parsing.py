@@ -7,6 +7,8 @@ import re
 from collections.abc import Iterable
 from dataclasses import replace
 
+from msgspec import UNSET
+
 from veltrix.domain import limits
 from veltrix.domain.event import (
     AccessCode,
@@ -34,6 +36,7 @@ from veltrix.schemas.access_codes import (
     parse_code_batches,
     parse_window,
 )
+from veltrix.schemas.days import DayRuleIn, parse_days
 from veltrix.schemas.events import DEFAULT_LANGUAGE, CategoryIn, EventIn, FormIn, QuestionIn, WaitlistIn
 from veltrix.schemas.payment_methods import (
     TextIn,
@@ -43,7 +46,7 @@ from veltrix.schemas.payment_methods import (
 )
 from veltrix.schemas.prices import PriceIn
 from veltrix.schemas.registration_requests import check_texts, escape_pointer
-from veltrix.web.problems import FieldFault
+from veltrix.web.problems import FieldFault, invalid_body
 
 
 def parse_event_spec(
@@ -63,8 +66,8 @@ def parse_event_spec(
         slug=body.slug,
         title=_parse_text("/title", body.title, faults),
         time_zone=resolve_time_zone(body.time_zone),
-        starts_local=body.starts_at,
-        ends_local=body.ends_at,
+        starts_local=body.starts_at or "",
+        ends_local=body.ends_at or "",
         pools=tuple(PoolSpec(pool.key, pool.capacity) for pool in body.pools),
         categories=tuple(
             _parse_category(f"/categories/{index}", category, body, faults)
@@ -101,7 +104,25 @@ def parse_event_spec(
         metadata=tuple((body.metadata or {}).items()),
     )
     faults += check_texts("/metadata", body.metadata or {})
-    return spec, faults
+    return _with_days(spec, body, current, faults), faults
+
+
+def _with_days(
+    spec: EventSpec, body: EventIn, current: EventSpec | None, faults: list[FieldFault]
+) -> EventSpec:
+    """Beside days, a body may only have the start and end that follow from them, or the previous ones."""
+    times = {"/starts_at": body.starts_at, "/ends_at": body.ends_at}
+    if not body.days:
+        if missing := [pointer for pointer, given in times.items() if given is UNSET]:
+            raise invalid_body(FieldFault(missing[0], "missing"))
+        return spec
+    spec = spec.with_days(parse_days(body.days, spec.time_zone, current.days if current else (), faults))
+    before = current or spec
+    allowed = (spec.starts_local, before.starts_local), (spec.ends_local, before.ends_local)
+    for (pointer, given), values in zip(times.items(), allowed, strict=True):
+        if given is not UNSET and given not in values:
+            faults.append(FieldFault(pointer, "follows_days"))
+    return spec
 
 
 def _keeps_legacy_codes(current: EventSpec | None, codes: tuple[AccessCode, ...]) -> bool:
@@ -139,10 +160,12 @@ def _parse_form(body: FormIn, faults: list[FieldFault], current: EventSpec | Non
 
 def faults_in_body(faults: Iterable[Fault], body: EventIn) -> list[FieldFault]:
     """Convert the domain's validation faults to faults with JSON pointers into the body."""
-    body_faults = []
+    body_faults: list[FieldFault] = []
     batches = [batch.key for batch in body.code_batches or []]
     for fault in faults:
         parts = fault.field.split(".")
+        if parts[0] == "days" and isinstance(body.days, DayRuleIn) and len(parts) > 1:
+            parts = ["days", *parts[2:]] if parts[1] == "0" else ["days", "rule"]
         depth, keys = 1, [pool.key for pool in body.pools] if parts[0] == "pools" else []
         if parts[0] == "categories":
             keys = [category.key for category in body.categories]
@@ -157,7 +180,8 @@ def faults_in_body(faults: Iterable[Fault], body: EventIn) -> list[FieldFault]:
         pointer = "/" + "/".join(
             _BODY_FIELD_NAMES.get(part) or escape_pointer(part) for part in _existing_parts(parts, body)
         )
-        body_faults.append(FieldFault(pointer, fault.code, fault.params))
+        if pointer != "/days/rule" or all(earlier.field != pointer for earlier in body_faults):
+            body_faults.append(FieldFault(pointer, fault.code, fault.params))
     return body_faults
 
 

@@ -38,6 +38,7 @@ from veltrix.schemas.access_codes import (
     format_closes_at,
     format_opens_at,
 )
+from veltrix.schemas.days import DayOut, DaysIn, Local, days_out
 from veltrix.schemas.payment_methods import (
     PaymentIn,
     PaymentOut,
@@ -52,7 +53,6 @@ from veltrix.schemas.registration_requests import Metadata
 from veltrix.schemas.registration_responses import Price, format_timestamp
 
 Count = Annotated[int, Meta(ge=0, le=limits.CAPACITY_MAX)]
-Local = Annotated[str, Meta(max_length=40, examples=["2027-05-01T10:00"])]
 Limit = Annotated[int, Meta(ge=1, le=1_000_000)]
 Hours = Annotated[int, Meta(ge=1, le=limits.REMINDER_MAX_H)]
 DEFAULT_LANGUAGE: Final = "en"
@@ -174,8 +174,11 @@ class ProgrammeItemIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=
 ProgrammeIn = Annotated[list[ProgrammeItemIn], Meta(max_length=limits.PROGRAMME_MAX)]
 
 
-class EventIn(msgspec.Struct, forbid_unknown_fields=True):
+class EventIn(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     """An event as its organizer describes it. Local times are in `time_zone`.
+
+    It needs either `starts_at` and `ends_at`, or `days`, from which these follow. One ticket is valid on all
+    days, and each day has its own check-in list, reminder and calendar entry.
 
     `reminders`: how many hours before the start attendees are reminded. Default: 24. Empty: never.
     `passing_on` and `returning`: whether attendees may transfer and cancel their tickets. Without
@@ -192,8 +195,8 @@ class EventIn(msgspec.Struct, forbid_unknown_fields=True):
     slug: Annotated[str, Meta(min_length=1, max_length=limits.SLUG_MAX_CHARS, examples=["summer-party"])]
     title: TextOrString
     time_zone: Annotated[str, Meta(min_length=1, max_length=64, examples=["Europe/Berlin"])]
-    starts_at: Local
-    ends_at: Local
+    starts_at: Local | UnsetType = UNSET
+    ends_at: Local | UnsetType = UNSET
     pools: Annotated[list[PoolIn], Meta(min_length=1, max_length=limits.POOLS_MAX)]
     categories: Annotated[list[CategoryIn], Meta(min_length=1, max_length=limits.CATEGORIES_MAX)]
     description: TextOrString | None = None
@@ -221,6 +224,7 @@ class EventIn(msgspec.Struct, forbid_unknown_fields=True):
     languages: Annotated[list[str], Meta(max_length=limits.LANGUAGES_MAX)] | UnsetType = UNSET
     attendee_names: bool = False
     metadata: Metadata | UnsetType = UNSET
+    days: DaysIn | UnsetType = UNSET
 
 
 class PoolOut(msgspec.Struct):
@@ -361,6 +365,7 @@ class EventOut(msgspec.Struct, kw_only=True):
     attendee_names: bool
     programme: list[ProgrammeItemOut]
     series: str | None
+    days: list[DayOut] = []
     access_codes: list[AccessCodeOut] | UnsetType = UNSET
     code_batches: list[CodeBatchOut] | UnsetType = UNSET
     metadata: dict[str, str] | UnsetType = UNSET
@@ -456,6 +461,7 @@ def event_out(
         full_refund_until=None if spec.full_refund is None else format_timestamp(spec.full_refund.until_ms),
         attendee_names=spec.attendee_names,
         programme=_programme_out(spec),
+        days=days_out(spec.days),
         series=None if spec.series is None else spec.series.id,
         created_at=format_timestamp(event.created_ms),
         changed_at=format_timestamp(event.changed_ms),

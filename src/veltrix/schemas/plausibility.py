@@ -22,12 +22,15 @@ def check_plausible(spec: EventSpec, now_ms: int, current: EventSpec | None = No
 
 
 def _implausible(spec: EventSpec, now_ms: int) -> Iterator[FieldFault]:
-    for name, local in (("/starts_at", spec.starts_local), ("/ends_at", spec.ends_local)):
+    times = {} if spec.days else {"/starts_at": spec.starts_local, "/ends_at": spec.ends_local}
+    for index, day in enumerate(spec.days):
+        times |= {f"/days/{index}/starts_at": day.starts_local, f"/days/{index}/ends_at": day.ends_local}
+    for name, local in times.items():
         moment = datetime.fromisoformat(local).replace(tzinfo=ZoneInfo(spec.time_zone))
         if moment.timestamp() > moment.replace(fold=1).timestamp():  # true only for skipped times (PEP 495)
             yield FieldFault(name, "skipped_time")
     if spec.ends_ms() <= now_ms:
-        yield FieldFault("/ends_at", "past")
+        yield FieldFault("/days" if spec.days else "/ends_at", "past")
     for index, category in enumerate(spec.categories):
         if category.currency not in MINOR_DIGITS:
             yield FieldFault(f"/categories/{index}/price/currency", "no_currency")

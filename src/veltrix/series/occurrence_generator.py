@@ -31,15 +31,15 @@ from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore, StoredBranding
 from veltrix.records.store import Record
-from veltrix.series.occupancy import is_underbooked
-from veltrix.series.records import KIND, Occurrence, Series, SeriesStore, spec_fingerprint
-from veltrix.series.recurrence import (
+from veltrix.schemas.recurrence import (
     LOCAL_TIME_FORMAT,
     expand_recurrence,
     is_excluded,
     is_finite,
     shift_local_time,
 )
+from veltrix.series.occupancy import is_underbooked
+from veltrix.series.records import KIND, Occurrence, Series, SeriesStore, spec_fingerprint
 from veltrix.web.problems import Problem
 
 _SLUG_ATTEMPTS: Final = 20

@@ -27,9 +27,9 @@ from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore
 from veltrix.records.store import Record
 from veltrix.schemas.events import event_out
+from veltrix.schemas.recurrence import Recurrence, is_finite, is_known_to_old_releases, validate_recurrence
 from veltrix.series.occurrence_generator import OccurrenceGenerator, unscheduled_occurrences
 from veltrix.series.records import Occurrence, Series
-from veltrix.series.recurrence import Recurrence, is_finite, is_known_to_old_releases, validate_recurrence
 from veltrix.series.schemas import (
     SeriesDatePage,
     SeriesIn,

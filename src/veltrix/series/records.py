@@ -25,7 +25,7 @@ from veltrix.ports.errors import Unavailable
 from veltrix.ports.registration import Ports
 from veltrix.records.cache import RecordCache
 from veltrix.records.store import Record, RecordStore
-from veltrix.series.recurrence import Recurrence
+from veltrix.schemas.recurrence import Recurrence
 from veltrix.series.slugs import SeriesSlugs
 from veltrix.web.problems import Problem
 

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any, Final
 
-from veltrix.series.recurrence import (
+from veltrix.schemas.recurrence import (
     DAYS,
     SHORTEST_MONTH_DAYS,
     Pattern,

@@ -14,12 +14,12 @@ from veltrix.domain.event import EventStatus
 from veltrix.ports.queries import EventView
 from veltrix.records.store import Record
 from veltrix.schemas.payment_methods import TextOut
+from veltrix.schemas.recurrence import Recurrence
+from veltrix.schemas.recurrence_input import Moves, read_recurrence, written_rule
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.series.occupancy import is_underbooked, occupancy_of
 from veltrix.series.occurrence_generator import active_occurrences, template_title
 from veltrix.series.records import Occurrence, Series, Warn, spec_fingerprint
-from veltrix.series.recurrence import Recurrence
-from veltrix.series.recurrence_input import Moves, read_recurrence, written_rule
 
 LocalTime = Annotated[str, Meta(max_length=40, examples=["2031-03-18T19:00"])]
 _Day = Annotated[str, Meta(max_length=limits.SERIES_RULE_MAX_CHARS, examples=["2031-04-15"])]

@@ -42,6 +42,7 @@ from veltrix.ports.vault import Vault
 from veltrix.schemas.event_parsing import parse_event_spec
 from veltrix.schemas.events import EventIn, editable_fields, event_out
 from veltrix.schemas.personal_data import PersonalData, decrypt_payloads, decrypt_registrations
+from veltrix.schemas.recurrence import truncate_recurrence
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.series.occurrence_generator import (
     OccurrenceGenerator,
@@ -50,7 +51,6 @@ from veltrix.series.occurrence_generator import (
     upcoming_occurrences,
 )
 from veltrix.series.records import Occurrence, Series, spec_fingerprint
-from veltrix.series.recurrence import truncate_recurrence
 from veltrix.series.schemas import is_manually_edited
 from veltrix.web.links import Links
 from veltrix.web.problems import FieldFault, Problem, invalid_body

@@ -12,8 +12,8 @@ from tests.support.series.changes import moved_later
 from tests.support.series.rules import ZONE, random_rule, random_start, starts_of
 from tests.support.series.series import a_series, dates, settled
 from veltrix.domain import limits
-from veltrix.series.recurrence import Recurrence, parse_rule, truncate_recurrence, validate_recurrence
-from veltrix.series.recurrence_input import read_recurrence, written_rule
+from veltrix.schemas.recurrence import Recurrence, parse_rule, truncate_recurrence, validate_recurrence
+from veltrix.schemas.recurrence_input import read_recurrence, written_rule
 from veltrix.series.recurrence_text import describe_recurrence
 from veltrix.texts import LANGUAGES
 

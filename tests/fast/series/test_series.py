@@ -14,9 +14,9 @@ from tests.support.payments.shop import eventually
 from tests.support.series.series import TUESDAYS, a_series, dates, settled
 from veltrix.domain import limits
 from veltrix.domain.event import instant_ms
+from veltrix.schemas.recurrence import Recurrence, expand_recurrence, validate_recurrence
 from veltrix.series.occurrence_generator import unscheduled_occurrences
 from veltrix.series.records import Occurrence, Series
-from veltrix.series.recurrence import Recurrence, expand_recurrence, validate_recurrence
 from veltrix.series.recurrence_text import describe_recurrence
 from veltrix.web.problems import Problem
 

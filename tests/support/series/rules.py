@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 
-from veltrix.series.recurrence import DAYS, expand_recurrence, parse_rule, validate_recurrence
+from veltrix.schemas.recurrence import DAYS, expand_recurrence, parse_rule, validate_recurrence
 
 ZONE = "Europe/Berlin"
 NOW = datetime.fromisoformat("2030-12-31T12:00")

@@ -20,7 +20,7 @@ from veltrix.ports.members import Member
 from veltrix.records.brandings import BrandingStore, StoredBranding
 from veltrix.registrations.summaries import EventSummary, TicketTotals
 from veltrix.schemas.events import EventOut
-from veltrix.series.recurrence import LOCAL_TIME_FORMAT
+from veltrix.schemas.recurrence import LOCAL_TIME_FORMAT
 from veltrix.series.recurrence_text import describe_recurrence, shift_recurrence
 from veltrix.series.schemas import SeriesDateOut, SeriesDatePage, SeriesOut, recurrence_of
 from veltrix.web.problems import Problem

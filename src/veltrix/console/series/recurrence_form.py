@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple
 
 from veltrix.console.common.pages import Fields
 from veltrix.domain import limits
-from veltrix.series.recurrence import (
+from veltrix.schemas.recurrence import (
     DAYS,
     ENDS,
     LOCAL_TIME_FORMAT,
@@ -30,7 +30,7 @@ from veltrix.series.recurrence import (
     split_rule,
     validate_recurrence,
 )
-from veltrix.series.recurrence_input import read_recurrence
+from veltrix.schemas.recurrence_input import read_recurrence
 from veltrix.series.recurrence_text import describe_recurrence, name_position
 
 _BOX: Final = "on."

@@ -19,7 +19,7 @@ from veltrix.console.series.recurrence_form import Planned, choice_groups, field
 from veltrix.formatting.formats import local_datetime
 from veltrix.ports.access import Scope
 from veltrix.schemas.events import EventOut
-from veltrix.series.recurrence import LOCAL_TIME_FORMAT, Recurrence, parse_local_time, shift_local_time
+from veltrix.schemas.recurrence import LOCAL_TIME_FORMAT, Recurrence, parse_local_time, shift_local_time
 from veltrix.series.schemas import SeriesDateOut, SeriesOut, recurrence_of
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse

@@ -16,12 +16,18 @@ from veltrix.domain.rules.lookup import next_version, seats_with
 
 
 def check_in(context: Context, body: CheckIn) -> Decided:
-    """Check in a ticket as often as its list allows, or undo a check-in. Without a list, once."""
+    """Check in a ticket as often as its list allows, or undo a check-in. Without a list, once.
+
+    If the event has days, a scan without a list counts for the day that is on or next, at any time.
+    """
     scanned = _scanned_ticket(context, body)
     if isinstance(scanned, Decided):
         return scanned
     registration, ticket = scanned
     at_ms = context.now_ms if body.scanned_at_ms is None else min(body.scanned_at_ms, context.now_ms)
+    day = context.event.event.spec.current_day(at_ms) if body.list_key is UNSET else None
+    if day is not None:
+        body = replace(body, list_key=day.key)
     allowed_times, key = 1, body.list_key or ""
     if body.list_key is not UNSET:
         check_in_list = context.event.event.spec.check_in_list(key)
@@ -29,7 +35,8 @@ def check_in(context: Context, body: CheckIn) -> Decided:
             return refused(Refusal.NOT_ON_LIST, f"there is no check-in list {key!r}")
         if not check_in_list.admits(registration.admitted_to(ticket.number)):
             return refused(Refusal.NOT_ON_LIST, f"the ticket is not valid for {key!r}")
-        if check_in_list.window is not None and not body.undo and not check_in_list.window.contains(at_ms):
+        window = None if body.undo or day is not None else check_in_list.window
+        if window is not None and not window.contains(at_ms):
             return refused(Refusal.LIST_NOT_OPEN, f"{key!r} does not admit anybody at this time")
         allowed_times = check_in_list.times
     earlier = next((visits for visits in ticket.visits or () if visits.list_key == key), None)

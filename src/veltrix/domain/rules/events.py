@@ -17,7 +17,7 @@ from veltrix.domain.commands import (
     Remind,
 )
 from veltrix.domain.event import Event, EventSpec, EventStatus
-from veltrix.domain.event_validation import check_change, check_spec
+from veltrix.domain.event_validation import Fault, check_change, check_sold_days, check_spec
 from veltrix.domain.facts import FactKind
 from veltrix.domain.identifiers import EVENT, entity_id
 from veltrix.domain.outcomes import Decided, Refusal
@@ -64,13 +64,19 @@ def change_event(context: Context, body: ChangeEvent) -> Decided:
         after = replace(
             event, spec=spec, version=event.version + 1
         )  # `changed_ms` says when it was cancelled
-    elif faults := check_change(event.spec, spec, published=event.status is not EventStatus.DRAFT):
+    elif faults := change_faults(context, spec):
         return refused(Refusal.INVALID_CHANGE, recorded(faults[0]))
     elif not changed:
         return accepted()
     else:
         after = _next_version(context, spec=spec)
     return accepted(context.event_fact(FactKind.EVENT_CHANGED, after, reason=changed))
+
+
+def change_faults(context: Context, spec: EventSpec) -> list[Fault]:
+    event = context.event.event
+    faults = check_change(event.spec, spec, published=event.status is not EventStatus.DRAFT)
+    return faults + check_sold_days(event.spec, spec) if has_registrations(context) else faults
 
 
 def open_event(context: Context, body: OpenEvent) -> Decided:
@@ -113,7 +119,7 @@ def delete_event(context: Context, body: DeleteEvent) -> Decided:
     event = context.event.event
     if event.status not in _DELETABLE:
         return refused(Refusal.NOT_DELETABLE, f"the event is {event.status}")
-    if context.event.next_seat > 1 + seats_skipped(context.event.code_uses):
+    if has_registrations(context):
         return refused(Refusal.NOT_DELETABLE, "somebody registered for the event")
     after = _next_version(context, spec=replace(event.spec, slug=f"~{event.id}"), status=EventStatus.DELETED)
     return accepted(context.event_fact(FactKind.EVENT_DELETED, after))
@@ -132,6 +138,10 @@ def remind(context: Context, body: Remind) -> Decided:
 def continue_promotions(context: Context, body: ContinuePromotions) -> Decided:
     """Does nothing itself: the decider makes the promotions that are due around every command."""
     return accepted()
+
+
+def has_registrations(context: Context) -> bool:
+    return context.event.next_seat > 1 + seats_skipped(context.event.code_uses)
 
 
 def has_passed(event: Event, now_ms: int) -> bool:

@@ -24,12 +24,12 @@ from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore, StoredBranding
 from veltrix.schemas.prices import PriceIn
+from veltrix.schemas.recurrence import LOCAL_TIME_FORMAT
 from veltrix.schemas.registration_responses import Price
 from veltrix.series.occurrence_generator import series_api_key, series_local_now
 from veltrix.series.passes.labels import pass_summary, pass_text
 from veltrix.series.passes.sync import PassSaleSync, pass_sale_fields, pass_tax
 from veltrix.series.records import PassSaleSettings, Series, SeriesStore
-from veltrix.series.recurrence import LOCAL_TIME_FORMAT
 from veltrix.web.operations import EVENTS, BodySchema, Operation
 from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpRequest, HttpResponse, json_response

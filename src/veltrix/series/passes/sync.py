@@ -24,11 +24,11 @@ from veltrix.ports.system import Clock
 from veltrix.records.store import Record
 from veltrix.schemas.event_parsing import parse_event_spec
 from veltrix.schemas.events import EventIn, editable_fields
+from veltrix.schemas.recurrence import LOCAL_TIME_FORMAT, is_finite
 from veltrix.series.occurrence_generator import active_occurrences, series_api_key, template_title
 from veltrix.series.passes.labels import pass_sale_title, pass_text, series_title_in
 from veltrix.series.passes.operations import BEGIN_EARLY_QUESTION
 from veltrix.series.records import PassSaleSettings, Series, SeriesStore
-from veltrix.series.recurrence import LOCAL_TIME_FORMAT, is_finite
 from veltrix.web.problems import Problem
 
 _ENDLESS_SALE_DURATION: Final = timedelta(days=5 * 365)

@@ -24,10 +24,10 @@ from veltrix.formatting.formats import local_day
 from veltrix.formatting.formatter import Formatter
 from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
+from veltrix.schemas.recurrence import is_finite
 from veltrix.series.occupancy import occupancy_of
 from veltrix.series.occurrence_generator import active_occurrences, public_occurrences, upcoming_occurrences
 from veltrix.series.records import Occurrence, Series, SeriesStore
-from veltrix.series.recurrence import is_finite
 from veltrix.series.recurrence_text import describe_recurrence, shift_recurrence
 from veltrix.series.slugs import series_path
 from veltrix.site.common.cover_images import cover_svg

@@ -9,8 +9,8 @@ from tests.support.console.browsing import a_console
 from tests.support.series.rules import NOW, ZONE, random_rule, random_start, starts_of
 from tests.support.series.series import dates, settled
 from veltrix.console.series.recurrence_form import choice_labels, fields_of, planned, position_labels, rule_of
-from veltrix.series.recurrence import DAYS, Recurrence
-from veltrix.series.recurrence_input import read_recurrence
+from veltrix.schemas.recurrence import DAYS, Recurrence
+from veltrix.schemas.recurrence_input import read_recurrence
 from veltrix.texts import texts
 
 WORDS = texts("en", "console")["series"]

@@ -84,6 +84,8 @@ def oldest_rules_for(command: Command) -> int:
 
 
 def _oldest_rules_for_event(spec: EventSpec) -> int:
+    if spec.days:
+        return 11
     if _uses_version_7(spec):
         return 7
     if any(question.kind is QuestionKind.PERMISSION for question in spec.form.questions):

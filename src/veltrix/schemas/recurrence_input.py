@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from zoneinfo import ZoneInfo, available_timezones
 
 from veltrix.domain import limits
-from veltrix.series.recurrence import (
+from veltrix.schemas.recurrence import (
     DAYS,
     LOCAL_TIME_FORMAT,
     Recurrence,

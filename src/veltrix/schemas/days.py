@@ -1,0 +1,181 @@
+"""The API bodies of an event's days, and their conversion to `Day`. Docstrings of the bodies are published in
+the OpenAPI description.
+
+`organizers/bulk/day_operations.py` has `…/days/{day}/move`, `…/cancel` and `…/impact`, and
+`registrations/attendance.py` has `/v1/events/{event}/attendance`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from itertools import count
+from typing import Annotated
+from zoneinfo import ZoneInfo
+
+import msgspec
+from msgspec import Meta
+
+from veltrix.domain import limits
+from veltrix.domain.event import Day
+from veltrix.domain.event_validation import is_time_zone
+from veltrix.schemas.access_codes import Key
+from veltrix.schemas.recurrence import (
+    LOCAL_TIME_FORMAT,
+    Recurrence,
+    expand_recurrence,
+    is_finite,
+    parse_local_time,
+    validate_recurrence,
+)
+from veltrix.schemas.recurrence_input import read_recurrence
+from veltrix.web.problems import FieldFault
+
+Local = Annotated[str, Meta(max_length=40, examples=["2027-05-01T10:00"])]
+
+
+class DayIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
+    """A day of an event. Its `key` stays when it moves, and is also that of its check-in list. Without one,
+    it gets `day-1`, `day-2` and so on. Only `cancelDay` changes `cancelled`."""
+
+    starts_at: Local
+    ends_at: Local
+    key: Key | None = None
+    cancelled: bool = False
+
+
+class DayRuleIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
+    """Days by a rule: the first one, and an RRULE (RFC 5545) with COUNT or UNTIL, such as
+    `FREQ=WEEKLY;COUNT=8`. The dates in `without` are left out. The event stores the resulting list."""
+
+    starts_at: Local
+    ends_at: Local
+    rule: Annotated[str, Meta(min_length=1, max_length=limits.TEXT_MAX_CHARS)]
+    without: Annotated[list[Local], Meta(max_length=limits.EVENT_DAYS_MAX)] = []
+
+
+DaysIn = Annotated[list[DayIn], Meta(max_length=limits.EVENT_DAYS_MAX)] | DayRuleIn
+
+
+class DayOut(msgspec.Struct):
+    """A day of an event. Its `key` is also that of its check-in list."""
+
+    key: str
+    starts_at: str
+    ends_at: str
+    cancelled: bool
+
+
+class MoveDayBody(msgspec.Struct, forbid_unknown_fields=True):
+    """The new times of a day."""
+
+    starts_at: Local
+    ends_at: Local
+
+
+class CancelDayBody(msgspec.Struct, forbid_unknown_fields=True):
+    """With `refund`, each ticket costs this day's share less: an eighth, if eight days were to take place.
+    What was paid beyond that is refunded to its payer."""
+
+    refund: bool = False
+
+
+class DayImpact(msgspec.Struct):
+    """Whom it concerns if a day is moved or cancelled, and what cancelling it with `refund` would cost."""
+
+    people: int
+    currency: str | None
+    refund_minor: int
+    refunded_registrations: int
+    waived_minor: int
+    paid_elsewhere: int
+
+
+class AttendanceRow(msgspec.Struct):
+    """A confirmed ticket, and the days on which it was checked in."""
+
+    registration: str
+    seat: int
+    name: str | None
+    category: str
+    days: dict[str, str]
+
+
+class AttendancePage(msgspec.Struct):
+    """A page of tickets, in order of arrival."""
+
+    items: list[AttendanceRow]
+    next_cursor: str | None
+
+
+def days_out(days: Sequence[Day]) -> list[DayOut]:
+    return [DayOut(day.key, day.starts_local, day.ends_local, day.cancelled) for day in days]
+
+
+def parse_days(body: DaysIn, zone: str, current: Sequence[Day], faults: list[FieldFault]) -> tuple[Day, ...]:
+    """The days of a request. Those that the event has already keep what the request cannot set."""
+    entries = _expand(body, zone, faults) if isinstance(body, DayRuleIn) else body
+    known, days = {day.key: day for day in current}, []
+    for index, (entry, key) in enumerate(zip(entries, _keys(entries, current), strict=True)):
+        day = known.get(key) or Day(key, "", "")
+        if entry.cancelled != day.cancelled and isinstance(body, list):
+            faults.append(FieldFault(f"/days/{index}/cancelled", "day_cancelled_fixed"))
+        days.append(replace(day, starts_local=entry.starts_at, ends_local=entry.ends_at))
+    return tuple(days)
+
+
+def _keys(entries: Sequence[DayIn], current: Sequence[Day]) -> list[str]:
+    """An entry without a key is the current day of its date, else one that would be lost, else a new one."""
+    keys = [entry.key for entry in entries]
+    for index, entry in enumerate(entries):
+        on_date = (day.key for day in current if day.starts_local[:10] == entry.starts_at[:10])
+        keys[index] = keys[index] or next((key for key in on_date if key not in keys), None)
+    spare = _spare_keys({key for key in keys if key}, current)
+    return [key or next(spare) for key in keys]
+
+
+def _spare_keys(taken: set[str], current: Sequence[Day]) -> Iterator[str]:
+    yield from (day.key for day in current if day.key not in taken and not day.cancelled)
+    used = taken | {day.key for day in current}
+    yield from (key for number in count(1) if (key := f"day-{number}") not in used)
+
+
+def _expand(body: DayRuleIn, zone: str, faults: list[FieldFault]) -> list[DayIn]:
+    """The days of a rule, all at the same local times; only the first if the rule is invalid."""
+    first = [DayIn(body.starts_at, body.ends_at)]
+    starts, ends = parse_local_time(body.starts_at), parse_local_time(body.ends_at)
+    if starts is None or ends is None or not is_time_zone(zone):
+        return first  # validating the event reports it
+    written = Recurrence(f"{starts:{LOCAL_TIME_FORMAT}}", body.rule, without=tuple(body.without))
+    calendar = read_recurrence(written, zone)
+    too_many = FieldFault("/days/rule", "many_days", {"most": limits.EVENT_DAYS_MAX})
+    if rule_faults := list(validate_recurrence(calendar, zone)):
+        faults += (
+            too_many if fault.code == "many_dates" else fault._replace(field=f"/days{fault.field}")
+            for fault in rule_faults
+        )
+        return first
+    if not timedelta() < ends - starts < timedelta(days=limits.PROGRAMME_DAYS_MAX):
+        return first
+    times = expand_recurrence(calendar, zone, datetime.min, 0) if is_finite(calendar, zone) else None  # noqa: DTZ901 - local
+    if times is None or len(times) > limits.EVENT_DAYS_MAX:
+        faults.append(too_many)
+        return first
+    if not times:
+        faults.append(FieldFault("/days/without", "no_day_left"))
+    return [DayIn(*existing_times(start, start + (ends - starts), zone)) for start in times] or first
+
+
+def existing_times(starts: datetime, ends: datetime, zone: str) -> tuple[str, str]:
+    """A local start and end. A time that is skipped when daylight saving time begins moves forward by the
+    gap, as in calendar programs."""
+    gap = _dst_gap(starts, zone)
+    starts, ends = starts + gap, ends + gap
+    return f"{starts:{LOCAL_TIME_FORMAT}}", f"{ends + _dst_gap(ends, zone):{LOCAL_TIME_FORMAT}}"
+
+
+def _dst_gap(local: datetime, zone: str) -> timedelta:
+    """The length of the daylight saving gap that contains a local time; zero if that time exists."""
+    time_zone = ZoneInfo(zone)
+    return local.replace(tzinfo=time_zone).astimezone(UTC).astimezone(time_zone).replace(tzinfo=None) - local
