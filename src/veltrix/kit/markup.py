@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import Final
 
 from markupsafe import Markup, escape
@@ -52,12 +53,18 @@ ICONS: Final = {
 def attributes(*groups: Mapping[str, object], **named: object) -> Markup:
     """HTML attributes, each after a space; later values win. `data_id` becomes `data-id`. True gives an
     attribute without a value, and False or None leaves it out."""
-    merged = {name.replace("_", "-"): value for group in (named, *groups) for name, value in group.items()}
-    return Markup().join(
-        Markup(" {}").format(name) if value is True else Markup(' {}="{}"').format(name, escape(value))
+    merged = {_attribute_name(name): value for group in (named, *groups) for name, value in group.items()}
+    written = [
+        f" {name}" if value is True else f' {name}="{escape(value)}"'
         for name, value in merged.items()
         if value is not None and value is not False
-    )
+    ]
+    return Markup("".join(written))  # noqa: S704 - names and values are escaped
+
+
+@lru_cache(maxsize=1_024)
+def _attribute_name(name: str) -> str:
+    return str(escape(name.replace("_", "-")))
 
 
 def initials(name: str) -> str:

@@ -74,7 +74,7 @@ class OrderPage(NamedTuple):
     """`asks_first`: the tickets depend on the payment `request`, which is therefore the page's heading.
     `money` has the phrases of the line about money, and `money_dates` the number of occurrences that it is
     for, if that needs saying. `ticket_count` covers all occurrences. `dialogs` has the paths that may be
-    opened."""
+    opened. `ends_ms` is the end of the event."""
 
     heading: str
     ticket_count: int
@@ -88,6 +88,7 @@ class OrderPage(NamedTuple):
     give_back_title: str
     menu: list[MenuItem]
     dialogs: frozenset[str]
+    ends_ms: int
 
 
 class OrderPageBuilder:
@@ -134,6 +135,7 @@ class OrderPageBuilder:
             self._give_back_title(),
             menu,
             frozenset(dialogs | {"friend"} if self._parts["unreached"] else dialogs),
+            self._event.spec.ends_ms(),
         )
 
     def _heading(self) -> str:

@@ -57,7 +57,7 @@ class TicketPage:
         awaits_check_in = is_today(tickets.event, self._clock.now_ms()) and not all(
             seat.checked_in for seat in tickets.seats
         )
-        response = pages.page(
+        return pages.page(
             request,
             "tickets.html",
             it=tickets.view,
@@ -69,13 +69,11 @@ class TicketPage:
             link=tickets.subject.link,
             single=tickets.subject.seat,
             zone=spec.time_zone,
+            ends_ms=spec.ends_ms(),
             is_live=awaits_check_in or tickets.view.is_pending,
             version=registration.version,
             wallets=wallets_for_device(request.headers, self._settings.current.wallets),
         )
-        # The service worker deletes its copy then, because the page contains names.
-        response.headers.append((b"x-keep-until", str(spec.ends_ms()).encode()))
-        return response
 
     @html_page("GET", "/r/{link}/wallet", "toWallet", Audience.HOLDER)
     async def wallet(self, request: HttpRequest) -> HttpResponse:

@@ -72,3 +72,21 @@ async def test_people_in_line_see_their_place_and_are_offered_what_is_free_again
             await tab.until(f"({ORDERS}, !document.getElementById('line').hidden)")
             await shown(tab, LINE, "All tickets are taken. You’ll probably join the waitlist.")
             assert await tab.violations() == []
+
+
+async def test_an_order_that_would_wait_is_asked_about_on_the_same_page(tmp_path):
+    """The page had not heard that the last ticket is gone. Nothing is ordered, and no page is rendered."""
+    async with a_house() as house, served(house) as url:
+        event = await house.open_event(pools=[{"key": "main", "capacity": 1}])
+        with browser(tmp_path) as tab:
+            await tab.look(width=320, dark=False, language="en")
+            await tab.open(f"{url}/e/{event}?step=details")
+            await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
+            await tab.run(
+                """dispatchEvent(new Event("pagehide")); window.isSamePage = true"""
+            )  # which closes its stream
+            await house.register(event, person("Bob"))
+            await tab.run(ORDERS)
+            await shown(tab, SAID, "just sold out. Nothing has been ordered yet.")
+            assert await tab.run(f"[isSamePage, {BUTTON}]") == [True, "Join the waitlist"]
+            assert (await house.public.get(f"/v1/events/{event}/seats")).json()["waiting"] == 0

@@ -14,6 +14,9 @@ FORGOTTEN = """caches.open("veltrix-tickets").then((kept) => kept.keys()).then((
   window.left = all.filter((each) => each.url.includes("/r/"));
 }) && window.left?.length === 0"""
 """Whether no tickets are kept any more."""
+FETCHED = """performance.getEntriesByType("resource").map(({name}) => name).filter(
+  (url) => /\\/(tickets|stream)\\b(?!\\.js)/.test(url))"""
+"""The pages and streams that the page has requested."""
 
 
 def today():
@@ -40,9 +43,22 @@ async def test_tickets_open_without_a_network(tmp_path):
             await tab.look(width=390, dark=True, language="en")
             await tab.open(f"{url}/r/{made['link']}")
             await seen(tab, "document.querySelector('article').dataset.kept")
+            assert await tab.run(FETCHED) == [], "keeping it cost the server no second page"
+            await tab.offline(True)
+            code = made["registration"]["seats"][0]["ticket"]
+            for path in ("", "/tickets"):
+                await tab.open(f"{url}/r/{made['link']}{path}")
+                assert (
+                    await tab.run("document.querySelector('.stub:has(.qr svg) .number').textContent") == code
+                )
+                assert await tab.run("getComputedStyle(document.querySelector('.stub')).backgroundColor") == (
+                    "rgb(255, 255, 255)"
+                )
+            await tab.offline(False)
+            await tab.open(f"{url}/r/{made['link']}/tickets")
+            await seen(tab, "document.querySelector('article').dataset.kept")
             await tab.offline(True)
             await tab.open(f"{url}/r/{made['link']}")
-            code = made["registration"]["seats"][0]["ticket"]
             shown = "document.querySelector('.pass code').textContent.replaceAll(' ', '')"
             assert await tab.run(shown) == code
             assert await tab.run("getComputedStyle(document.querySelector('.pass')).backgroundColor") == (
@@ -52,6 +68,23 @@ async def test_tickets_open_without_a_network(tmp_path):
             await house.organizer.post(f"/v1/registrations/{made['registration']['id']}/cancel")
             await tab.open(f"{url}/r/{made['link']}")
             await seen(tab, FORGOTTEN)
+
+
+async def test_a_new_order_asks_about_its_mail_when_the_reader_comes_back(tmp_path):
+    """Until then nothing is pending, so it has no stream."""
+    async with a_house() as house, served(house) as url:
+        link = (await house.register(await house.open_event())).json()["link"]
+        with browser(tmp_path) as tab:
+            await tab.open(f"{url}/r/{link}?done=register")
+            await tab.run(
+                """window.streams = [];
+                window.EventSource = class extends EventSource {
+                  constructor(url) { super(url); streams.push(url); }
+                }; dispatchEvent(new Event("blur"))"""
+            )
+            assert await tab.run("streams") == []
+            await tab.run("dispatchEvent(new Event('focus'))")
+            assert await tab.run("streams") == [f"/v1/registrations/{link}/stream"]
 
 
 async def test_a_group_turns_from_ticket_to_ticket(tmp_path):

@@ -126,6 +126,15 @@ function refused(problem) {
   said.focus();
 }
 
+// The button promised a seat, but the order would join the waitlist.
+function askBeforeWaitlist(latest) {
+  takeSeats(latest);
+  if (offer() !== "waitlist") return submitAsPage();
+  setSending(false);
+  say("warn", settings.texts.waitsNow);
+  said.focus();
+}
+
 // In a frame, what follows opens in a new tab. If the browser does not allow that, there is a link.
 function arrived({ link, registration }) {
   stored("sent", null);
@@ -233,7 +242,7 @@ async function send() {
     });
     if (answer.headers.get("Content-Type").startsWith("text/event-stream")) return await watchLine(answer);
     const body = await answer.json();
-    if (answer.status === 200) submitAsPage(); // it would join the waitlist, so the server asks first
+    if (answer.status === 200) askBeforeWaitlist(body);
     else if (answer.status === 202) standInLine(body);
     else decided(body, Number(answer.headers.get("Retry-After")));
   } catch {

@@ -46,25 +46,36 @@ function watch() {
   });
 }
 
-// The tickets stay on this phone, so that they can be shown without a network.
+// This page as it is now, without its passing message. It has names, so it is kept only until the event ends.
+function copyOfPage() {
+  const copy = document.documentElement.cloneNode(true);
+  copy.querySelector(".toast")?.remove();
+  const headers = {
+    "content-type": "text/html; charset=utf-8",
+    "content-security-policy": "default-src 'self'; base-uri 'none'; frame-ancestors 'none'",
+    "referrer-policy": "no-referrer",
+    "x-keep-until": page.dataset.keepUntil,
+  };
+  return new Response(`<!DOCTYPE html>${copy.outerHTML}`, { headers });
+}
+
+// The latest page with tickets stays on this phone, so that they can be shown without a network.
+// Its files come from the browser's cache.
 async function keep() {
   if (!("serviceWorker" in navigator)) return;
+  const [wanted, copy] = [page.dataset.keep, copyOfPage()];
   const cache = await caches.open("veltrix-tickets");
   for (const request of await cache.keys()) {
     const until = (await cache.match(request, { ignoreVary: true })).headers.get("x-keep-until");
     if (until && Number(until) < Date.now()) await cache.delete(request);
   }
-  const wanted = page.dataset.keep;
   if (!wanted) return void (await cache.delete(`${location.pathname}/tickets`, { ignoreSearch: true }));
   await navigator.serviceWorker.register(page.dataset.worker);
   await navigator.serviceWorker.ready;
-  const answer = await fetch(wanted);
-  if (!answer.ok || answer.redirected) return;
-  const drawn = new DOMParser().parseFromString(await answer.clone().text(), "text/html");
-  const files = drawn.querySelectorAll("link[rel=stylesheet], link[rel=icon], script[src], img");
-  await cache.addAll([...files].map((file) => file.getAttribute("href") ?? file.getAttribute("src")));
+  const files = document.querySelectorAll("link[rel=stylesheet], link[rel=icon], script[src], img");
+  await cache.addAll(new Set([...files].map((file) => file.href ?? file.src)));
   await cache.delete(wanted, { ignoreSearch: true }); // in another language
-  await cache.put(wanted, answer);
+  await cache.put(wanted, copy);
   const line = document.getElementById("kept");
   if (line) line.hidden = false;
   page.dataset.kept = "yes";
@@ -79,5 +90,7 @@ addEventListener("pageshow", (event) => {
 });
 // A change that came while a dialog was open shows now.
 document.addEventListener("close", watch, { capture: true });
-watch();
+// If only a mail is pending, the page asks when the reader comes back from looking for it.
+if ("live" in page.dataset) watch();
+else addEventListener("blur", () => addEventListener("focus", watch, { once: true }), { once: true });
 keep().catch(() => {}); // some browsers keep nothing in private windows

@@ -16,7 +16,7 @@ self.addEventListener("fetch", (event) => {
   else if (request.destination) event.respondWith(file(request));
 });
 
-// A page from the server, or else the tickets of the same registration.
+// A page from the server, or else the kept one of the same registration.
 async function open(request, tickets) {
   const cache = await caches.open(KEPT);
   const kept = await cache.match(tickets, { ignoreSearch: true, ignoreVary: true });
