@@ -1,7 +1,8 @@
 """Access codes: what a code is valid for, and how often it was used.
 
 A code is named by its keyed hash, or as `BATCH/NUMBER` if it belongs to a batch of single-use codes. Uses of
-a batch are bits, 48 to a number, because the counters are written with every registration.
+a batch are bits, 48 to a number, because the counters are written with every registration. Invitations are
+counted like the codes of a batch.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from typing import Final
 from veltrix.domain.event import AccessCode, EventSpec
 
 _BITS: Final = 48
+_INVITATIONS: Final = "#invited"  # no batch has such a key
 
 
 def find_code(spec: EventSpec, name: str) -> AccessCode | None:
@@ -63,3 +65,11 @@ def count_use(uses: dict[str, int], name: str, change: int) -> None:
     word, bit = divmod(int(number), _BITS)
     name = f"{key}/{word}"
     uses[name] = uses.get(name, 0) | 1 << bit if change > 0 else uses.get(name, 0) & ~(1 << bit)
+
+
+def is_invitation_used(uses: Mapping[str, int], number: int) -> bool:
+    return times_used(uses, f"{_INVITATIONS}/{number}") > 0
+
+
+def count_invitation(uses: dict[str, int], number: int, change: int) -> None:
+    count_use(uses, f"{_INVITATIONS}/{number}", change)

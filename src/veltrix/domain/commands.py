@@ -96,6 +96,14 @@ class Guest:
     box: EncryptedPayload
 
 
+@dataclass(frozen=True, slots=True)
+class Invited:
+    """An invitation, whose link the sender of the command has verified. `number` is unique in the event."""
+
+    number: int
+    companions: int = 0
+
+
 @dataclass(slots=True)
 class Register:
     """Register for one seat in each of `categories`: all of them or none.
@@ -129,6 +137,8 @@ class Register:
     """The total that the buyer was shown. It is refused if it costs more; since rules version 11."""
     arrangement: Arrangement | UnsetType = UNSET
     """For all its seats. Only organizers make one; since rules 11."""
+    invitation: Invited | UnsetType = UNSET
+    """The invitation that it accepts; since rules 11."""
 
 
 @dataclass(frozen=True, slots=True)

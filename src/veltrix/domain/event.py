@@ -501,6 +501,8 @@ class EventSpec:
     metadata: tuple[tuple[str, str], ...] = field(default=(), metadata=ADDED_LATER)
     series: OfSeries | None = field(default=None, metadata=ADDED_LATER)
     days: tuple[Day, ...] = field(default=(), metadata=ADDED_LATER)
+    invited_only: bool = field(default=False, metadata=ADDED_LATER)
+    """Only invited people can register, and no public list has the event."""
 
     @property
     def limits_people(self) -> bool:

@@ -66,6 +66,7 @@ def check_spec(spec: EventSpec) -> list[Fault]:
         *_check_payment(spec),
         *_check_check_in_lists(spec),
         *_check_programme(spec),
+        *_check_invitations(spec),
     ]
 
 
@@ -552,3 +553,8 @@ def _check_transfer(transfer: BankTransfer) -> Iterator[Fault]:
         yield from _check_text(
             "payment.transfer.instructions", transfer.instructions, limits.DESCRIPTION_MAX_CHARS
         )
+
+
+def _check_invitations(spec: EventSpec) -> Iterator[Fault]:
+    if spec.invited_only and spec.series is not None:
+        yield Fault("invited_only", "invited_series")

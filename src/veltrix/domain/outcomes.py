@@ -34,6 +34,8 @@ class Refusal(StrEnum):
     ACCESS_CODE_REQUIRED = "access_code_required"
     ACCESS_CODE_INVALID = "access_code_invalid"
     ACCESS_CODE_USED_UP = "access_code_used_up"
+    NOT_INVITED = "not_invited"
+    INVITATION_USED = "invitation_used"
     # the registration
     UNKNOWN_REGISTRATION = "unknown_registration"
     LINK_REPLACED = "link_replaced"

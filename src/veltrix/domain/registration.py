@@ -487,6 +487,8 @@ class Registration:
     """Unset if it is free, or rules 10 or earlier changed it last. Read it through `domain/statement.py`."""
     former_holders: tuple[FormerHolder, ...] | UnsetType = UNSET
     holder_skips: HolderSkips = UNSET
+    invitation: int | UnsetType = UNSET
+    """The number of the invitation that it accepted."""
 
     def held_since(self, holder: int) -> int:
         """The first holder version of the person who had this one; 1 stands for the very first."""
@@ -537,6 +539,14 @@ class Registration:
         if deadline_ms is not None and deadline_ms != self.hold_deadline_ms:
             self.hold_number += 1
         self.hold_deadline_ms = deadline_ms
+
+    @property
+    def uses_invitation(self) -> bool:
+        """Whether its invitation cannot be accepted again. A ticket that was transferred out of it keeps the
+        invitation used, or one invitation could admit any number of people."""
+        if self.invitation is UNSET or self.status is RegistrationStatus.DELETED:
+            return False
+        return self.status in ACTIVE or any(seat.passed_on for seat in self.seats)
 
     def has_paid_elsewhere(self) -> bool:
         return any(seat.active and seat.is_paid_elsewhere for seat in self.seats)
@@ -673,4 +683,5 @@ class Registration:
             self.account,
             self.former_holders,
             self.holder_skips,
+            self.invitation,
         )

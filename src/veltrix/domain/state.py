@@ -13,7 +13,7 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.codes import count_use, locked_categories
+from veltrix.domain.codes import count_invitation, count_use, locked_categories
 from veltrix.domain.commands import (
     CheckIn,
     CreateEvent,
@@ -337,6 +337,8 @@ def put_registration(event: EventState, new: Registration) -> None:
 
 def _count(event: EventState, registration: Registration, sign: int) -> None:
     status = registration.status
+    if registration.invitation is not UNSET and registration.uses_invitation:
+        count_invitation(event.code_uses, registration.invitation, sign)
     if status not in ACTIVE:
         return
     places: list[str] = []

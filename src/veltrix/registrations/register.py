@@ -169,6 +169,7 @@ class RegisterHandler:
             Refusal.ACCESS_CODE_REQUIRED,
             Refusal.ACCESS_CODE_INVALID,
             Refusal.ACCESS_CODE_USED_UP,
+            Refusal.NOT_INVITED,
             Refusal.FORM_VERSION_OUTDATED,
             Refusal.UNKNOWN_CATEGORY,
             Refusal.CATEGORY_NOT_ON_SALE,

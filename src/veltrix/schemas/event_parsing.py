@@ -100,6 +100,7 @@ def parse_event_spec(
         refund_steps=tuple(RefundStep(step.hours, step.percent) for step in body.refund_steps or ()),
         full_refund=parse_full_refund(body.full_refund_until or None, current, faults),
         attendee_names=body.attendee_names,
+        invited_only=bool(body.invited_only),
         programme=_parse_programme(body, faults),
         metadata=tuple((body.metadata or {}).items()),
     )

@@ -223,6 +223,7 @@ class EventIn(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     full_refund_until: str | UnsetType | None = UNSET
     languages: Annotated[list[str], Meta(max_length=limits.LANGUAGES_MAX)] | UnsetType = UNSET
     attendee_names: bool = False
+    invited_only: bool | UnsetType = UNSET
     metadata: Metadata | UnsetType = UNSET
     days: DaysIn | UnsetType = UNSET
 
@@ -363,6 +364,7 @@ class EventOut(msgspec.Struct, kw_only=True):
     full_refund_until: str | None
     languages: list[str]
     attendee_names: bool
+    invited_only: bool
     programme: list[ProgrammeItemOut]
     series: str | None
     days: list[DayOut] = []
@@ -460,6 +462,7 @@ def event_out(
         refund_steps=[RefundStepBody(step.hours, step.percent) for step in spec.refund_steps],
         full_refund_until=None if spec.full_refund is None else format_timestamp(spec.full_refund.until_ms),
         attendee_names=spec.attendee_names,
+        invited_only=spec.invited_only,
         programme=_programme_out(spec),
         days=days_out(spec.days),
         series=None if spec.series is None else spec.series.id,

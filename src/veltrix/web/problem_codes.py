@@ -31,6 +31,8 @@ REFUSALS: Final[dict[str, int]] = {
     Refusal.ACCESS_CODE_REQUIRED: 403,
     Refusal.ACCESS_CODE_INVALID: 403,
     Refusal.ACCESS_CODE_USED_UP: 403,
+    Refusal.NOT_INVITED: 403,
+    Refusal.INVITATION_USED: 409,
     Refusal.UNKNOWN_REGISTRATION: 404,
     Refusal.LINK_REPLACED: 410,
     Refusal.NOT_ACTIVE: 409,

@@ -138,6 +138,7 @@ def _register_spec(reasons: Reasons, now_ms: int) -> EventSpec:
         SPEC,
         seats_per_registration=len(_party(reasons)) - 1 if R.PARTY_TOO_LARGE in reasons else 10,
         one_per_email=R.ALREADY_REGISTERED in reasons,
+        invited_only=R.NOT_INVITED in reasons,
         seats_per_person=1 if R.SEATS_PER_PERSON in reasons else None,
     )
     if R.WINDOW_NOT_OPEN_YET in reasons:
@@ -163,7 +164,8 @@ def register(reasons: Reasons) -> Judgement:
     partition = reasons.partition()
     event = partition.create(replace(SPEC, waitlist=Waitlist(1)))
     used = "side" if R.ACCESS_CODE_INVALID in reasons else "used"
-    partition.register(event, "std", person="first", form_version=2, access_code=used)
+    invitation = ask.Invited(7, companions=9) if R.INVITATION_USED in reasons else UNSET
+    partition.register(event, "std", person="first", form_version=2, access_code=used, invitation=invitation)
     if R.ALREADY_REGISTERED in reasons:
         partition.register(event, "std", person="we", form_version=2)
     if R.WAITLIST_FULL in reasons:
@@ -188,6 +190,7 @@ def register(reasons: Reasons) -> Judgement:
         person="we",
         form_version=1 if R.FORM_VERSION_OUTDATED in reasons else 2,
         access_code=code,
+        invitation=invitation,
         payment=PaymentMethod.AT_DOOR if R.PAYMENT_REFUSED in reasons else UNSET,
         prices=(5,) if R.PRICE_REFUSED in reasons else UNSET,
         **organizer_of(reasons),
@@ -420,6 +423,8 @@ TABLE: dict[Case, tuple[R, ...]] = {
         R.ACCESS_CODE_REQUIRED,
         R.ACCESS_CODE_INVALID,
         R.ACCESS_CODE_USED_UP,
+        R.NOT_INVITED,
+        R.INVITATION_USED,
         R.FORM_VERSION_OUTDATED,
         R.UNKNOWN_CATEGORY,
         R.CATEGORY_NOT_ON_SALE,
@@ -508,6 +513,7 @@ TABLE: dict[Case, tuple[R, ...]] = {
 ADDED = {
     *(R.ADDON_NOT_ALLOWED, R.PRICE_REFUSED, R.PAYMENT_REFUSED),
     *(R.ORGANIZER_MUST_CHANGE, R.PRACTICE_TICKET),
+    *(R.NOT_INVITED, R.INVITATION_USED),
 }
 ADDED_HERE: dict[Case, set[R]] = {
     pay: set(R),
@@ -526,6 +532,7 @@ EXCLUSIVE = (
     {R.WINDOW_NOT_OPEN_YET, R.WINDOW_OVER},
     {R.ACCESS_CODE_REQUIRED, R.ACCESS_CODE_INVALID},  # no code is not a wrong one
     {R.ACCESS_CODE_REQUIRED, R.ACCESS_CODE_USED_UP},
+    {R.NOT_INVITED, R.INVITATION_USED},
     {R.ALREADY_CHECKED_IN, R.NOT_CHECKED_IN},
     {R.LIST_NOT_OPEN, R.NOT_CHECKED_IN},  # a mistake can be taken back at any time
     {R.UNKNOWN_REGISTRATION, R.LINK_REPLACED},  # of what is not there nothing else is true
@@ -560,7 +567,7 @@ NEVER_MEET = {
     (R.INVALID_CHANGE, R.NOT_OPEN),
     (R.NOT_ENDED_YET, R.NOT_DELETABLE),
     (R.NOT_DELETABLE, R.WINDOW_NOT_OPEN_YET),
-    (R.ACCESS_CODE_USED_UP, R.UNKNOWN_REGISTRATION),
+    (R.INVITATION_USED, R.UNKNOWN_REGISTRATION),
     (R.NOT_ACTIVE, R.NOT_HELD),
     (R.NOT_HELD, R.HOLD_NOT_DUE),
     (R.HOLD_NOT_DUE, R.ORGANIZER_MUST_CONFIRM),

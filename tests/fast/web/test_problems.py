@@ -49,6 +49,7 @@ NOT_BY_REQUEST = {
     "only_together",  # test_booking_actions.py
     "card_used_up",  # of a card: test_passes.py
     "card_too_early",
+    "invitation_used",  # tests/fast/invitations/test_answers.py
     "unknown_choice",  # of a page: test_suppressions.py
     "form_expired",  # of the console: tests/fast/console/people/test_people.py
     "single_events_only",  # of the console: tests/fast/console/access/test_single_events.py
@@ -171,6 +172,10 @@ async def access_code_used_up(house):
     event = await house.open_event(access_codes=[{"code": "summer", "uses": 1}])
     await house.register(event, person("Ada", access_code="Summer"))
     return await house.register(event, person("Eve", access_code="summer"))
+
+
+async def not_invited(house):
+    return await house.register(await house.open_event(invited_only=True), person())
 
 
 async def form_version_outdated(house):

@@ -18,6 +18,7 @@ from veltrix.domain.commands import (
     CreateEvent,
     Envelope,
     Guest,
+    Invited,
     OpenEvent,
     Register,
 )
@@ -141,6 +142,7 @@ class Partition:
         invoice: InvoiceWish | UnsetType = UNSET,
         booking: str | UnsetType = UNSET,
         visit: CardVisit | UnsetType = UNSET,
+        invitation: Invited | UnsetType = UNSET,
         **rest: Any,
     ) -> Judgement:
         """Ask for one seat for each category, `std` by default, as a new person unless one is named.
@@ -152,7 +154,7 @@ class Partition:
         box = sealed(envelope.id, form_version)
         envelope.body = body = Register(person, box, categories or ("std",), form_version, access_code)
         body.payment, body.prices, body.invoice, body.booking = payment, prices, invoice, booking
-        body.visit = visit
+        body.visit, body.invitation = visit, invitation
         if addons:
             body.addons = tuple(ChosenAddOn(seat, key) for seat, key in addons)
         if guests:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.codes import find_code, times_used
+from veltrix.domain.codes import find_code, is_invitation_used, times_used
 from veltrix.domain.commands import Register
 from veltrix.domain.event import AccessCode, Category, EventStatus
 from veltrix.domain.money.pricing import ordered_minor
@@ -88,6 +88,16 @@ def _category_code_refusal(context: Context, body: Register) -> Decided | None:
     return None
 
 
+def invitation_refusal(context: Context, body: Register) -> Decided | None:
+    """Why an invitation is missing, or cannot be accepted. Organizers need none."""
+    if body.invitation is UNSET:
+        if context.event.event.spec.invited_only and context.by_registrant:
+            return refused(Refusal.NOT_INVITED, "registration needs an invitation")
+    elif is_invitation_used(context.event.code_uses, body.invitation.number):
+        return refused(Refusal.INVITATION_USED, f"invitation {body.invitation.number} has a registration")
+    return None
+
+
 def ticket_code(context: Context, ticket: Seat) -> AccessCode | None:
     """The access code that a ticket used, if it is still valid."""
     code = None if ticket.code is UNSET else find_code(context.event.event.spec, ticket.code)
@@ -108,7 +118,7 @@ def form_refusal(context: Context, version: int) -> Decided | None:
 
 def party_refusal(context: Context, body: Register) -> Decided | None:
     """Why the categories are not on sale, or the number of tickets is not allowed."""
-    if body.addons is UNSET and context.event.always_offers(body.categories):
+    if body.addons is UNSET and body.invitation is UNSET and context.event.always_offers(body.categories):
         return None
     spec = context.event.event.spec
     off_sale: str | None = None
@@ -120,9 +130,11 @@ def party_refusal(context: Context, body: Register) -> Decided | None:
             off_sale = key
     if off_sale is not None:
         return refused(Refusal.CATEGORY_NOT_ON_SALE, f"category {off_sale!r} is not on sale now")
-    if not 1 <= len(body.categories) <= spec.seats_per_registration:
-        detail = f"{len(body.categories)} seats; 1 to {spec.seats_per_registration} are allowed"
-        return refused(Refusal.PARTY_TOO_LARGE, detail)
+    most = spec.seats_per_registration
+    if body.invitation is not UNSET:
+        most = min(most, 1 + body.invitation.companions)
+    if not 1 <= len(body.categories) <= most:
+        return refused(Refusal.PARTY_TOO_LARGE, f"{len(body.categories)} seats; 1 to {most} are allowed")
     return None
 
 

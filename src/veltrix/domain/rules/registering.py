@@ -35,6 +35,7 @@ from veltrix.domain.rules.admission import (
     closed_refusal,
     code_refusal,
     form_refusal,
+    invitation_refusal,
     offered_methods,
     party_refusal,
     payment_method_refusal,
@@ -54,6 +55,7 @@ def register(context: Context, body: Register) -> Decided:
     refusal = (
         closed_refusal(context)
         or code_refusal(context, body)
+        or invitation_refusal(context, body)
         or form_refusal(context, body.form_version)
         or party_refusal(context, body)
         or combination_refusal(context, body)
@@ -164,6 +166,8 @@ def _with_seats(context: Context, body: Register, status: RegistrationStatus) ->
     spec = context.event.event.spec
     registration = _new_registration(context, body, status, _tickets(context, body))
     registration.visit = body.visit
+    if body.invitation is not UNSET:
+        registration.invitation = body.invitation.number
     if body.order is not UNSET:
         registration.account = Account(body.order)
     registration.invoice_wish = body.invoice

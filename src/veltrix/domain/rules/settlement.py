@@ -14,7 +14,7 @@ from msgspec import UNSET
 
 from veltrix.domain.account import Pot
 from veltrix.domain.amounts import in_turn
-from veltrix.domain.codes import find_code, times_used
+from veltrix.domain.codes import find_code, is_invitation_used, times_used
 from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import LATE_PAYMENT, Fact, FactKind
 from veltrix.domain.money.bookkeeper import Bookkeeper, position_of
@@ -103,6 +103,7 @@ def can_reinstate(context: Context, registration: Registration, person: str, pai
         and person_limit_refusal(context, person, len(tickets)) is None
         and paid_minor >= sum(ticket.price_minor for ticket in tickets)
         and _codes_have_uses_left(context, registration)
+        and not _was_invitation_used_again(context, registration)
         and can_seat(context.event, _need_of_tickets(context, registration))
     )
 
@@ -117,6 +118,12 @@ def _codes_have_uses_left(context: Context, registration: Registration) -> bool:
         if limit is not None and times_used(context.event.code_uses, name) + count > limit:
             return False
     return True
+
+
+def _was_invitation_used_again(context: Context, registration: Registration) -> bool:
+    if registration.invitation is UNSET or registration.uses_invitation:
+        return False
+    return is_invitation_used(context.event.code_uses, registration.invitation)
 
 
 def _need_of_tickets(context: Context, registration: Registration) -> Need:

@@ -1,0 +1,95 @@
+"""The decider admits invited people once, with the companions that their invitation allows."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.domain.partition import category, event_spec, sealed, under_rules
+from veltrix.domain.account import MoneySource
+from veltrix.domain.commands import (
+    Actor,
+    Cancel,
+    CreateEvent,
+    ExpireHold,
+    Invited,
+    RecordPayment,
+    Register,
+    Transfer,
+)
+from veltrix.domain.event import OfSeries, OnlinePayment, PaymentTerms, Waitlist
+from veltrix.domain.event_validation import check_spec
+from veltrix.domain.outcomes import Refusal
+from veltrix.domain.rules.bridge.versions import oldest_rules_for
+
+ADA = Invited(50, companions=1)
+
+
+def a_dinner(**changes):
+    partition = under_rules()
+    return partition, partition.create(event_spec(invited_only=True, **changes))
+
+
+def test_only_invited_people_and_organizers_register():
+    """The public is refused, also where a waitlist has room."""
+    partition, event = a_dinner(waitlist=Waitlist(5))
+    assert partition.register(event).decision.refusal is Refusal.NOT_INVITED
+    partition.registered(event, actor=Actor.ORGANIZER)
+    assert partition.registration(partition.registered(event, invitation=ADA)).invitation == 50
+
+
+def test_companions_are_limited():
+    """A refusal does not use the invitation."""
+    partition, event = a_dinner()
+    three = partition.register(event, "std", "std", "std", invitation=ADA)
+    assert three.decision.refusal is Refusal.PARTY_TOO_LARGE
+    partition.registered(event, "std", "std", invitation=ADA)
+
+
+@pytest.mark.parametrize("capacity", [10, 1])
+def test_an_invitation_has_one_active_registration(capacity):
+    """Seated or waitlisted, until it is cancelled. Its neighbours are not concerned."""
+    partition, event = a_dinner(capacity=capacity, waitlist=Waitlist(5))
+    partition.registered(event, invitation=Invited(49))
+    first = partition.registered(event, invitation=ADA)
+    assert partition.register(event, invitation=ADA).decision.refusal is Refusal.INVITATION_USED
+    partition.ask(Cancel(first), event)
+    partition.registered(event, invitation=ADA)
+    assert partition.register(event, invitation=Invited(49)).decision.refusal is Refusal.INVITATION_USED
+
+
+@pytest.mark.parametrize("seat", [None, 1])
+def test_transferring_tickets_does_not_free_the_invitation(seat):
+    """Otherwise one invitation would admit any number of people."""
+    partition, event = a_dinner()
+    first = partition.registered(event, invitation=ADA)
+    assert partition.ask(Transfer(first, "bob", sealed("bob"), seat), event).decision.refusal is None
+    assert partition.register(event, invitation=ADA).decision.refusal is Refusal.INVITATION_USED
+
+
+@pytest.mark.parametrize(("again", "statuses"), [(False, ["confirmed"]), (True, ["expired", "held"])])
+def test_a_late_payment_seats_an_invitation_only_once(again, statuses):
+    """An expired registration does not come back beside the one that replaced it."""
+    paid = {
+        "categories": (category("std", price_minor=500),),
+        "payment": PaymentTerms(online=OnlinePayment()),
+    }
+    partition, event = a_dinner(**paid)
+    first = partition.registered(event, person="ada", invitation=ADA)
+    partition.later(3600)
+    partition.ask(ExpireHold(first, 1), event, actor=Actor.SYSTEM)
+    if again:
+        partition.registered(event, person="ada", invitation=ADA)
+    partition.ask(RecordPayment(first, "ada", 500, source=MoneySource.TRANSFER), event)
+    assert partition.statuses(event) == statuses
+
+
+def test_a_series_cannot_be_for_invited_people():
+    """Its bookings, passes and rebookings know no invitations."""
+    (fault,) = check_spec(event_spec(invited_only=True, series=OfSeries("srs_1")))
+    assert fault.code == "invited_series"
+
+
+def test_invitations_need_rules_11():
+    """Older rules would admit everybody."""
+    assert oldest_rules_for(CreateEvent(event_spec(invited_only=True), "")) == 11
+    assert oldest_rules_for(Register("ada", sealed("ada"), ("std",), 1, invitation=ADA)) == 11
