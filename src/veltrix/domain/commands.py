@@ -139,6 +139,8 @@ class Register:
     """For all its seats. Only organizers make one; since rules 11."""
     invitation: Invited | UnsetType = UNSET
     """The invitation that it accepts; since rules 11."""
+    paid: bool | UnsetType = UNSET
+    """With the arrangement to pay later: the organizer has received the total already. Since rules 11."""
 
 
 @dataclass(frozen=True, slots=True)

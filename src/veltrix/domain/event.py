@@ -503,6 +503,8 @@ class EventSpec:
     days: tuple[Day, ...] = field(default=(), metadata=ADDED_LATER)
     invited_only: bool = field(default=False, metadata=ADDED_LATER)
     """Only invited people can register, and no public list has the event."""
+    join_url: str | None = field(default=None, metadata=ADDED_LATER)
+    """The link to join online. Only holders of a valid ticket may see it."""
 
     @property
     def limits_people(self) -> bool:

@@ -45,6 +45,7 @@ _KEY = re.compile(r"[a-z0-9](?:[a-z0-9_-]{0,62}[a-z0-9])?")
 _TAG = re.compile(r"[a-zA-Z]{2,8}(?:-[a-zA-Z0-9]{1,8})*")
 _LOCAL = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d(?::\d\d)?")
 _CLOCK = re.compile(r"(?:[01]\d|2[0-3]):[0-5]\d", re.ASCII)
+_HTTPS_URL = re.compile(r'https://[\w-]+(?:\.[\w-]+)*(?::\d{1,5})?(?:[/?#][^\s"<>\\]*)?')
 _CURRENCY = re.compile(r"[A-Z]{3}")
 # Names of the zone database that are no place: the machine's own zone, and clocks that count leap seconds.
 _NO_PLACE = re.compile(r"localtime$|posixrules$|Factory$|posix/|right/")
@@ -126,9 +127,15 @@ def _check_identity(spec: EventSpec) -> Iterator[Fault]:
         yield from _check_text("description", spec.description, limits.DESCRIPTION_MAX_CHARS)
     if spec.venue is not None:
         yield from _check_text("venue", spec.venue, limits.TEXT_MAX_CHARS)
+    if spec.join_url is not None and not _is_join_url(spec.join_url):
+        yield Fault("join_url", "no_join_url")
     for tag in spec.languages:
         if not _TAG.fullmatch(tag):
             yield Fault("languages", "language_tag", {"given": tag})
+
+
+def _is_join_url(text: str) -> bool:
+    return len(text) <= limits.JOIN_URL_MAX_CHARS and text.isprintable() and bool(_HTTPS_URL.fullmatch(text))
 
 
 def is_time_zone(name: str) -> bool:

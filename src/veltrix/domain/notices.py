@@ -244,7 +244,7 @@ CATEGORIES: Final = tuple(dict.fromkeys(_CATEGORIES.values()))
 """The categories of notices that people can unsubscribe from."""
 
 # Changes of these fields matter to attendees.
-TOLD_CHANGES: Final = frozenset({"starts_local", "ends_local", "time_zone", "venue"})
+TOLD_CHANGES: Final = frozenset({"starts_local", "ends_local", "time_zone", "venue", "join_url"})
 
 
 def addressees(fact: Fact) -> list[Addressee]:
@@ -418,6 +418,11 @@ def fan_out(fact: Fact) -> NoticeKind | None:
         return None
     changed = set((fact.reason or "").split(","))
     return NoticeKind.EVENT_CHANGED if changed & TOLD_CHANGES else None
+
+
+def changes_only_join_url(fact: Fact) -> bool:
+    """Whether a change of an event is news only to holders of a valid ticket."""
+    return TOLD_CHANGES.intersection((fact.reason or "").split(",")) == {"join_url"}
 
 
 def concerned(kind: NoticeKind) -> frozenset[RegistrationStatus]:

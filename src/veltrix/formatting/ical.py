@@ -25,13 +25,15 @@ def new_calendar(method: str) -> icalendar.Calendar:
 
 
 def build_calendar_entry(
-    title: str, venue: str | None, times_ms: tuple[int, int], url: str, *, cancelled: bool
+    title: str, venue: str | None, times_ms: tuple[int, int], url: str, *, cancelled: bool, join_url: str = ""
 ) -> icalendar.Event:
     """The VEVENT of an event; `times_ms` is its start and end. A cancelled one does not block the time."""
     entry = icalendar.Event()
     entry.add("summary", title)
-    if venue is not None:
-        entry.add("location", venue)
+    if venue is not None or join_url:
+        entry.add("location", venue or join_url)
+    if join_url:
+        entry.add("description", join_url)
     entry.add("dtstart", utc_datetime(times_ms[0]))
     entry.add("dtend", utc_datetime(times_ms[1]))
     entry.add("status", CANCELLED if cancelled else CONFIRMED)

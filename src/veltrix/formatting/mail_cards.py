@@ -11,7 +11,7 @@ from typing import Final, Literal, NamedTuple
 from veltrix.domain.event import EventSpec
 from veltrix.formatting.formats import local_datetime
 from veltrix.formatting.formatter import Formatter
-from veltrix.formatting.venues import may_attend_remotely
+from veltrix.formatting.venues import may_attend_remotely, place_or_online
 from veltrix.texts import texts
 
 _WEB_ADDRESS: Final = re.compile(r"https?://(?:www\.)?([^\s/?#]+)\S*", re.IGNORECASE)
@@ -48,7 +48,8 @@ def event_card(spec: EventSpec, locale: str, fmt: Formatter) -> EventCard:
     """A pass takes place whenever its visits do, so its card has no time."""
     venue = "" if spec.venue is None else spec.venue.best(locale)
     address = _WEB_ADDRESS.fullmatch(venue)
-    card = EventCard(spec.title.best(locale), "", address[1] if address else venue, venue if address else "")
+    place = address[1] if address else place_or_online(venue, spec, fmt.language)
+    card = EventCard(spec.title.best(locale), "", place, venue if address else "")
     if spec.sells_cards:
         return card
     month, day = fmt.tile(spec.starts_ms(), spec.time_zone)
@@ -92,7 +93,7 @@ def event_deadline(
 
 
 def _with_zone(time: str, spec: EventSpec, fmt: Formatter, at_ms: int) -> str:
-    return f"{time} {fmt.zone(at_ms, spec.time_zone)}" if may_attend_remotely(spec.venue) else time
+    return f"{time} {fmt.zone(at_ms, spec.time_zone)}" if may_attend_remotely(spec) else time
 
 
 def _start(spec: EventSpec) -> datetime:
@@ -102,7 +103,7 @@ def _start(spec: EventSpec) -> datetime:
 def _weekly_slot(spec: EventSpec) -> tuple[object, ...] | None:
     """Equal for dates with the same weekday and hours, wherever the reader is. None for several days."""
     start, end = _start(spec), local_datetime(spec.ends_ms(), spec.time_zone)
-    offset = start.utcoffset() if may_attend_remotely(spec.venue) else None
+    offset = start.utcoffset() if may_attend_remotely(spec) else None
     return (start.weekday(), start.time(), end.time(), offset) if start.date() == end.date() else None
 
 

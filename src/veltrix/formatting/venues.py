@@ -1,4 +1,4 @@
-"""Tells from its venue whether an event is online."""
+"""Tells from its link to join, or else from its venue, whether an event is online, and who may join."""
 
 from __future__ import annotations
 
@@ -6,7 +6,9 @@ import re
 from enum import StrEnum
 from typing import Final
 
-from veltrix.domain.event import Text
+from veltrix.domain.event import Event, EventSpec, EventStatus, Text
+from veltrix.domain.registration import Registration, RegistrationStatus
+from veltrix.texts import texts
 
 _ONLINE: Final = re.compile(
     r"(?:(?:also|auch|aussi|only|nur) )?(?:online|en ligne|web(?:inar|inaire|cast)|live[- ]?stream)"
@@ -26,12 +28,36 @@ class Attendance(StrEnum):
     HYBRID = "Mixed"
 
 
-def may_attend_remotely(venue: Text | None) -> bool:
+def join_url_for(event: Event, registration: Registration) -> str:
+    """The link to join, if the registration has valid tickets. Anybody can make a test order without paying,
+    and a pass is not a ticket."""
+    spec = event.spec
+    if spec.join_url is None or spec.sells_cards or event.status is EventStatus.CANCELLED:
+        return ""
+    is_valid = registration.status is RegistrationStatus.CONFIRMED and not registration.is_practice
+    return spec.join_url if is_valid else ""
+
+
+def may_attend_remotely(spec: EventSpec) -> bool:
     """Whether attendees may be in other time zones: the event is online or hybrid."""
-    return attendance_at(venue) is not Attendance.IN_PERSON
+    return attendance_of(spec) is not Attendance.IN_PERSON
 
 
-def attendance_at(venue: Text | None) -> Attendance:
+def attendance_of(spec: EventSpec) -> Attendance:
+    if spec.join_url is not None and spec.venue is None:
+        return Attendance.ONLINE
+    attendance = _attendance_at(spec.venue)
+    return Attendance.HYBRID if spec.join_url and attendance is Attendance.IN_PERSON else attendance
+
+
+def place_or_online(place: str, spec: EventSpec, language: str) -> str:
+    """The name of the event's place. It says so if there is a link to join, unless the venue does."""
+    if spec.join_url is None or _attendance_at(spec.venue) is not Attendance.IN_PERSON:
+        return place
+    return str(texts(language, "pages")["place_or_online" if place else "place_online"].format(place=place))
+
+
+def _attendance_at(venue: Text | None) -> Attendance:
     """Only a whole part of the venue can say "online", never a word in a name. What follows a leading
     "Online," is a remark; any other combination with a place is hybrid."""
     text = "" if venue is None else venue.best().strip()

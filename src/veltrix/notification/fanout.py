@@ -8,7 +8,8 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
 from veltrix.domain import limits
-from veltrix.domain.notices import NoticeKind, concerned, everyone, had_part
+from veltrix.domain.notices import NoticeKind, changes_only_join_url, concerned, everyone, had_part
+from veltrix.domain.registration import RegistrationStatus
 from veltrix.notification.metrics import NotificationMetrics
 from veltrix.notification.planner import NoticeMaker
 from veltrix.notification.previous_holders import payers_of_cancelled_event
@@ -79,9 +80,10 @@ class FanOuts:
             raise Unavailable(f"fact {job.partition}/{job.seq} of a fan-out cannot be read")
         numbered = facts[0]
         most = 2 if buggify("fanout.tiny_page") else limits.FAN_OUT_PAGE
-        page = await self.queries.registrations(
-            Filter(job.event, concerned(NoticeKind(job.kind))), job.after_arrival, most
-        )
+        statuses = concerned(NoticeKind(job.kind))
+        if changes_only_join_url(numbered.fact):
+            statuses &= {RegistrationStatus.CONFIRMED}
+        page = await self.queries.registrations(Filter(job.event, statuses), job.after_arrival, most)
         made: list[Notice] = []
         for registration in page:
             if had_part(registration, numbered):

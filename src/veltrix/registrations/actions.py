@@ -48,6 +48,7 @@ from veltrix.domain.registration import ACTIVE, FormerHolder, Registration, Regi
 from veltrix.domain.rules.bridge.versions import HELD_TRANSFER_RULES, TICKETING_RULES
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.formatting.email_addresses import canonical_email, cleaned_email
+from veltrix.formatting.venues import join_url_for
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.registration import Ports
 from veltrix.records.restores import RestoreStore
@@ -553,6 +554,7 @@ class RegistrationOperations:
         else:
             add_holder_balance(out, event, registration)
         view = view_out(out, decrypted)
+        view.join_url = join_url_for(event, registration) or UNSET
         if subject.link is None and key is not None and registration.former_holders:
             orders = [former.order for former in registration.former_holders]
             people = await previous_holders(self._ports.queries, self._ports.vault, key, registration, orders)

@@ -23,7 +23,7 @@ from veltrix.domain.commands import ChosenAddOn, Envelope, Guest, Register
 from veltrix.domain.event import Event, Form
 from veltrix.domain.money.pricing import ordered_minor
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import InvoiceWish, PaymentMethod, Source
+from veltrix.domain.registration import Arrangement, InvoiceWish, PaymentMethod, Source
 from veltrix.domain.rules.bridge.versions import TICKETING_RULES
 from veltrix.encoding.encryption import (
     NONCE_BYTES,
@@ -216,8 +216,8 @@ class RegisterHandler:
             require_scope(request.key, Scope.WRITE)
             if request.key.organizer != cached_event.event.organizer:
                 raise Problem("unknown_event")
-        if body.arrangement is not UNSET:
-            await self._check_may_arrange(request, cached_event)
+        if body.arrangement is not UNSET or body.paid is True or body.mail is False:
+            await self._check_may_arrange(request, cached_event, body)
         self._submitter.gateway.admit(
             cached_event.partition, event_id, newcomer=True
         )  # before any expensive work
@@ -228,7 +228,9 @@ class RegisterHandler:
             request.headers.get(b"accept-language"), cached_event.event.spec.title
         )
         try:
-            envelope = await self.build_envelope(identity, cached_event, body, source, locale)
+            envelope = await self.build_envelope(
+                identity, cached_event, body, source, locale, quiet=body.mail is False
+            )
         except Problem:
             decided = await self._earlier_decision(identity, cached_event, body)
             if decided is None:
@@ -245,11 +247,16 @@ class RegisterHandler:
             request, identity, envelope, cached_event.partition, standing=standing
         )
 
-    async def _check_may_arrange(self, request: HttpRequest, cached_event: CachedEvent) -> None:
+    async def _check_may_arrange(
+        self, request: HttpRequest, cached_event: CachedEvent, body: RegisterBody
+    ) -> None:
         if request.key is None:
             raise Problem("organizers_only")
-        if not await self._submitter.gateway.has_journal(cached_event.partition):
-            raise invalid_body(FieldFault("/arrangement", "needs_upgrade"))
+        if body.paid is True and body.arrangement not in (UNSET, Arrangement.PAY_LATER):
+            raise invalid_body(FieldFault("/paid", "nothing_to_pay"))
+        field = "/paid" if body.paid is True else "/arrangement" if body.arrangement else ""
+        if field and not await self._submitter.gateway.has_journal(cached_event.partition):
+            raise invalid_body(FieldFault(field, "needs_upgrade"))
 
     async def limit_total(
         self, cached_event: CachedEvent, envelope: Envelope, shown_minor: int | None
@@ -376,6 +383,8 @@ class RegisterHandler:
     async def _add_choices(self, cached_event: CachedEvent, body: RegisterBody, register: Register) -> None:
         """Copy the payment method or arrangement, add-ons and chosen prices to the command."""
         register.arrangement = body.arrangement
+        if body.paid is True and register.source is not Source.PUBLIC:
+            register.arrangement, register.paid = Arrangement.PAY_LATER, True
         if body.payment:
             register.payment = body.payment
         addons = tuple(

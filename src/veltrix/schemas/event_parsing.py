@@ -77,6 +77,7 @@ def parse_event_spec(
         if body.description is None
         else _parse_text("/description", body.description, faults),
         venue=None if body.venue is None else _parse_text("/venue", body.venue, faults),
+        join_url=body.join_url or None,
         windows=_parse_windows(body, faults),
         seats_per_registration=body.seats_per_registration,
         seats_per_person=body.seats_per_person,

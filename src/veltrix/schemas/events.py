@@ -226,6 +226,7 @@ class EventIn(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     invited_only: bool | UnsetType = UNSET
     metadata: Metadata | UnsetType = UNSET
     days: DaysIn | UnsetType = UNSET
+    join_url: Annotated[str, Meta(max_length=limits.JOIN_URL_MAX_CHARS)] | UnsetType | None = UNSET
 
 
 class PoolOut(msgspec.Struct):
@@ -321,7 +322,7 @@ class ProgrammeItemOut(msgspec.Struct):
 
 
 class EventOut(msgspec.Struct, kw_only=True):
-    """An event. Only its organizer sees access codes.
+    """An event. Only its organizer sees access codes and `join_url`.
 
     `start_time` and `end_time` are `starts_at` and `ends_at` with their UTC offsets.
     """
@@ -334,6 +335,7 @@ class EventOut(msgspec.Struct, kw_only=True):
     title: TextOut
     description: TextOut | None
     venue: TextOut | None
+    online: bool
     time_zone: str
     starts_at: str
     ends_at: str
@@ -371,6 +373,7 @@ class EventOut(msgspec.Struct, kw_only=True):
     access_codes: list[AccessCodeOut] | UnsetType = UNSET
     code_batches: list[CodeBatchOut] | UnsetType = UNSET
     metadata: dict[str, str] | UnsetType = UNSET
+    join_url: str | UnsetType | None = UNSET
 
 
 class EventPage(msgspec.Struct):
@@ -435,6 +438,7 @@ def event_out(
         title=_text_out(spec.title),
         description=None if spec.description is None else _text_out(spec.description),
         venue=None if spec.venue is None else _text_out(spec.venue),
+        online=spec.join_url is not None,
         time_zone=spec.time_zone,
         starts_at=spec.starts_local,
         ends_at=spec.ends_local,
@@ -474,6 +478,7 @@ def event_out(
         body.access_codes = access_codes_out(spec, codes, hashes)
         body.code_batches = code_batches_out(spec, codes)
         body.metadata = dict(spec.metadata)
+        body.join_url = spec.join_url
     return body
 
 

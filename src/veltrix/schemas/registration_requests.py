@@ -126,7 +126,8 @@ BUYER_FIELDS: Final = Buyer.__struct_fields__
 class RegisterBody(msgspec.Struct, forbid_unknown_fields=True):
     """A request to register: a contact and one or more seats. All seats are granted, or none. Add-ons are
     decided one by one. `payment` chooses one of the event's payment methods. With `invoice`, an invoice is
-    sent with the mail; `{}` addresses it to the contact. Only organizers may make an `arrangement`."""
+    sent with the mail; `{}` addresses it to the contact. Only organizers may send `arrangement`, `paid`
+    and `mail`."""
 
     contact: Contact
     seats: Annotated[list[SeatIn], Meta(min_length=1, max_length=limits.SEATS_PER_REGISTRATION_MAX)]
@@ -138,6 +139,8 @@ class RegisterBody(msgspec.Struct, forbid_unknown_fields=True):
     payment: PaymentMethod | UnsetType | None = UNSET
     invoice: Buyer | UnsetType | None = UNSET
     arrangement: Arrangement | UnsetType = UNSET
+    paid: bool | UnsetType = UNSET
+    mail: bool | UnsetType = UNSET
 
 
 def check_register(body: RegisterBody, private: Collection[str] = ()) -> tuple[str, list[FieldFault]]:

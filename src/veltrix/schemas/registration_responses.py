@@ -212,6 +212,7 @@ class RegistrationView(msgspec.Struct):
     link: str | UnsetType = UNSET
     url: str | UnsetType = UNSET
     former_holders: list[FormerHolderOut] | UnsetType = UNSET
+    join_url: str | UnsetType = UNSET
 
 
 class Registered(msgspec.Struct):
@@ -389,12 +390,13 @@ def attendee_out(registration: Registration, index: int, personal_data: Personal
 
 
 def opening_balance_out(registration: Registration) -> BalanceOut | UnsetType:
-    """The balance of a new registration, which has no payments yet."""
+    """The balance of a new registration."""
     if registration.payment is UNSET or not registration.seats:
         return UNSET
-    total_minor, _ = recorded_amounts(registration)
+    total_minor, paid_minor = recorded_amounts(registration)
+    due_minor = total_minor - paid_minor
     method, currency = registration.payment.method.value, registration.seats[0].currency
-    return BalanceOut(method, currency, total_minor, 0, total_minor, payment_reference(registration))
+    return BalanceOut(method, currency, total_minor, paid_minor, due_minor, payment_reference(registration))
 
 
 def balance_out(registration: Registration, statement: Statement) -> BalanceOut | UnsetType:

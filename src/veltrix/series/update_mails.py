@@ -30,6 +30,7 @@ class ChangedOccurrence(NamedTuple):
     moved_from: str
     full_refund_until: str
     paid_by_other: bool
+    join_url: str = ""
 
 
 @dataclass(frozen=True)
@@ -151,4 +152,5 @@ def _changed(occurrence: AttendeeOccurrence, fmt: Formatter) -> ChangedOccurrenc
         else "",
         full_refund_until=full_refund_until,
         paid_by_other=paid_by_other,
+        join_url=occurrence.calendar_entry.join_url if occurrence.calendar_entry else "",
     )

@@ -33,6 +33,7 @@ from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.encoding.encryption import KeyedHashes, Person
 from veltrix.events.copies import copy_request_body, shift_event
 from veltrix.formatting.sanitizing import sanitize_line
+from veltrix.formatting.venues import join_url_for
 from veltrix.jobs.runner import FINAL_JOB_STATUSES, Job, JobContext, JobKind, JobRunner
 from veltrix.ports.access import ApiKey
 from veltrix.ports.notification.previews import CalendarEntry
@@ -58,7 +59,7 @@ from veltrix.web.problems import FieldFault, Problem, invalid_body
 _RECENT_JOBS: Final = 5
 _API_NAMES: Final = {"starts_local": "starts_at", "ends_local": "ends_at"}
 _PER_OCCURRENCE_FIELDS: Final = ("slug", "series", "full_refund", "archived", "codes_by_category", "metadata")
-NOTIFIED_FIELDS: Final = frozenset({"starts_at", "ends_at", "time_zone", "venue"})
+NOTIFIED_FIELDS: Final = frozenset({"starts_at", "ends_at", "time_zone", "venue", "join_url"})
 """Attendees are notified of changes to these fields, as for single events."""
 _EDITABLE_STATUSES: Final = (EventStatus.DRAFT, EventStatus.OPEN, EventStatus.CLOSED)
 _OPENING_FIELDS: Final = ("categories", "returning", "returning_until", "refund_steps")
@@ -522,7 +523,8 @@ class SeriesUpdates:
             if registration.status is not RegistrationStatus.CONFIRMED:
                 return None
             identity = entry_identity(registration.id, seat, decrypted.person, sequence)
-            return CalendarEntry(event, *identity, cancelled=event.status is EventStatus.CANCELLED)
+            is_cancelled = event.status is EventStatus.CANCELLED
+            return CalendarEntry(event, *identity, is_cancelled, join_url_for(event, registration))
 
         people = []
         if decrypted.person is not None:

@@ -40,7 +40,7 @@ CONFIRMED = booking.BookingConfirmedMail("en", TITLE, COURSE, DAY, AMOUNT, "due"
 REFUND = booking.RefundSummary(AMOUNT, AMOUNT, "The rest is refunded.")
 PAYMENT = booking.BookingPaymentMail("en", TITLE, CARD, AMOUNT, AMOUNT, "due", False, False, URL)
 LINK = booking.NewLink(URL, DAY, TITLE, is_pass=False)
-CHANGED = update_mails.ChangedOccurrence(URL, DAY, "Hall", DAY, DAY, paid_by_other=False)
+CHANGED = update_mails.ChangedOccurrence(URL, DAY, "Hall", DAY, DAY, paid_by_other=False, join_url=URL)
 CANCELLED = update_mails.CancelledOccurrence(URL, DAY, booked_with_pass=True)
 EXAMPLES = [
     AddressChangedMail("en", TITLE, "help@example.org", for_all=True),

@@ -75,12 +75,12 @@ def ask(  # noqa: PLR0913 - each is a part of the page that some question has
     )
 
 
-async def people_of(visitor: Visitor, event: EventOut) -> int:
+async def people_of(visitor: Visitor, event: EventOut, statuses: Sequence[str] = _ACTIVE) -> int:
     """The registrations whose people are told when something happens to the event."""
     if event.status == "draft":
         return 0
     counts = (await visitor.api.get(f"/v1/events/{event.id}/summary"))["registrations"]
-    return sum(counts.get(status, 0) for status in _ACTIVE)
+    return sum(counts.get(status, 0) for status in statuses)
 
 
 async def settings_question(
@@ -103,6 +103,11 @@ async def settings_question(
         "close_event": closes and event["status"] == "open",
     }
     answered = sure.split()
+    has_new_link = "join_url" in changes and changes["join_url"] != event.get("join_url")
+    if has_new_link and not moves and "new_join_url" not in answered:
+        holders = await people_of(visitor, typed_event(event), ["confirmed"])
+        if holders:
+            return "new_join_url", holders
     return next(((name, people) for name, asks in questions.items() if asks and name not in answered), None)
 
 

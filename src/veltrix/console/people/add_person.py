@@ -1,4 +1,4 @@
-"""The dialog to register somebody by hand."""
+"""The dialog to add a guest by hand."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
 _ADDON = "addon."
-_ARRANGEMENTS = (Arrangement.PAY_LATER.value, Arrangement.PAID_ELSEWHERE.value, Arrangement.FREE.value)
+_PAID = "paid"
+_ARRANGEMENTS = (Arrangement.FREE.value, _PAID, Arrangement.PAY_LATER.value)
 
 
 class AddPersonPages:
@@ -46,9 +47,12 @@ class AddPersonPages:
             "seats": [seat],
             "answers": of_event,
         }
+        if fields.get("mail") == "":
+            body["mail"] = False
         if await self.console.is_upgraded(event.id):
             if _has_price(event, {category, *addons}):
-                body["arrangement"] = fields.get("arrangement", Arrangement.PAY_LATER)
+                chosen = fields.get("arrangement", Arrangement.PAY_LATER)
+                body |= {"paid": True} if chosen == _PAID else {"arrangement": chosen}
             elif event.holds:
                 body["arrangement"] = Arrangement.FREE
         try:
@@ -69,7 +73,8 @@ class AddPersonPages:
             parts=new_parts(event),
             countries=country_names(visitor.language),
             arrangements=_ARRANGEMENTS if may_arrange else (),
-            fields={"arrangement": Arrangement.PAY_LATER.value} | fields,
+            pays_online=event.payment is not None and event.payment.online is not None,
+            fields={"arrangement": Arrangement.PAY_LATER.value, "mail": "1"} | fields,
             faults={pointer.removeprefix("/contact/"): text for pointer, text in faults.items()},
             key=new_key(visitor),
         )

@@ -50,6 +50,7 @@ def fields_of(event: _EVENT) -> Fields:
         "title": plain(event["title"]),
         "description": plain(event["description"]),
         "venue": plain(event["venue"]),
+        "join_url": event.get("join_url") or "",
         "time_zone": zone,
         "begins": event["starts_at"][:16],
         "ends": event["ends_at"][:16],
@@ -103,6 +104,7 @@ def _about(fields: Fields, event: _EVENT) -> Patch:
         if text and event[name]:  # a merge patch removes what is null
             text["values"] = dict.fromkeys(event[name]["values"]) | text["values"]
     body = texts | {"time_zone": fields.get("time_zone", ""), **times_of(fields)}
+    body["join_url"] = fields.get("join_url", "").strip() or None
     languages = [each for each in LANGUAGES if fields.get(f"language.{each}")]
     if languages != (event["languages"] or [*LANGUAGES]):
         body["languages"] = languages

@@ -40,6 +40,7 @@ _FIELD_OF: Final = {
     "title": "title",
     "slug": "title",
     "venue": "venue",
+    "join_url": "join_url",
     "time_zone": "time_zone",
     "starts_at": "begins",
     "ends_at": "ends",
@@ -168,6 +169,7 @@ def _card(visitor: Visitor, fields: Fields, now: datetime) -> Card:
     details = [
         when,
         fields.get("venue", ""),
+        visitor.text["settings"]["is_online"] if "join_url" in event else "",
         words["seat_count"].format(count=seats) if isinstance(seats, int) else "",
     ]
     prices = [
@@ -233,6 +235,8 @@ def event_of(fields: Fields, now: datetime) -> dict[str, Any]:
     }
     if fields.get("venue", "").strip():
         body["venue"] = {"default": languages[0], "values": {languages[0]: fields["venue"].strip()}}
+    if join_url := fields.get("join_url", "").strip():
+        body["join_url"] = join_url
     if price["amount_minor"]:
         body["payment"] = payment_of(fields)
         if re.fullmatch(r"\d{1,4}", fields.get("tax_bp", ""), re.ASCII):

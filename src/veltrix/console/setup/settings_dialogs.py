@@ -47,7 +47,7 @@ class Part(NamedTuple):
 PARTS: Final[Mapping[str, Part]] = {
     "details": Part("title|description"),
     "time": Part("begins|ends|time_zone"),
-    "venue": Part("venue"),
+    "venue": Part("venue|join_url"),
     "period": Part("opens|closes"),
     "waitlist": Part("waitlist"),
     "methods": Part("online|transfer|at_door|account_holder|iban|days"),

@@ -81,7 +81,8 @@ class SettingsSummary:
         yield self._part("details", title if event.description else says.say("no_description", title=title))
         hours = fmt.hours(*times)
         yield self._part("time", hours if self._is_series else f"{fmt.days(*times)}, {hours}")
-        yield self._part("venue", says.translated(event.venue) if event.venue else says.say("not_set"))
+        places = [says.translated(event.venue) if event.venue else "", event.join_url or ""]
+        yield self._part("venue", " · ".join(filter(None, places)) or says.say("not_set"))
         yield Setting(
             "picture", says.say("own_picture" if has_picture else "pattern"), f"{self._base}/picture"
         )

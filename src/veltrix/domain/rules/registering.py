@@ -5,12 +5,14 @@ from __future__ import annotations
 from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
-from veltrix.domain.account import Account
+from veltrix.domain.account import Account, MoneySource, ReceivedPayment
 from veltrix.domain.codes import find_code, times_used
 from veltrix.domain.commands import Register
 from veltrix.domain.event import AccessCode
 from veltrix.domain.facts import FactKind
 from veltrix.domain.identifiers import REGISTRATION, entity_id
+from veltrix.domain.money.allocation import bookkeeper_of
+from veltrix.domain.money.orders import payment_id
 from veltrix.domain.money.pricing import (
     AppliedCode,
     TicketChoice,
@@ -43,7 +45,7 @@ from veltrix.domain.rules.admission import (
     price_refusal,
 )
 from veltrix.domain.rules.context import Context, accepted, refused
-from veltrix.domain.rules.lookup import addon_seats
+from veltrix.domain.rules.lookup import addon_seats, payment_of
 from veltrix.domain.seating import can_seat, could_ever_fit, hold_end_ms, hold_s
 
 
@@ -77,6 +79,8 @@ def register(context: Context, body: Register) -> Decided:
         return accepted(context.fact(FactKind.REGISTRATION_WAITLISTED, registration))
     if _is_for_series(body) and (refusal := _bank_transfer_refusal(context, body, registration)):
         return _record_refusal(context, body, refusal)
+    if body.paid is True and not context.by_registrant:
+        _receive_total(context, registration)
     ttl_s = hold_s(event, registration)
     if ttl_s is None and body.booking is not UNSET:
         ttl_s = limits.BOOKING_HOLD_S
@@ -85,6 +89,17 @@ def register(context: Context, body: Register) -> Decided:
     registration.status, registration.hold_number = RegistrationStatus.HELD, 1
     registration.hold_deadline_ms = hold_end_ms(event, context.now_ms + ttl_s * 1000)
     return accepted(context.fact(FactKind.REGISTRATION_HELD, registration))
+
+
+def _receive_total(context: Context, registration: Registration) -> None:
+    """The payment is part of the first fact, so that no mail asks for it."""
+    total_minor = registration.total_minor()
+    if total_minor:
+        registration.payment = payment_of(registration)
+        books, identity = bookkeeper_of(registration), payment_id(context.envelope.id)
+        source, now_ms = MoneySource.BY_HAND, context.now_ms
+        books.receive(ReceivedPayment(identity, books.order, source, "", now_ms, "", total_minor))
+        registration.account = books.account()
 
 
 def _is_for_series(body: Register) -> bool:
@@ -120,7 +135,8 @@ def _waitlist_refusal(context: Context, body: Register) -> Decided | None:
         return refused(Refusal.FULL, "there is no room, and no waitlist that could help")
     if event.waiting.parties - event.waiting.addons >= waitlist.size:
         return refused(Refusal.WAITLIST_FULL, f"{waitlist.size} registrations wait already")
-    return refused(Refusal.FULL, "there is no room") if _is_for_series(body) else None
+    cannot_wait = _is_for_series(body) or body.paid is True
+    return refused(Refusal.FULL, "there is no room") if cannot_wait else None
 
 
 def _bank_transfer_refusal(context: Context, body: Register, registration: Registration) -> Decided | None:

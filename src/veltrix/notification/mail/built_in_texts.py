@@ -43,7 +43,7 @@ _TRANSFER: Final = ("due", "deadline", "reference", "picture")
 _EVENT_VALUES: Final = frozenset(
     {
         *("title", "venue", "when", "zone", "date", "time", "end_date", "end_time", "addon", "series_date"),
-        *("venue_url", "month", "day"),
+        *("venue_url", "join_url", "month", "day"),
         *("brand", "logo", "logo_width", "logo_height", "cover", "imprint", "privacy"),
         *("all_tickets", "instead_of"),
         *("category", "price", "full", "tax", "holder", "iban", "bic", "note"),

@@ -54,10 +54,18 @@ class Invite:
     __slots__ = ("_after", "_encoded", "_open", "method")
 
     def __init__(
-        self, event: Event, locale: str, method: str, organizer: tuple[str, str], page_url: str
+        self,
+        event: Event,
+        locale: str,
+        method: str,
+        organizer: tuple[str, str],
+        page_url: str,
+        join_url: str = "",
     ) -> None:
         self.method = method
-        before, self._after = _event_lines(event, locale, organizer, page_url, cancelled=method == CANCEL)
+        before, self._after = _event_lines(
+            event, locale, organizer, page_url, join_url, cancelled=method == CANCEL
+        )
         before = _begin(method) + before
         whole = len(before) // BASE64_LINE_BYTES * BASE64_LINE_BYTES
         self._encoded, self._open = base64_lines(before[:whole]), before[whole:]
@@ -82,7 +90,9 @@ def calendar_files(
     components = []
     for entry in entries:
         page_url = f"{base_url}/e/{entry.event.id}"
-        before, after = _event_lines(entry.event, locale, organizer, page_url, cancelled=entry.cancelled)
+        before, after = _event_lines(
+            entry.event, locale, organizer, page_url, entry.join_url, cancelled=entry.cancelled
+        )
         components.append(before + _identity(entry.uid, entry.sequence, stamp_ms) + attendee_line + after)
     if not invites:
         return [("dates.ics", PUBLISH, b"".join([_begin(PUBLISH), *components, _END]))]
@@ -111,13 +121,13 @@ def _attendee(name: str, email: str) -> bytes:
 
 
 def _event_lines(
-    event: Event, locale: str, organizer: tuple[str, str], page_url: str, *, cancelled: bool
+    event: Event, locale: str, organizer: tuple[str, str], page_url: str, join_url: str, *, cancelled: bool
 ) -> tuple[bytes, bytes]:
     """The lines of an event's VEVENT before and after the recipient's."""
     spec = event.spec
     title = clean(spec.title.best(locale))
     venue = None if spec.venue is None else clean(spec.venue.best(locale))
-    return _common(cancelled, title, venue, (spec.starts_ms(), spec.ends_ms()), organizer, page_url)
+    return _common(cancelled, title, venue, (spec.starts_ms(), spec.ends_ms()), organizer, page_url, join_url)
 
 
 @lru_cache(maxsize=1_024)
@@ -128,9 +138,10 @@ def _common(
     times_ms: tuple[int, int],
     organizer: tuple[str, str],
     page_url: str,
+    join_url: str,
 ) -> tuple[bytes, bytes]:
     """Cached, because it takes a millisecond."""
-    entry = build_calendar_entry(title, venue, times_ms, page_url, cancelled=cancelled)
+    entry = build_calendar_entry(title, venue, times_ms, page_url, cancelled=cancelled, join_url=join_url)
     name, address = organizer
     entry.add("organizer", icalendar.vCalAddress(_mailto(address), params={"CN": _parameter(name)}))
     entry.add(_PERSONAL, "1")

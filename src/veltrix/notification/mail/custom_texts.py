@@ -40,6 +40,7 @@ _FOUND_MAX: Final = 4_096
 VARIABLES: Final = (
     Variable("title", "The event's title, in the reader's language as far as there is one.", False),
     Variable("venue", "Where it takes place; may be empty.", False),
+    Variable("join_url", "The link to join online; empty unless the reader has a valid ticket.", False),
     Variable("when", "Day and time, written out in the language of the mail.", False),
     Variable("zone", "The time zone with its offset.", False),
     Variable("date", "The day it begins, as 2027-05-01.", False),
@@ -265,6 +266,7 @@ def samples(kind: NoticeKind) -> Iterator[dict[str, Any]]:
                 yield {
                     "title": "Conference" * (20 if full else 1),
                     "venue": "Town hall" if full else "",
+                    "join_url": "https://meet.example.org/conference" if full else "",
                     "when": "Saturday, 1 May 2027, 10:00–18:00",
                     "zone": "Europe/Berlin, UTC+02:00",
                     "date": "2027-05-01",

@@ -204,6 +204,10 @@ class Variant(NamedTuple):
     ticket_count: int = 1
     amount_label: str = ""
     paid_elsewhere: bool = False
+    join_url: str = ""
+    """The link to join online, if the registration is valid. `has_new_join_url`: nothing else changed."""
+    has_new_join_url: bool = False
+    pays_later_online: bool = False
 
 
 @dataclass(slots=True)
@@ -276,7 +280,9 @@ class PreparedTemplate:
         method = _calendar_method(layout, variant.status, event)
         page_url = f"{sender.base_url}/e/{event.id}"
         organizer = (sender.name, sender.address)
-        self.invite = Invite(event, locale, method, organizer, page_url) if method else None
+        holds_ticket = layout.link and not (variant.transferred or self._is_gone(variant))
+        self._join_url = variant.join_url if holds_ticket else ""
+        self.invite = Invite(event, locale, method, organizer, page_url, self._join_url) if method else None
         details = variant.details or _NO_DETAILS
         self.has_link = variant.transferred or (layout.link and (details.linked or not variant.single))
         values = self._values(variant, details)
@@ -306,6 +312,9 @@ class PreparedTemplate:
         return {
             "title": clean(spec.title.best(self._locale)),
             "venue": clean(spec.venue.best(self._locale)) if spec.venue is not None else "",
+            "join_url": self._join_url,
+            "pays_later_online": variant.pays_later_online,
+            "has_new_join_url": variant.has_new_join_url,
             "when": format_time_span(*when, self.language),
             "zone": zone_label(*when),
             "date": starts[:10],
@@ -468,6 +477,8 @@ class PreparedTemplate:
     def _all_lines(self, lines: Lines, personal: PersonalValues, pictures: list[str]) -> None:
         """The variable `seats` of organizers' templates."""
         balance = personal.balance
+        if self._join_url:
+            self._lines.join_link(lines, self._join_url)
         self._lines.tickets(lines, personal.seats, personal.notice, pictures)
         if balance is not None:
             self._lines.sums(lines, balance.sums(), balance.statement.currency)

@@ -17,7 +17,7 @@ from veltrix.domain.event import Event, EventSpec, EventStatus
 from veltrix.domain.facts import LATE_PAYMENT, Fact, FactKind
 from veltrix.domain.money.invoicing import other_lines
 from veltrix.domain.money.orders import buyer_link
-from veltrix.domain.notices import NoticeKind, choice_in, with_new_codes
+from veltrix.domain.notices import NoticeKind, changes_only_join_url, choice_in, with_new_codes
 from veltrix.domain.passes import cards_of, has_visit
 from veltrix.domain.registration import (
     SEATED,
@@ -31,6 +31,7 @@ from veltrix.domain.registration import (
 from veltrix.domain.statement import statement_of
 from veltrix.encoding.encryption import AddressHashes
 from veltrix.formatting.email_addresses import canonical_email, mailable_email
+from veltrix.formatting.venues import join_url_for
 from veltrix.notification.mail.branding import MailBrandings
 from veltrix.notification.mail.built_in_texts import BuiltInTexts
 from veltrix.notification.mail.calendar import Entry
@@ -110,6 +111,7 @@ class Renderer:
         variant = variant._replace(
             ticket_count=max(1, len(lines if single else registration.tickets())),
             amount_label="" if balance is None else balance.main_label,
+            pays_later_online=balance is not None and _pays_later_online(data, balance),
         )
         template = self._template(event, variant, custom, self.brandings.find(notice.organizer, notice.event))
         if balance and balance.statement.total_minor and registration.status in SEATED and shows_seats:
@@ -269,6 +271,8 @@ def _variant(
     if data.previous_holder is not None:
         status = registration.status if kind is NoticeKind.HANDED_OVER else RegistrationStatus.CANCELLED
         return variant._replace(status=status, transferred=True, details=_payment_details(kind, data))
+    if join_url := join_url_for(data.event, registration):
+        variant = variant._replace(join_url=join_url, has_new_join_url=changes_only_join_url(data.fact))
     if any(seat.is_paid_elsewhere for seat in registration.seats):
         variant = variant._replace(paid_elsewhere=True)
     if registration.visit:
@@ -283,6 +287,13 @@ def _variant(
     if kind is NoticeKind.EVENT_CHANGED:
         variant = variant._replace(moved_from=_moved_from(data.fact))
     return variant
+
+
+def _pays_later_online(data: NoticeData, balance: Balance) -> bool:
+    """Whether the organizer added them, and they can pay online what is due."""
+    terms, seats = data.event.spec.payment, data.registration.seats
+    is_due = balance.statement.due_minor > 0 and seats[0].arranged is not UNSET
+    return is_due and terms is not None and terms.online is not None
 
 
 def _is_for_dates(registration: Registration, files: Sequence[Attachment]) -> bool:

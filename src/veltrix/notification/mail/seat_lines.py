@@ -323,6 +323,10 @@ class SeatLines:
         for sentence in filter(None, (" ".join(sentences), balance.terms)):
             lines.add(self._texts.sentence(self._language), sentence=sentence)
 
+    def join_link(self, lines: Lines, url: str) -> None:
+        title = str(self._texts.words(self._language).join_online)
+        lines.add(self._texts.file(self._language), title=title, url=url)
+
     def files(self, lines: Lines, files: Sequence[Attachment], urls: Sequence[str]) -> None:
         """A line for each file, with its link. If one cancels another, a sentence says what that means, and
         others what else is to be said of them."""

@@ -62,6 +62,7 @@ class CalendarEntry:
     uid: str
     sequence: int
     cancelled: bool = False
+    join_url: str = ""
 
 
 @dataclass(frozen=True, slots=True)

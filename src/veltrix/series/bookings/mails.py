@@ -27,6 +27,7 @@ from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration, Reg
 from veltrix.domain.rules.bookings import awaits_payment
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.mail_cards import EventCard, dates_card, event_deadline, event_time
+from veltrix.formatting.venues import join_url_for
 from veltrix.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import DirectMailer, mail_language
@@ -197,7 +198,8 @@ class BookingMails:
             cached = await self._event_cache.latest(registration.event)
             sequence = await latest_sequence(self._queries, cached)
             identity = entry_identity(registration.id, None, decrypted.person, sequence)
-            entries.append(CalendarEntry(cached.event, *identity, cancelled=status not in ACTIVE))
+            join_url = join_url_for(cached.event, registration)
+            entries.append(CalendarEntry(cached.event, *identity, status not in ACTIVE, join_url))
         return entries
 
     async def _payment_mail(

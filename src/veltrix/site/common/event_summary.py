@@ -8,27 +8,31 @@ from urllib.parse import quote_plus
 
 from veltrix.domain.event import EventSpec
 from veltrix.formatting.formatter import Formatter
-from veltrix.formatting.venues import Attendance, attendance_at, may_attend_remotely
+from veltrix.formatting.venues import Attendance, attendance_of, may_attend_remotely, place_or_online
 
 _MAP_SEARCH_URL: Final = "https://www.google.com/maps/search/?api=1&query="
 """A map search that finds venues by name or address, and opens the map app on phones."""
 
 
 class EventVenue(NamedTuple):
-    """`map` is a map link if people may attend in person; `is_remote`: they may attend from elsewhere."""
+    """`map` is a map link if people may attend in person; `is_remote`: they may attend from elsewhere.
+    `title` is the `place` for pages, and says if the event is online."""
 
     place: str
     address: str
     map: str
     is_remote: bool
+    title: str
 
 
 def event_venue(spec: EventSpec, language: str) -> EventVenue:
     venue = spec.venue.best(language) if spec.venue else ""
     place, _, address = venue.partition(", ")
-    has_place = venue and attendance_at(spec.venue) is not Attendance.ONLINE
+    has_place = venue and attendance_of(spec) is not Attendance.ONLINE
     map_url = _MAP_SEARCH_URL + quote_plus(venue) if has_place else ""
-    return EventVenue(place, address, map_url, may_attend_remotely(spec.venue))
+    return EventVenue(
+        place, address, map_url, may_attend_remotely(spec), place_or_online(place, spec, language)
+    )
 
 
 class ProgrammeDay(NamedTuple):

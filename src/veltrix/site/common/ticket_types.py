@@ -102,7 +102,7 @@ class CategoryViewBuilder:
         self._text: Mapping[str, str] = texts(language, "pages")
         self._now_ms = now_ms
         # For readers in other zones, "tomorrow" may be another day.
-        self._fmt = Formatter(language, now_ms, read_later=may_attend_remotely(spec.venue))
+        self._fmt = Formatter(language, now_ms, read_later=may_attend_remotely(spec))
         self._free_by_pool = {pool.key: pool.free for pool in pools}
         self._waiting = waiting
         self._applied_code = applied
@@ -256,7 +256,7 @@ class CategoryViewBuilder:
 
 def moment_text(spec: EventSpec, at_ms: int, fmt: Formatter) -> str:
     """A day and time, with the zone if readers may be in another one."""
-    zone = f" {fmt.zone(at_ms, spec.time_zone)}" if may_attend_remotely(spec.venue) else ""
+    zone = f" {fmt.zone(at_ms, spec.time_zone)}" if may_attend_remotely(spec) else ""
     return fmt.when(at_ms, spec.time_zone) + zone
 
 

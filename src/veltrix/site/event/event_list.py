@@ -29,6 +29,7 @@ from veltrix.records.brandings import BrandingStore
 from veltrix.series.occurrence_generator import public_occurrences, template_title
 from veltrix.series.slugs import series_path
 from veltrix.site.common.cover_images import cover_svg
+from veltrix.site.common.event_summary import event_venue
 from veltrix.site.common.event_view import event_view
 from veltrix.site.common.pages import Pages
 from veltrix.site.event.series_page import SeriesPages
@@ -133,7 +134,7 @@ class PublicEventListPages:
             f"/e/{event.id}",
             page_view.title,
             fmt.when(event.spec.starts_ms(), event.spec.time_zone, short=True),
-            page_view.venue.partition(", ")[0],
+            event_venue(event.spec, fmt.language).title,
             (page_view.closed or page_view.opens or waitlist).removesuffix("."),
             branding.picture,
             Markup(cover_svg(event.id, branding.colour)),  # noqa: S704 - contains no user input

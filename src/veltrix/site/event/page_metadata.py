@@ -14,7 +14,7 @@ from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.event import Event, EventStatus
 from veltrix.formatting.formats import format_iso_local
 from veltrix.formatting.markdown import markdown_to_text
-from veltrix.formatting.venues import Attendance, attendance_at
+from veltrix.formatting.venues import Attendance, attendance_of
 from veltrix.ports.branding import Branding
 from veltrix.site.common.event_summary import event_venue
 from veltrix.site.common.event_view import EventPageView
@@ -92,7 +92,7 @@ def _head(event: Event, data: dict[str, Any], language: str, branding: Branding,
 def _json_ld(event: Event, page_view: EventPageView, language: str, url: str) -> dict[str, Any]:
     """The schema.org Event: time, location and ticket offers."""
     spec, venue = event.spec, event_venue(event.spec, language)
-    attendance = attendance_at(spec.venue)
+    attendance = attendance_of(spec)
     status = "Cancelled" if event.status is EventStatus.CANCELLED else "Scheduled"
     data: dict[str, Any] = {
         "@type": "Event",
@@ -105,7 +105,7 @@ def _json_ld(event: Event, page_view: EventPageView, language: str, url: str) ->
     }
     online = {"@type": "VirtualLocation", "url": url}
     place = {"@type": "Place", "name": venue.place, "address": venue.address or venue.place}
-    if page_view.venue:
+    if page_view.venue or venue.is_remote:
         locations = {
             Attendance.IN_PERSON: place,
             Attendance.ONLINE: online,

@@ -161,6 +161,6 @@ def poster_data(event: Event, branding: Branding, language: str) -> dict[str, ob
         "title": sanitize_multiline(spec.title.best(language)),
         "organizer": sanitize_multiline(branding.name or event.organizer),
         "when": f"{day}{comma} {hours}",
-        "venue": sanitize_multiline(", ".join(filter(None, (venue.place, venue.address)))),
+        "venue": sanitize_multiline(", ".join(filter(None, (venue.place or venue.title, venue.address)))),
         "picture": cover_svg(event.id, branding.colour),
     }

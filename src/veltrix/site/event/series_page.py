@@ -22,6 +22,7 @@ from veltrix.domain.identifiers import SERIES
 from veltrix.domain.money.pricing import Quote, TicketChoice, first_step, quote
 from veltrix.formatting.formats import local_day
 from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.venues import place_or_online
 from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
 from veltrix.schemas.recurrence import is_finite
@@ -397,7 +398,7 @@ class SeriesPages:
             note = words["several_called_off"]
         fmt, zone = self._pages.formatter(request), spec.time_zone
         venue = spec.read_by(self._pages.preferred_languages(request)).venue
-        venue_name = "" if venue is None else venue.best(language)
+        venue_name = place_or_online("" if venue is None else venue.best(language), spec, language)
         return OccurrenceView(
             view.event.id,
             *fmt.tile(spec.starts_local, zone),

@@ -22,6 +22,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.registration import FormerHolder, Registration, RegistrationStatus, Seat
 from veltrix.domain.statement import holder_statement
+from veltrix.formatting.venues import join_url_for
 from veltrix.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.ports.queries import Queries
@@ -252,6 +253,7 @@ class RegistrationRenderer:
             "done": done,
             "awaits_mail": done in _MAILING_ACTIONS and trouble is DeliveryProblem.NONE,
             "facts": event_facts(event.spec, fmt),
+            "join_url": join_url_for(event, subject.registration),
             "it": view,
             "reader_name": view.name,
             "trouble": trouble.value,

@@ -30,4 +30,4 @@ def event_facts(spec: EventSpec, fmt: Formatter) -> EventFacts:
         hours = texts(fmt.language, "pages")["first_day_from"].format(time=fmt.time(starts_ms, zone))
     if venue.is_remote:
         hours += f" {fmt.zone(starts_ms, zone)}"
-    return EventFacts(*fmt.tile(starts_ms, zone), date, hours, venue.place, venue.address, venue.map)
+    return EventFacts(*fmt.tile(starts_ms, zone), date, hours, venue.title, venue.address, venue.map)

@@ -11,6 +11,7 @@ from veltrix.domain import limits
 from veltrix.formatting.formats import format_event_time
 from veltrix.formatting.ical import build_calendar_entry, new_calendar, utc_datetime
 from veltrix.formatting.sanitizing import sanitize_multiline
+from veltrix.formatting.venues import join_url_for
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.ports.isolation import Isolation
@@ -61,8 +62,8 @@ class TicketDownloads:
     @html_page("GET", "/r/{link}/calendar.ics", "ticketCalendar", Audience.HOLDER)
     async def calendar(self, request: HttpRequest) -> HttpResponse:
         """The event as an iCalendar file. It has the same UID as the entry in the mails, and a SEQUENCE (a
-        fact's number) at least as high. It contains no secret link or ticket code, because calendars are
-        often shared."""
+        fact's number) at least as high. It has neither the order's link nor a ticket code, because
+        calendars are often shared."""
         tickets = await self._tickets.load_valid_tickets(request)
         spec, subject, language = tickets.event.spec, tickets.subject, self._pages.language(request)
         entry = build_calendar_entry(
@@ -71,6 +72,7 @@ class TicketDownloads:
             (spec.starts_ms(), spec.ends_ms()),
             self._links.event_page(tickets.event.id),
             cancelled=False,
+            join_url=join_url_for(tickets.event, subject.registration),
         )
         latest = await latest_sequence(self._queries, subject.entry)
         uid, sequence = entry_identity(subject.registration.id, subject.seat, tickets.person, latest)

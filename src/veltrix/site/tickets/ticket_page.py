@@ -10,6 +10,7 @@ from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.passes import cards_of
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.formatting.formats import format_iso_local
+from veltrix.formatting.venues import join_url_for
 from veltrix.ports.system import Clock
 from veltrix.registrations.actions import RegistrationAccess
 from veltrix.site.common.event_view import event_view
@@ -64,6 +65,7 @@ class TicketPage:
             seats=tickets.seats,
             event=event_view(tickets.event, language, self._clock.now_ms()),
             facts=facts,
+            join_url=join_url_for(tickets.event, registration),
             days=days,
             day=next(iter(days.values())) if len({*days.values()}) == 1 else None,
             link=tickets.subject.link,

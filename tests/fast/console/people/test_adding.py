@@ -4,6 +4,8 @@ import pytest
 
 from tests.support.console.browsing import a_console
 from tests.support.house import a_house, person
+from tests.support.messaging.office import an_office
+from tests.support.notification.mails import opened
 
 PAID = {
     "categories": [{"key": "std", "price": {"amount_minor": 5000, "currency": "EUR"}}],
@@ -23,6 +25,7 @@ async def added(house, member, event, fields):
     [
         ({}, 5000, "€50.00"),
         ({"arrangement": "paid_elsewhere"}, 0, "Paid elsewhere"),
+        ({"arrangement": "paid"}, 0, "€50.00"),
         ({"arrangement": "free"}, 0, "Free of charge"),
     ],
 )
@@ -34,7 +37,7 @@ async def test_an_added_person_has_no_deadline(fields, due_minor, shown):
         registration = await added(house, member, event, fields)
         assert (registration["status"], registration["payment"]["due_minor"]) == ("confirmed", due_minor)
         assert shown in member.page.text
-        assert due_minor or "€0.00" not in member.page.text
+        assert shown == "€50.00" or "€0.00" not in member.page.text
 
 
 @pytest.mark.parametrize("arrangement", ["paid_elsewhere", "free"])
@@ -80,3 +83,54 @@ async def test_pinned_rules_know_no_arrangement():
         assert "until the upgrade" in refused.json()["errors"][0]["fault"]
         assert 'name="arrangement"' not in await member.open(f"/console/events/{event}/add")
         assert (await added(house, member, event, {}))["status"] == "held"
+
+
+async def mails_after_adding(office, **fields):
+    made = await office.house.organizer.post(
+        f"/v1/events/{office.event}/registrations", json=person(**fields)
+    )
+    assert made.status_code == 201, made.text
+    await office.until(office.notification.settled)
+    return made.json(), [opened(mail.content) for mail in office.mailbox.sent.values()]
+
+
+async def test_a_guest_who_has_paid_gets_one_mail_that_asks_for_nothing():
+    """The price is in the response and in the journal."""
+    async with an_office(**PAID) as office:
+        made, (mail,) = await mails_after_adding(office, paid=True)
+        payment = made["registration"]["payment"]
+        assert (payment["paid_minor"], payment["due_minor"]) == (5000, 0)
+        assert "Paid" in mail.text and "IBAN" not in mail.text
+        entries = [entry for fact in await office.house.ledger.facts(0, 0, 99) for entry in fact.fact.entries]
+        assert [(entry.kind, entry.amount_minor) for entry in entries] == [("payment", 5000)]
+
+
+async def test_a_guest_who_pays_later_online_gets_a_link_to_pay():
+    """The seat has no deadline."""
+    async with an_office(**PAID | {"payment": {"online": {}}}) as office:
+        await office.house.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        made, (mail,) = await mails_after_adding(office, arrangement="pay_later")
+        assert (made["registration"]["status"], made["registration"]["hold_deadline"]) == ("confirmed", None)
+        assert f"Pay now:\r\nhttp://house/r/{made['link']}" in mail.text
+
+
+async def test_a_guest_can_be_added_without_a_mail():
+    """The console sends `mail: false` if the box is not ticked."""
+    async with an_office(**PAID) as office:
+        _, mails = await mails_after_adding(office, paid=True, mail=False)
+        assert mails == []
+
+
+async def test_money_is_recorded_only_by_organizers_and_only_for_a_seat():
+    """A guest who has paid does not join the waitlist."""
+    async with a_house() as house:
+        path = f"/v1/events/{await house.open_event(**PAID)}/registrations"
+        for fields in ({"paid": True}, {"mail": False}):
+            refused = await house.public.post(path, json=person(**fields))
+            assert refused.json()["type"].endswith("organizers_only")
+        refused = await house.organizer.post(path, json=person(paid=True, arrangement="free"))
+        assert refused.json()["errors"][0]["field"] == "/paid"
+        await house.organizer.post(path, json=person(seats=3))
+        assert (
+            (await house.organizer.post(path, json=person("Bo", paid=True))).json()["type"].endswith("full")
+        )

@@ -1,0 +1,171 @@
+"""The link to join an event online reaches the holders of a valid ticket, and nobody else."""
+
+import re
+
+import pytest
+
+from tests.support.console.browsing import a_console
+from tests.support.house import EVENT, a_house, person, strong_key
+from tests.support.messaging.office import an_office
+from tests.support.notification.mails import opened
+
+SECRET = "s3cr3tr00m"
+LINK = f"https://meet.example.org/{SECRET}?pwd=1&x=2"
+TRANSFER = {"account_holder": "Acme", "iban": "DE02120300000000202051", "remind_days": 0}
+ONLINE = {
+    "join_url": LINK,
+    "pools": [{"key": "main", "capacity": 4}],
+    "categories": [{"key": "std"}, {"key": "paid", "price": {"amount_minor": 900, "currency": "EUR"}}],
+    "payment": {"transfer": TRANSFER},
+}
+
+
+async def link_of(office, name, **more):
+    return (await office.house.register(office.event, person(name, **more))).json()["link"]
+
+
+async def new_mails(office):
+    """The mails since the last call, by the name in the address."""
+    await office.until(office.notification.settled)
+    mails = {}
+    for mail in office.mailbox.sent.values():
+        mails.setdefault(mail.recipient.partition("@")[0], []).append(opened(mail.content))
+    office.mailbox.sent.clear()
+    return mails
+
+
+def whole(mail):
+    return mail.text + mail.html + str(dict(mail.calendar or {}))
+
+
+async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
+    """Every GET route is read without a key, also with the links of people who have no valid ticket."""
+    async with an_office(**ONLINE, venue="Boathouse, Quay Street 4") as office:
+        house, event = office.house, office.event
+
+        async def act(link, action, body):
+            path, headers = f"/v1/registrations/{link}/{action}", {"idempotency-key": strong_key()}
+            assert (await house.public.post(path, json=body, headers=headers)).status_code == 200
+
+        holder, cancelled, previous = [await link_of(office, name) for name in ("Ada", "Cy", "Pia")]
+        assert all(LINK in mails[0].text for mails in (await new_mails(office)).values())
+        await act(cancelled, "cancel", {})
+        await act(previous, "transfer", {"contact": {"name": "Bo", "email": "bo@example.org"}})
+        unpaid = await link_of(office, "Una", category="paid", seats=2)
+        waiting = await link_of(office, "Walt")
+        await house.organizer.patch(f"/v1/events/{event}", json={"starts_at": "2031-05-01T11:00"})
+        await office.write(
+            texts={"en": {"subject": "News", "text": "At {{ join_url }}"}}, send={"when": "now"}
+        )
+
+        async def has_message():
+            return any(b"Subject: News" in mail.content for mail in office.mailbox.sent.values())
+
+        await office.until(has_message)
+        mails = await new_mails(office)
+        assert set(mails) == {"ada", "bo", "cy", "pia", "una", "walt"}
+        for name, received in mails.items():
+            assert {SECRET in whole(mail) for mail in received} == {name in ("ada", "bo")}, name
+
+        slug = (await house.public.get(f"/v1/events/{event}")).json()["slug"]
+        values = {"event": event, "organizer": "acme", "slug": slug}
+        templates = [
+            operation.path
+            for route in house.service.app.paths.endpoints
+            for operation in route.operations.values()
+            if operation.method == "GET" and not operation.path.endswith("stream")
+        ]
+
+        async def showing_link(links):
+            paths = {
+                re.sub(r"\{(\w+)\}", lambda match, link=link: values.get(match[1], link), template): template
+                for template in templates
+                for link in links
+            }
+            return {
+                paths[path] for path in paths if SECRET.encode() in (await house.public.get(path)).content
+            }
+
+        assert await showing_link([cancelled, previous, unpaid, waiting]) == set()
+        templates = [template for template in templates if "{event}" not in template]
+        assert await showing_link([holder]) >= {"/r/{link}", "/r/{link}/tickets", "/r/{link}/calendar.ics"}
+        assert (await house.public.get(f"/v1/registrations/{holder}")).json()["join_url"] == LINK
+
+
+async def test_a_new_link_is_mailed_only_to_holders():
+    """It is in the text and in the calendar entry."""
+    async with an_office(**ONLINE) as office:
+        await link_of(office, "Ada")
+        await link_of(office, "Una", category="paid")
+        await new_mails(office)
+        new_link = "https://meet.example.org/new"
+        await office.house.organizer.patch(f"/v1/events/{office.event}", json={"join_url": new_link})
+        mails = await new_mails(office)
+        assert set(mails) == {"ada"}
+        (mail,) = mails["ada"]
+        assert mail.message["subject"] == "New link to join: Party"
+        assert new_link in mail.links
+        assert mail.calendar["location"] == new_link
+
+
+async def test_an_organizers_template_brings_the_link_with_the_tickets():
+    """Templates that were written before the event went online need no change."""
+    async with an_office(**ONLINE) as office:
+        text = {"subject": "Welcome", "text": "{{ seats }}\n{{ link }}"}
+        assert (await office.house.organizer.put("/v1/templates/confirmed/en", json=text)).is_success
+        await link_of(office, "Ada")
+        (mail,) = (await new_mails(office))["ada"]
+        assert (mail.message["subject"], LINK in mail.text) == ("Welcome", True)
+
+
+@pytest.mark.parametrize(
+    ("venue", "place", "mode"),
+    [(None, "Online", "Online"), ("Boathouse, Quay 4", "Boathouse, or online", "Mixed")],
+)
+async def test_the_public_page_says_that_the_event_is_online(venue, place, mode):
+    """With its time zone, and for search engines."""
+    async with a_house() as house:
+        page = (await house.public.get(f"/e/{await house.open_event(**ONLINE, venue=venue)}")).text
+        for expected in (
+            f">{place}<",
+            f"{mode}EventAttendanceMode",
+            "VirtualLocation",
+            "UTC+2",
+            "comes with",
+        ):
+            assert expected in page
+
+
+@pytest.mark.parametrize(
+    "link", ["http://a.example/x", "javascript:alert(1)", "https://", "https://a b", "x"]
+)
+async def test_only_https_links_are_accepted(link):
+    """The fault names the field."""
+    async with a_house() as house:
+        refused = await house.organizer.post("/v1/events", json=EVENT | {"join_url": link})
+        assert [fault["field"] for fault in refused.json()["errors"]] == ["/join_url"]
+
+
+async def test_pinned_rules_know_no_link():
+    """Release 0.7.0 could not read such an event."""
+    async with a_house(rules_version=10) as house:
+        refused = await house.organizer.post("/v1/events", json=EVENT | {"join_url": LINK})
+        assert refused.json()["type"].endswith("upgrade_in_progress")
+
+
+async def test_the_console_sets_changes_and_removes_the_link():
+    """Before a change, it says how many holders get a mail."""
+    async with a_console() as (house, _, browser):
+        member = await browser()
+        await member.open("/console/events/new")
+        fields = {"kind": "free", "title": "Webinar", "begins": "2031-05-01T10:00", "time_zone": "UTC"}
+        await member.send(fields | {"join_url": LINK})
+        event = member.page.url.path.rpartition("/")[2]
+        await house.organizer.post(f"/v1/events/{event}/open")
+        await house.register(event, person(category="ticket"))
+        assert SECRET in await member.open(f"/console/events/{event}/settings")
+        for link in ("https://meet.example.org/new", None):
+            await member.open(f"/console/events/{event}/settings/venue")
+            await member.send({"venue": "", "join_url": link or ""})
+            assert member.asked.startswith("Tell ticket holders")
+            assert (await house.organizer.get(f"/v1/events/{event}")).json()["join_url"] == link
