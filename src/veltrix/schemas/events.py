@@ -475,11 +475,17 @@ def event_out(
         url=url,
     )
     if full:
-        body.access_codes = access_codes_out(spec, codes, hashes)
-        body.code_batches = code_batches_out(spec, codes)
-        body.metadata = dict(spec.metadata)
-        body.join_url = spec.join_url
+        _add_private_fields(body, spec, codes, hashes)
     return body
+
+
+def _add_private_fields(
+    body: EventOut, spec: EventSpec, codes: dict[str, int] | None, hashes: KeyedHashes | None
+) -> None:
+    body.access_codes = access_codes_out(spec, codes, hashes)
+    body.code_batches = code_batches_out(spec, codes)
+    body.metadata = dict(spec.metadata)
+    body.join_url = spec.join_url
 
 
 def _category_out(category: Category) -> CategoryOut:

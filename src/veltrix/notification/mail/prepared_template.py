@@ -297,9 +297,7 @@ class PreparedTemplate:
             self._text = texts.mail(variant.kind, self.language, values | self._card_values(variant))
         else:
             self._text = custom.rendered(values)
-        self._before = f"From: {mime.mailbox(sender.name, sender.address)}\r\n"
-        if sender.reply_to is not None:
-            self._before += f"Reply-To: {sender.reply_to}\r\n"
+        self._before = _sender_headers(sender)
         self._after = self._headers(self._text.subject, files=self.invite is not None)
 
     def _values(self, variant: Variant, details: Details) -> dict[str, object]:
@@ -522,6 +520,11 @@ def locale_of(event: Event, locale: str) -> str:
     tag = best_tag((locale,), known) or ""
     language = language_of(locale, spec.title.default)
     return tag if language_of(tag, spec.title.default) == language else language
+
+
+def _sender_headers(sender: SenderIdentity) -> str:
+    reply_to = "" if sender.reply_to is None else f"Reply-To: {sender.reply_to}\r\n"
+    return f"From: {mime.mailbox(sender.name, sender.address)}\r\n{reply_to}"
 
 
 def _unsubscribe_headers(url: str) -> str:
