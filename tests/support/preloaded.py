@@ -10,10 +10,8 @@ import veltrix.cli.app
 import veltrix.cli.serve
 import veltrix.server.service  # noqa: F401 - that they are loaded is all
 from veltrix.cli.app import app
-from veltrix.formatting.qr_codes import prepare_ticket_qr_codes
 from veltrix.notification.mail.built_in_texts import built_in_texts
 
 built_in_texts().load()
-prepare_ticket_qr_codes("http://127.0.0.1:40000")
 # Typer loads what it reads options with only when it meets one. This command is refused.
 CliRunner().invoke(app, ["serve", "--port", "none"])

@@ -3,10 +3,8 @@
 The library segno needs about 2 ms for a code with a fixed mask, and several times as long to choose the best
 mask. Scanners read every mask, so the mask is fixed.
 
-Tickets are rendered without the library, in microseconds. QR codes of the same length, version and mask are a
-linear function of their bits over GF(2), error correction included, and the ticket links of an event differ
-only at their end. So the library renders one link per event, and every ticket is that image with the modules
-flipped that depend on the differing bits.
+Every order needs such codes, so up to version 10 the library only draws the patterns that all codes of a
+version share, once. The data and its error correction (ISO/IEC 18004) are filled in here, in microseconds.
 """
 
 from __future__ import annotations
@@ -14,7 +12,8 @@ from __future__ import annotations
 import io
 import re
 import zlib
-from collections.abc import Iterator, Sequence
+from binascii import hexlify, unhexlify
+from collections.abc import Callable, Iterator, Sequence
 from functools import cache, lru_cache
 from typing import Final, NamedTuple
 
@@ -22,7 +21,6 @@ import segno
 from segno import consts
 
 from veltrix.domain.credentials import ticket_url
-from veltrix.domain.identifiers import EVENT
 
 ERROR: Final = "m"
 MASK: Final = 4
@@ -31,17 +29,17 @@ QUIET_MODULES: Final = 4  # the white border on each side
 MODULE_PIXELS: Final = 4  # then a module is one hexadecimal digit of the picture
 SIGNATURE: Final = b"\x89PNG\r\n\x1a\n"
 
-_BASE_TICKET: Final = "T1" + "A" * 23
-"""The ticket code of the base image, which the library renders."""
+_ALPHANUMERIC: Final = re.compile(f"[{re.escape(ALPHABET)}]+")
+_ALPHABET_VALUES: Final = bytes.maketrans(ALPHABET.encode(), bytes(range(len(ALPHABET))))
+_BITS_TO_DIGITS: Final = bytes.maketrans(b"10", b"0f")  # dark and light
+_PADDING: Final = b"\xec\x11"
+_TERMINATOR_BITS: Final = 4
 _MODE_BITS: Final = 4
 _TIMING_COLUMN: Final = 6  # the column that has no data
 _FORMAT_ROW: Final = 8  # segno wrongly counts one data module to this row's format information
 _GF_POLYNOMIAL: Final = 0x11D  # x^8 + x^4 + x^3 + x^2 + 1, which makes the field of the error correction
-_GROUP_BITS: Final = 4
-_GROUP: Final = (1 << _GROUP_BITS) - 1
 _DATA: Final = frozenset({consts.TYPE_DATA_DARK, consts.TYPE_DATA_LIGHT})
 _PNG_FILTER_UP: Final = 2  # the filter "Up" of a row of pixels
-_LIGHT_THEN_DARK: Final = re.compile("f*0+")
 
 
 class Blocks(NamedTuple):
@@ -80,37 +78,42 @@ class QrCode(NamedTuple):
 
     def png(self) -> bytes:
         """The code as a black and white PNG, with its quiet zone."""
-        return _png_head(self.modules) + _png_chunk(b"IDAT", zlib.compress(self.pixels, 1)) + _PNG_END
+        packer = zlib.compressobj(
+            1, wbits=10, memLevel=3
+        )  # the usual buffers take longer to clear than to use
+        packed = packer.compress(self.pixels) + packer.flush()
+        return _png_head(self.modules) + _png_chunk(b"IDAT", packed) + _PNG_END
 
     def svg(self, border_modules: int = 2) -> str:
         """The code as SVG without styles or scripts, which the pages' security policy would block."""
-        row_bytes, path = _row_bytes(self.modules), []
-        for row in range(self.modules):
-            start = (QUIET_MODULES + row) * MODULE_PIXELS * row_bytes + 1  # after the filter byte
-            digits = self.pixels[start : start + row_bytes - 1].hex()
-            path.append(f"M{border_modules} {border_modules + row}.5")
-            path.extend(map(_svg_line, _LIGHT_THEN_DARK.findall(digits[QUIET_MODULES:].rstrip("f"))))
+        row_digits = 2 * _row_bytes(self.modules) * MODULE_PIXELS
+        digits, first = self.pixels.hex(), _digit_index(self.modules, 0, 0)
+        rows = [digits[at : at + self.modules] for at in range(first, len(digits), row_digits)]
+        lines = "|".join(rows[: self.modules]).replace("0f", "0 f").replace("0|", "0 |").rstrip("f").split()
+        path = "".join(map(_svg_lines(self.modules), lines))
         side = self.modules + 2 * border_modules
         return (
             f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {side} {side}">'
             f'<path fill="#fff" d="M0 0h{side}v{side}h-{side}z"/>'
-            f'<path stroke="#000" d="{"".join(path)}"/></svg>'
+            f'<path stroke="#000" d="M{border_modules} {border_modules}.5{path}"/></svg>'
         )
 
 
 def qr_code(text: str) -> QrCode:
-    """The code of any text, encoded as UTF-8. For tickets, `ticket_qr_code` is much faster."""
+    """The code of any text, encoded as UTF-8."""
+    mode, count, bits, length = _encode(text)
+    for version, blocks in _BLOCKS.items():
+        count_bits = mode.count_bits[version > 9]
+        total = _MODE_BITS + count_bits + length
+        if total <= 8 * sum(blocks.data):
+            data = _padded((mode.indicator << count_bits | count) << length | bits, total, sum(blocks.data))
+            return _layout(version).draw(_codewords(data, blocks))
     return QrCode.from_matrix(_encode_with_segno(text).matrix)
 
 
 def ticket_qr_code(base_url: str, event: str, ticket: str) -> QrCode:
-    """The code of a ticket's link. The first ticket of an event costs as much as `qr_code`."""
-    return _ticket_renderer(base_url, event).render(ticket)
-
-
-def prepare_ticket_qr_codes(base_url: str) -> None:
-    """Compute the tables that all events share, so that the first ticket does not wait for them."""
-    _ticket_renderer(base_url, EVENT + "0" * 32)
+    """The code of a ticket's link."""
+    return qr_code(ticket_url(base_url, event, ticket))
 
 
 def poster_qr_file(url: str, file_format: str, png_module_pixels: int) -> bytes:
@@ -127,53 +130,17 @@ def poster_qr_file(url: str, file_format: str, png_module_pixels: int) -> bytes:
     return file.getvalue()
 
 
-class _TicketRenderer:
-    """Renders the tickets of one event. A public URL of over 158 bytes may need a version that `_BLOCKS`
-    lacks; then the library renders every ticket."""
+@cache  # there are 40 sizes
+def _svg_lines(modules: int) -> Callable[[str], str]:
+    """Makes the path commands that skip light modules ("f") and ends of rows ("|"), and draw the dark
+    modules ("0") after them."""
 
-    def __init__(self, base_url: str, event: str) -> None:
-        self._start = ticket_url(base_url, event, "")
-        code = _encode_with_segno(self._start + _BASE_TICKET)
-        self._mode = code.mode or "byte"
-        self._first = QrCode.from_matrix(code.matrix)
-        self._first_pixels = int.from_bytes(self._first.pixels, "big")
-        self._first_bits = self._ending_bits(_BASE_TICKET)
-        self._changes: tuple[tuple[int, ...], ...] = ()
-        if code.version in _BLOCKS:
-            length = len(self._start.encode())
-            prefix_length = length - length % 2 if self._mode == "alphanumeric" else length
-            self._changes = _flip_tables(code.version, self._mode, prefix_length, length + len(_BASE_TICKET))
+    @lru_cache(maxsize=1_024)
+    def line(digits: str) -> str:
+        rows = digits.count("|")
+        return f"m{digits.count('f') - rows * modules} {rows}h{digits.count('0')}"
 
-    def render(self, ticket: str) -> QrCode:
-        assert len(ticket) == len(_BASE_TICKET), "a ticket code has one length"
-        if not self._changes:
-            return qr_code(self._start + ticket)
-        pixels, differing_bits = self._first_pixels, self._ending_bits(ticket) ^ self._first_bits
-        for changes in self._changes:
-            pixels ^= changes[differing_bits & _GROUP]
-            differing_bits >>= _GROUP_BITS
-        return QrCode(self._first.modules, pixels.to_bytes(len(self._first.pixels), "big"))
-
-    def _ending_bits(self, ticket: str) -> int:
-        """The bits of a link's end, from the first pair of characters that differs between tickets."""
-        if self._mode != "alphanumeric":
-            return int.from_bytes(ticket.encode(), "big")
-        text = self._start[len(self._start) - len(self._start) % 2 :] + ticket
-        bits = 0
-        for index in range(0, len(text) - 1, 2):
-            bits = bits << 11 | ALPHABET.index(text[index]) * len(ALPHABET) + ALPHABET.index(text[index + 1])
-        return bits << 6 | ALPHABET.index(text[-1]) if len(text) % 2 else bits
-
-
-@lru_cache(maxsize=200)
-def _ticket_renderer(base_url: str, event: str) -> _TicketRenderer:
-    return _TicketRenderer(base_url, event)
-
-
-@lru_cache(maxsize=1024)
-def _svg_line(digits: str) -> str:
-    """The path commands that skip the light modules ("f") and draw the dark modules ("0") after them."""
-    return f"m{digits.count('f')} 0h{digits.count('0')}"
+    return line
 
 
 @cache  # there are 40 sizes
@@ -191,9 +158,9 @@ def _png_chunk(kind: bytes, data: bytes) -> bytes:
 _PNG_END: Final = _png_chunk(b"IEND", b"")
 
 
-def _encode_with_segno(text: str) -> segno.QRCode:
+def _encode_with_segno(text: str, version: int | None = None) -> segno.QRCode:
     # segno prefers Latin-1, but the code of a bank transfer declares UTF-8.
-    return segno.make_qr(text, error=ERROR, mask=MASK, encoding="utf-8", boost_error=False)
+    return segno.make_qr(text, version=version, error=ERROR, mask=MASK, encoding="utf-8", boost_error=False)
 
 
 def _row_bytes(modules: int) -> int:
@@ -213,71 +180,72 @@ def _pixels_of(matrix: Sequence[Sequence[int]]) -> bytes:
     return quiet + b"".join(rows) + quiet
 
 
-@lru_cache(maxsize=4)
-def _flip_tables(version: int, mode: str, prefix_length: int, length: int) -> tuple[tuple[int, ...], ...]:
-    """The pixels that change with the bits after the first `prefix_length` characters of a text.
-
-    Groups of four bits have an entry for each of their 16 values, the lowest group first. `length` is that of
-    the text. The result is the same for all events.
-    """
-    count_bits = {"alphanumeric": (9, 11), "byte": (8, 16)}[mode][version > 9]
-    start, end = (
-        _MODE_BITS + count_bits + _bit_length(mode, characters) for characters in (prefix_length, length)
-    )
-    pixel_masks = _bit_pixel_masks(version, mode, length)
-    flips_by_bit = [
-        sum(
-            pixel_masks[codeword * 8 + 7 - bit]
-            for codeword, changed in _codewords(version, data_bit)
-            for bit in range(8)
-            if changed >> bit & 1
-        )
-        for data_bit in reversed(range(start, end))
-    ]
-    groups = []
-    for first in range(0, len(flips_by_bit), _GROUP_BITS):
-        sums = [0]
-        for flipped in flips_by_bit[first : first + _GROUP_BITS]:
-            sums += [combination ^ flipped for combination in sums]
-        groups.append(tuple(sums))
-    return tuple(groups)
+def _digit_index(modules: int, row: int, column: int) -> int:
+    """Where a module is in the hexadecimal digits of the pixels. Each row starts with a filter byte."""
+    return 2 * (_row_bytes(modules) * MODULE_PIXELS * (QUIET_MODULES + row) + 1) + QUIET_MODULES + column
 
 
-def _bit_length(mode: str, characters: int) -> int:
-    return characters * 8 if mode == "byte" else characters // 2 * 11 + characters % 2 * 6
+class _Mode(NamedTuple):
+    """`count_bits`: the size of the number of characters, up to version 9 and above."""
+
+    indicator: int
+    count_bits: tuple[int, int]
 
 
-def _codewords(version: int, data_bit: int) -> Iterator[tuple[int, int]]:
-    """The codewords that change with the data bit `data_bit`: their positions in the code, and their changed
-    bits."""
-    blocks = _BLOCKS[version]
-    number, value, block = data_bit // 8, 0x80 >> data_bit % 8, 0
-    while number >= blocks.data[block]:
-        number, block = number - blocks.data[block], block + 1
-    longer = [size for size in blocks.data[:block] if size > number]
-    yield sum(min(size, number) for size in blocks.data) + len(longer), value
-    correction = _error_correction(blocks.correction, blocks.data[block] - number, value)
-    for index, changed in enumerate(correction):
-        yield sum(blocks.data) + index * len(blocks.data) + block, changed
+_ALPHANUMERIC_MODE: Final = _Mode(0b0010, (9, 11))
+_BYTE_MODE: Final = _Mode(0b0100, (8, 16))
 
 
-def _error_correction(size: int, remaining: int, value: int) -> list[int]:
-    """The Reed-Solomon codewords of a block whose only non-zero data codeword is `value`, the
-    `remaining`-th from the end."""
-    factors = [1]  # of the generator polynomial
-    for power in range(size):
-        root = _POWERS[power]
+def _encode(text: str) -> tuple[_Mode, int, int, int]:
+    """The mode, the number of characters, their bits, and the number of bits."""
+    data = text.encode()
+    if not _ALPHANUMERIC.fullmatch(text):
+        return _BYTE_MODE, len(data), int.from_bytes(data), 8 * len(data)
+    values, bits, base = data.translate(_ALPHABET_VALUES), 0, len(ALPHABET)
+    for first, second in zip(values[::2], values[1::2], strict=False):
+        bits = bits << 11 | first * base + second
+    pairs, odd = divmod(len(data), 2)
+    return _ALPHANUMERIC_MODE, len(data), bits << 6 | values[-1] if odd else bits, 11 * pairs + 6 * odd
+
+
+def _padded(bits: int, length: int, capacity: int) -> bytes:
+    """The bits as `capacity` data codewords. Like segno, it adds at least one zero after the terminator."""
+    size = (length + _TERMINATOR_BITS) // 8 + 1
+    return ((bits << 8 * size - length).to_bytes(size) + _PADDING * (capacity // 2))[:capacity]
+
+
+def _codewords(data: bytes, blocks: Blocks) -> bytes:
+    """The data and its error correction, each interleaved block by block."""
+    count, shortest, start = len(blocks.data), blocks.data[0], 0
+    mixed, last_words, correction = bytearray(count * shortest), b"", bytearray(count * blocks.correction)
+    for index, size in enumerate(blocks.data):
+        block, start = data[start : start + size], start + size
+        mixed[index::count] = block[:shortest]
+        last_words += block[shortest:]
+        correction[index::count] = _error_correction(block, blocks.correction)
+    return bytes(mixed + last_words + correction)
+
+
+def _error_correction(block: bytes, size: int) -> bytes:
+    """The `size` Reed-Solomon codewords of a block."""
+    multiples, remainder, shift = _generator_multiples(size), 0, 8 * size - 8
+    for word in block:
+        first = remainder >> shift
+        remainder = (remainder ^ first << shift) << 8 ^ multiples[first ^ word]
+    return remainder.to_bytes(size)
+
+
+@cache
+def _generator_multiples(size: int) -> tuple[int, ...]:
+    """The generator polynomial without its first factor, times each codeword."""
+    factors = [1]
+    for root in _POWERS[:size]:
         factors = [
             high ^ _gf_multiply(low, root) for high, low in zip([*factors, 0], [0, *factors], strict=True)
         ]
-    remainder = [0] * size
-    for data in [value] + [0] * (remaining - 1):
-        first = data ^ remainder[0]
-        remainder = [
-            word ^ _gf_multiply(first, factor)
-            for word, factor in zip([*remainder[1:], 0], factors[1:], strict=True)
-        ]
-    return remainder
+    return tuple(
+        int.from_bytes(bytes(_gf_multiply(word, factor) for factor in factors[1:])) for word in range(256)
+    )
 
 
 def _gf_multiply(a: int, b: int) -> int:
@@ -297,25 +265,56 @@ _POWERS: Final = tuple(_powers())
 _EXPONENTS: Final = {power: exponent for exponent, power in enumerate(_POWERS[:255])}
 
 
-def _bit_pixel_masks(version: int, mode: str, length: int) -> list[int]:
-    """For each codeword bit, its pixels as a bit mask over the whole image.
+class _Layout(NamedTuple):
+    """The picture of a version, as hexadecimal digits. It has `length` data modules, which `mask` inverts.
+    Each of the `runs` says which of them go where."""
 
-    Bits run up and down in columns of two modules, from the right, around the function patterns.
-    """
-    text = "A" * length if mode == "alphanumeric" else "a" * length
-    code = segno.make_qr(text, version=version, error=ERROR, mask=MASK, boost_error=False)
+    modules: int
+    digits: bytes
+    length: int
+    mask: int
+    runs: list[tuple[slice, slice]]
+
+    def draw(self, codewords: bytes) -> QrCode:
+        bits = int.from_bytes(codewords) << self.length - 8 * len(codewords) ^ self.mask
+        data = bytearray(f"{bits:0{self.length}b}", "ascii").translate(_BITS_TO_DIGITS)
+        digits = bytearray(self.digits)
+        for source, target in self.runs:
+            digits[target] = data[source]
+        return QrCode(self.modules, unhexlify(digits))
+
+
+@cache
+def _layout(version: int) -> _Layout:
+    code = _encode_with_segno("a", version)
+    side, places = len(code.matrix), list(_data_modules(code))
+    mask = "".join(str(1 - (row // 2 + column // 3) % 2) for row, column in places)  # that of `MASK`
+    targets = [_digit_index(side, row, column) for row, column in places]
+    digits = hexlify(_pixels_of(code.matrix))
+    return _Layout(side, digits, len(places), int(mask, 2), [*_runs(targets, 0), *_runs(targets, 1)])
+
+
+def _data_modules(code: segno.QRCode) -> Iterator[tuple[int, int]]:
+    """Row and column of each bit. Bits run up and down in columns of two modules, from the right, around the
+    function patterns."""
     kinds = [list(row) for row in code.matrix_iter(border=0, verbose=True)]
     side = len(kinds)
-    size, pixel_masks = _row_bytes(side), []
-    rows = (side + 2 * QUIET_MODULES) * MODULE_PIXELS
     upwards, column = True, side - 1
     while column > 0:
         column -= column == _TIMING_COLUMN
         for row in reversed(range(side)) if upwards else range(side):
             for x in (column, column - 1):
                 if kinds[row][x] in _DATA or (row, x) == (_FORMAT_ROW, side - _FORMAT_ROW - 1):
-                    below = (rows - (row + QUIET_MODULES) * MODULE_PIXELS - 1) * size * 8
-                    right = (size - 1) * 8 - (x + QUIET_MODULES + 1) * MODULE_PIXELS
-                    pixel_masks.append(((1 << MODULE_PIXELS) - 1) << below + right)
+                    yield row, x
         upwards, column = not upwards, column - 2
-    return pixel_masks
+
+
+def _runs(targets: Sequence[int], start: int) -> Iterator[tuple[slice, slice]]:
+    """Every second bit from `start` on, in runs whose targets are equally far apart."""
+    while start < len(targets):
+        end = start + 2
+        step = targets[end] - targets[start] if end < len(targets) else 1
+        while end < len(targets) and targets[end] - targets[end - 2] == step:
+            end += 2
+        yield slice(start, end, 2), slice(targets[start], targets[end - 2] + (1 if step > 0 else -1), step)
+        start = end

@@ -6,7 +6,6 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 
 from veltrix.domain import limits
-from veltrix.formatting.qr_codes import prepare_ticket_qr_codes
 from veltrix.notification.admin_actions import AdminActionRunner
 from veltrix.notification.channels import all_channels
 from veltrix.notification.circuit_breaker import CircuitBreakers
@@ -82,7 +81,6 @@ class NotificationService:
         )
         maker = NoticeMaker(notices, recent, tuple(channels.to_people), clock, channels.router)
         self._notices, self._queries = notices, queries
-        self._base_url = settings.mail_sender().base_url
         horizon = PlanningHorizon(notices, queries, stores, settings.partitions, shared_clock)
         self._dispatcher = dispatcher = Dispatcher(
             notices, channels, shared_clock, entropy, metrics, before_sending or throttle, horizon,
@@ -116,7 +114,6 @@ class NotificationService:
         """Begin to plan and to send."""
         assert self._dispatching is None, "a service starts once"
         built_in_texts().load()
-        prepare_ticket_qr_codes(self._base_url)
         self._dispatching = asyncio.create_task(self._dispatcher.run(), name="notification/dispatcher")
         self._planning = [
             asyncio.create_task(self._planner.run(), name="notification/planner"),

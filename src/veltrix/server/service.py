@@ -10,7 +10,6 @@ from typing import Any, Final
 from veltrix.commands.progress import OffsetPoller
 from veltrix.commands.settings import Settings
 from veltrix.domain import limits
-from veltrix.formatting.qr_codes import prepare_ticket_qr_codes
 from veltrix.ports.errors import PortError
 from veltrix.server.api_docs import ApiDocs
 from veltrix.server.api_rules import apply_api_rules
@@ -92,7 +91,6 @@ class RegistrationService:
     async def start(self) -> None:
         """Reserve keys, read the partitions' positions, and start the background tasks."""
         base, features = self.base, self.features
-        prepare_ticket_qr_codes(self.settings.base_url)
         subscription = base.ports.feed.subscribe()
         await base.submitter.reserve.start()
         await base.submitter.gateway.start()

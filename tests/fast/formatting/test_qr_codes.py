@@ -56,16 +56,20 @@ def test_every_ticket_is_drawn_as_the_library_would(host, seat, secret):
     assert ticket_qr_code(host, EVENT, ticket) == QrCode.from_matrix(code.matrix)
 
 
-def test_what_is_no_ticket_is_no_picture():
-    """Another alphabet or length is a programmer's error."""
-    with pytest.raises(ValueError, match="substring"):
-        ticket_qr_code(HOSTS[0], EVENT, "t1" + "a" * 23)
-    with pytest.raises(AssertionError):
-        ticket_qr_code(HOSTS[0], EVENT, "T1")
+@pytest.mark.parametrize(("characters", "longest"), [("A/Z9:", 311), ("x\n", 213)])
+def test_texts_at_the_limit_of_each_version_are_drawn_as_the_library_would(characters, longest):
+    """There the padding ends, and the next version begins."""
+    texts = [(characters * 200)[:length] for length in range(1, longest + 2)]
+    sizes = [qr_code(text).modules for text in texts]
+    limits = [index for index in range(1, len(texts)) if sizes[index] != sizes[index - 1]]
+    assert len(limits) == 10
+    for text in (text for index in limits for text in texts[index - 2 : index + 1]):
+        code = segno.make_qr(text, error=ERROR, mask=MASK, boost_error=False)
+        assert qr_code(text) == QrCode.from_matrix(code.matrix)
 
 
 @pytest.mark.parametrize("length", [1, 78, 150, 331])
-def test_other_texts_are_drawn_by_the_library(length):
+def test_other_texts_are_drawn_as_the_library_would(length):
     """The PNG has each module that segno draws of the text as a square, and a quiet zone around them."""
     text = "BCD\n002 ü"[:length].ljust(length, "x")
     modules = segno.make_qr(text, error="m", encoding="utf-8", mask=MASK, boost_error=False).matrix
@@ -120,7 +124,7 @@ def test_the_svg_has_exactly_the_modules_of_the_code(border):
 
 @pytest.mark.parametrize("base_url", ["http://house", f"https://{'long.' * 19}example.org"])
 async def test_pages_show_each_ticket_without_the_library(base_url):
-    """The own page and the tickets page show each seat's link, and call segno only once for the event."""
+    """The own page and the tickets page show each seat's link, and do not call segno."""
     async with a_house(quick(base_url=base_url)) as house:
         event = await house.open_event()
         order = person("Ada", seats=2)
@@ -135,35 +139,29 @@ async def test_pages_show_each_ticket_without_the_library(base_url):
                 page = (await house.public.get(path)).text
                 pictures = re.findall(r'aria-label="[^"]*QR code[^"]*">\s*(<svg.*?</svg>)', page)
                 assert [scan(render(svg)) for svg in pictures] == links
-        assert library.call_count <= 1
+        assert library.call_count == 0
 
 
 def test_many_events_need_bounded_time_and_memory():
-    """Each event costs one call of the library, and events beyond the cache's size add no memory."""
-    drawn_once = segno.make_qr(ticket_url(HOSTS[0], EVENT, TICKET), error=ERROR, mask=MASK, boost_error=False)
+    """Neither an event nor a bank transfer costs a call of the library, or any memory."""
+    account = BankTransfer(account_holder="Müller", iban="DE89370400440532013000", days=10)
     compute_shared_tables(HOSTS[0])
-    calls = 0
-
-    def count_call(*_arguments, **_options):
-        nonlocal calls
-        calls += 1
-        return drawn_once
-
+    qr_code(transfer_code(account, 4900, "4J7KH-39XJ8"))
     tracemalloc.start()
     try:
-        # The stand-in draws wrong codes, so these events have ids that no other test uses.
-        with patch.object(segno, "make_qr", count_call):
-            for number in range(600):
+        with patch.object(segno, "make_qr", wraps=segno.make_qr) as library:
+            for number in range(200):
                 ticket_qr_code(HOSTS[0], f"evt_ffff{number:028x}", TICKET)
+                qr_code(transfer_code(account, 4900 + number, f"4J7KH-{number:05}"))
         kept_bytes, _ = tracemalloc.get_traced_memory()
     finally:
         tracemalloc.stop()
-    assert calls == 600
-    assert kept_bytes < 2_500_000  # all 600 events would need twice as much
+    assert library.call_count == 0
+    assert kept_bytes < 200_000
 
 
 def compute_shared_tables(base_url: str) -> None:
-    """Draw a ticket of a new event, because tests with other URLs may have evicted this URL's tables."""
+    """Draw a ticket of another event, which prepares the patterns of its size."""
     ticket_qr_code(base_url, f"evt_{uuid.uuid4().hex}", TICKET)
 
 

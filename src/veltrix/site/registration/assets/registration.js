@@ -52,7 +52,7 @@ function copyOfPage() {
   copy.querySelector(".toast")?.remove();
   const headers = {
     "content-type": "text/html; charset=utf-8",
-    "content-security-policy": "default-src 'self'; base-uri 'none'; frame-ancestors 'none'",
+    "content-security-policy": "default-src 'self'; img-src 'self' data:; base-uri 'none'; frame-ancestors 'none'",
     "referrer-policy": "no-referrer",
     "x-keep-until": page.dataset.keepUntil,
   };
@@ -72,7 +72,7 @@ async function keep() {
   if (!wanted) return void (await cache.delete(`${location.pathname}/tickets`, { ignoreSearch: true }));
   await navigator.serviceWorker.register(page.dataset.worker);
   await navigator.serviceWorker.ready;
-  const files = document.querySelectorAll("link[rel=stylesheet], link[rel=icon], script[src], img");
+  const files = document.querySelectorAll("link[rel=stylesheet], script[src], img");
   await cache.addAll(new Set([...files].map((file) => file.href ?? file.src)));
   await cache.delete(wanted, { ignoreSearch: true }); // in another language
   await cache.put(wanted, copy);
