@@ -39,10 +39,7 @@ class Formatter:
 
     def money(self, minor: int, currency: str, *, column: bool = False) -> str:
         """`€149` or `€12.50`. In a column, always with cents: `€89.00`."""
-        text, digits = formats.amount(minor, currency, self.language), MINOR_DIGITS.get(currency, 2)
-        if digits and not column and not minor % 10**digits:
-            text = re.sub(rf"[.,]0{{{digits}}}(?=\D*$)", "", text)
-        return text.replace("-", "\N{MINUS SIGN}")
+        return _money(minor, currency, self.language, column=column)
 
     def price(self, minor: int, currency: str) -> str:
         """Like `money`, but zero is `Free`."""
@@ -190,6 +187,14 @@ class Formatter:
             return text
         weekdays = words["short_weekdays"] if short else names["weekdays"]
         return self._phrase("with_weekday", weekday=weekdays[day.weekday()], day=text)
+
+
+@lru_cache(maxsize=1_024)
+def _money(minor: int, currency: str, language: str, *, column: bool) -> str:
+    text, digits = formats.amount(minor, currency, language), MINOR_DIGITS.get(currency, 2)
+    if digits and not column and not minor % 10**digits:
+        text = re.sub(rf"[.,]0{{{digits}}}(?=\D*$)", "", text)
+    return text.replace("-", "\N{MINUS SIGN}")
 
 
 def _local(at: Instant, zone: str) -> datetime:

@@ -6,6 +6,7 @@ The result is only a suggestion and never a validation error, because any domain
 
 from __future__ import annotations
 
+from functools import lru_cache
 from typing import Final
 
 DOMAINS: Final = (
@@ -30,8 +31,14 @@ def suggest_email_correction(email: str) -> str | None:
     domain = domain.lower()
     if not local or not domain or domain in DOMAINS:
         return None
-    intended = next((provider for provider in DOMAINS if _is_typo(domain, provider)), None)
+    intended = _intended_domain(domain)
     return None if intended is None else f"{local}@{intended}"
+
+
+@lru_cache(maxsize=1_024)
+def _intended_domain(domain: str) -> str | None:
+    similar = (provider for provider in DOMAINS if abs(len(provider) - len(domain)) <= 1)
+    return next((provider for provider in similar if _is_typo(domain, provider)), None)
 
 
 def _is_typo(typed: str, known: str) -> bool:

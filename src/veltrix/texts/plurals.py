@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from functools import cache
+from functools import cache, lru_cache
 from typing import Any, Final
 
 CATEGORIES: Final = frozenset({"zero", "one", "two", "few", "many", "other"})
@@ -31,13 +31,18 @@ class PluralText(dict[str, Any]):
 
         A value that is not a number, such as invalid user input, gets the form `other`.
         """
-        digits = "".join(filter(str.isdecimal, str(values[self.get("by", "count")])))
-        try:
-            category = plural_rule(self._language)(int(digits))
-        except ValueError:
-            category = "other"
+        digits, category = _digits_and_category(str(values[self.get("by", "count")]), self._language)
         form = self.get(digits) or self.get(category) or self["other"]
         return str(form.format_map(values))
+
+
+@lru_cache(maxsize=256)
+def _digits_and_category(number: str, language: str) -> tuple[str, str]:
+    digits = "".join(filter(str.isdecimal, number))
+    try:
+        return digits, plural_rule(language)(int(digits))
+    except ValueError:
+        return digits, "other"
 
 
 def has_plural_forms(table: Mapping[str, Any]) -> bool:

@@ -7,6 +7,7 @@ parameters. Pages accept such URLs. The API accepts exact ones only.
 from __future__ import annotations
 
 import re
+from functools import lru_cache
 from typing import Final
 from urllib.parse import parse_qsl, unquote
 
@@ -21,6 +22,8 @@ _PAGES: Final = frozenset({"d", "docs", "e", "embed", "o", "r", "t", "tickets", 
 _QUERY_STARTS: Final = re.compile(r"[?&#]")
 _SURROUNDING_PUNCTUATION: Final = re.compile(r"^[^a-z0-9]+|[^a-z0-9]+$")
 """Anything but a letter or digit at either end: ids, slugs and links have none there."""
+_EXACT_SEGMENT: Final = re.compile(r"[a-z0-9]+(?:[_.-][a-z0-9]+)*")
+_CACHED_QUERY_BYTES: Final = 64
 _FIELDS_MAX: Final = 100
 
 
@@ -45,9 +48,17 @@ def repair_url(scope: Scope) -> Scope:
 
 def lenient_query(scope: Scope) -> dict[str, str]:
     """The query parameters; of repeated ones, the first. Unreadable ones are left out."""
-    text = scope["query_string"].decode("utf-8", "replace").replace("&amp;", "&").replace("?", "&")
+    query: bytes = scope["query_string"]
+    return dict(_short_query(query)) if len(query) <= _CACHED_QUERY_BYTES else _parse_query(query)
+
+
+def _parse_query(query: bytes) -> dict[str, str]:
+    text = query.decode("utf-8", "replace").replace("&amp;", "&").replace("?", "&")
     fields = "&".join(text.split("&", _FIELDS_MAX)[:_FIELDS_MAX])
     return dict(reversed(parse_qsl(fields, errors="replace")))
+
+
+_short_query = lru_cache(maxsize=256)(_parse_query)
 
 
 def _split_query(path: str) -> tuple[str, str]:
@@ -57,4 +68,6 @@ def _split_query(path: str) -> tuple[str, str]:
 
 
 def _clean_segment(part: str) -> str:
+    if _EXACT_SEGMENT.fullmatch(part):
+        return part
     return _SURROUNDING_PUNCTUATION.sub("", "".join(code_spellings(part)[0].split()))

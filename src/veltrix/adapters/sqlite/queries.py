@@ -167,11 +167,9 @@ class SqliteQueries:
             return [event for (event,) in connection.execute(query, (organizer,))]
 
     async def registration(self, registration: str, *, deleted: bool = False) -> Registration | None:
-        with self._snapshots.now() as connection:
-            row = connection.execute(
-                f"SELECT snapshot FROM registrations WHERE id = ? AND (? OR {_KEPT})", (registration, deleted)
-            ).fetchone()
-        return None if row is None else registration_of(row[0])
+        query = f"SELECT snapshot FROM registrations WHERE id = ? AND (? OR {_KEPT})"
+        rows = self._snapshots.rows(query, (registration, deleted))
+        return registration_of(rows[0][0]) if rows else None
 
     async def registrations(self, wanted: Filter, after: int, limit: int) -> list[Registration]:
         """Registrations sorted by arrival. The search for a rare status lets other tasks run in between."""

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
-from typing import Final
+from typing import Any, Final
 
 from veltrix.adapters.sqlite.database import Database
 from veltrix.adapters.sqlite.faults import reason
@@ -30,6 +30,14 @@ class Snapshots:
         self._check_open()
         with _reading(self._name, self._reader) as connection:
             yield connection
+
+    def rows(self, query: str, values: Sequence[object]) -> list[Any]:
+        """The result of a single statement, which needs no transaction."""
+        self._check_open()
+        try:
+            return self._reader.execute(query, values).fetchall()
+        except (sqlite3.Error, MemoryError) as error:
+            raise _unreadable(self._name, error) from error
 
     @asynccontextmanager
     async def scan(self) -> AsyncIterator[sqlite3.Connection]:
@@ -66,4 +74,8 @@ def _reading(name: str, connection: sqlite3.Connection) -> Iterator[sqlite3.Conn
         finally:
             connection.execute("ROLLBACK")
     except (sqlite3.Error, MemoryError) as error:
-        raise Unavailable(f"{name} cannot be read: {reason(error)}") from error
+        raise _unreadable(name, error) from error
+
+
+def _unreadable(name: str, error: sqlite3.Error | MemoryError) -> Unavailable:
+    return Unavailable(f"{name} cannot be read: {reason(error)}")

@@ -19,8 +19,7 @@ class TablesFile(FileStore):
 
     async def read(self, query: str, *values: Any) -> list[Any]:
         """The rows that a query finds."""
-        with self._snapshots.now() as connection:
-            return connection.execute(_translated(query), values).fetchall()
+        return self._snapshots.rows(_translated(query), values)
 
     async def write(self, statement: str, *values: Any) -> list[Any]:
         """Run one statement, and return what it returns."""

@@ -63,8 +63,7 @@ class SqliteVault(FileStore):
         return [(f"{KEY}{number:032x}", key) for number, key in enumerate(keys, last + 1)]
 
     async def keys(self, key_ids: Sequence[str]) -> dict[str, bytes]:
-        with self._snapshots.now() as connection:
-            return dict(connection.execute(_GET, (_json(_numbers(key_ids)),)).fetchall())
+        return dict(self._snapshots.rows(_GET, (_json(_numbers(key_ids)),)))
 
     async def existing(self, key_ids: Sequence[str]) -> set[str]:
         return set(await self.keys(key_ids))

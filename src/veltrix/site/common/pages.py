@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
+from functools import lru_cache, partial
 from typing import Any, Final
 
 from markupsafe import Markup, escape
@@ -35,6 +36,7 @@ from veltrix.registrations.actions import RegistrationAccess, RegistrationOperat
 from veltrix.schemas.countries import country_options
 from veltrix.schemas.email_typos import DOMAINS
 from veltrix.site.common.forms import faults_by_field, read_form
+from veltrix.site.common.shared_renderings import Placeholders, SharedRenderings
 from veltrix.texts import LANGUAGES, language_names, texts
 from veltrix.web.authorization import Audience
 from veltrix.web.headers import is_strong_key, locale_for, parse_accept_language
@@ -96,6 +98,7 @@ class Pages:
         self._decisions = decisions
         self._registrations = registrations
         self._files = PageFiles("veltrix.site", "/assets", _BUNDLES)
+        self._renderings = SharedRenderings()
         self._environment = self._files.environment
         self._environment.filters["marked"] = render_inline_code
         self._environment.globals["countries"] = country_options
@@ -239,14 +242,13 @@ class Pages:
         request.branding = await self._brandings.find(organizer, event)
         request.mail_state = await self.mail_states.of(organizer)
 
-    def page(self, request: HttpRequest, template: str, **values: Any) -> HttpResponse:
-        """Render a page in the reader's language."""
-        language = self.language(request)
+    def page(
+        self, request: HttpRequest, template: str, placeholders: Placeholders | None = None, /, **values: Any
+    ) -> HttpResponse:
+        """Render a page in the reader's language. If the values have `placeholders`, readers whose other
+        values are equal share the rendering."""
+        language, now_ms = self.language(request), self._clock.now_ms()
         shared = {
-            "t": texts(language, "pages"),
-            "formats": texts(language, "formats"),
-            "invoice_texts": texts(language, "invoices"),
-            "fmt": self.formatter(request),
             "languages": offered_languages(request),
             "other_languages": [
                 (tag, language_names()[tag]) for tag in offered_languages(request) if tag != language
@@ -256,7 +258,12 @@ class Pages:
             "light": forces_light_theme(request),
             "mail_leaves": request.mail_state is MailState.WORKING,
         }
-        html = self._files.render(template, language, shared | values)
+        values = shared | values
+        render = partial(self._render, template, Formatter(language, now_ms), values)
+        if placeholders is None:
+            html = render()
+        else:
+            html = self._renderings.page((template, language, values), placeholders, now_ms, render)
         headers = [
             *security_headers(request),
             (b"content-language", language.encode()),
@@ -264,17 +271,23 @@ class Pages:
         ]
         return HttpResponse(200, html, headers, _HTML)
 
+    def _render(self, template: str, fmt: Formatter, values: dict[str, Any]) -> bytes:
+        wording = {
+            "t": texts(fmt.language, "pages"),
+            "formats": texts(fmt.language, "formats"),
+            "invoice_texts": texts(fmt.language, "invoices"),
+            "fmt": fmt,
+        }
+        return self._files.render(template, fmt.language, wording | values)
+
     def formatter(self, request: HttpRequest) -> Formatter:
         """Writes dates, deadlines and money in the page's language."""
         return Formatter(self.language(request), self._clock.now_ms())
 
     def language(self, request: HttpRequest) -> str:
         """The page's language: from the URL, else the browser's preference, else the event's."""
-        preferred, offered = (
-            (url_language(request), *_accepted_languages(request)),
-            offered_languages(request),
-        )
-        return best_tag((*preferred, request.event_language), offered) or offered[0]
+        preferred = (url_language(request), *_accepted_languages(request), request.event_language)
+        return _best_language(preferred, request.languages)
 
     def preferred_languages(self, request: HttpRequest) -> tuple[str, ...]:
         """The preferred languages for an event's own texts, best first.
@@ -312,7 +325,17 @@ def awaits_online_payment(order: Registration) -> bool:
 
 def offered_languages(request: HttpRequest) -> tuple[str, ...]:
     """The supported languages that the event also has; all supported languages if it has none of them."""
-    return tuple(language for language in LANGUAGES if language in request.languages) or LANGUAGES
+    return _offered_of(request.languages)
+
+
+def _offered_of(event_languages: tuple[str, ...]) -> tuple[str, ...]:
+    return tuple(language for language in LANGUAGES if language in event_languages) or LANGUAGES
+
+
+@lru_cache(maxsize=256)
+def _best_language(preferred: tuple[str, ...], event_languages: tuple[str, ...]) -> str:
+    offered = _offered_of(event_languages)
+    return best_tag(preferred, offered) or offered[0]
 
 
 def is_framed(request: HttpRequest) -> bool:

@@ -7,6 +7,8 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Set
 from typing import Final, NamedTuple
 
+from markupsafe import Markup
+
 from veltrix.domain.account import MoneySource
 from veltrix.domain.currencies import SEPA_CURRENCY
 from veltrix.domain.event import BankTransfer, Event, EventSpec
@@ -24,7 +26,7 @@ _FAILED: Final = "otherwise"
 
 
 class BankTransferView(NamedTuple):
-    """The sentence that requests the amount due (`asked`), and where to send it. `code` is the text of the QR
+    """The sentence that requests the amount due (`asked`), and where to send it. `qr` is the SVG of the QR
     code for banking apps, if there is one."""
 
     asked: str
@@ -32,11 +34,7 @@ class BankTransferView(NamedTuple):
     iban: str
     reference: str
     instructions: str
-    code: str = ""
-
-    @property
-    def qr(self) -> str:
-        return qr_code(self.code).svg() if self.code else ""
+    qr: str = ""
 
 
 class PaymentView(NamedTuple):
@@ -129,9 +127,8 @@ def bank_transfer_view(
 
 def with_transfer_code(view: BankTransferView, due_minor: int, currency: str) -> BankTransferView:
     """Only transfers in euros have a code."""
-    if currency != SEPA_CURRENCY:
-        return view
-    return view._replace(code=transfer_code(view.account, due_minor, view.reference))
+    code = transfer_code(view.account, due_minor, view.reference) if currency == SEPA_CURRENCY else ""
+    return view._replace(qr=Markup(qr_code(code).svg())) if code else view  # noqa: S704 - only a path
 
 
 class CancellationPreview(NamedTuple):

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import msgspec
+from markupsafe import Markup
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import BookedOccurrence
@@ -405,6 +406,7 @@ class RegistrationViewBuilder:
         hidden = self._only_seat is None and seat.is_transferred
         if active and registration.status is RegistrationStatus.CONFIRMED and not hidden:
             ticket = self._signer.ticket(registration.event, seat.number, seat.holder)
+        qr = self._links.ticket_qr_code(event.id, ticket).svg() if ticket else ""
         several = len(registration.tickets()) > 1 or self._only_seat is not None
         transferred = seat.passed_on is not UNSET
         ticket_and_addons = [seat, *(addon for addon in addons if addon.active)]
@@ -419,7 +421,7 @@ class RegistrationViewBuilder:
             email,
             seat.checked_in_ms is not None,
             ticket,
-            self._links.ticket_qr_code(event.id, ticket).svg() if ticket else "",
+            Markup(qr),  # noqa: S704 - contains no user input
             active and several and self._may_cancel(ticket_and_addons),
             self._refund_preview(ticket_and_addons),
             active and event.spec.passing_on and seat.checked_in_ms is None,

@@ -4,19 +4,23 @@ request to pay, the menu, and what can be given back."""
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
 from veltrix.domain.event import Event
 from veltrix.formatting.formatter import Formatter
 from veltrix.registrations.actions import RegistrationAccess
 from veltrix.site.common.cover_images import cover_svg
-from veltrix.site.common.payment_view import BankTransferView, RefundPreview
-from veltrix.site.common.registration_view import RegistrationPageView, SeatView
-from veltrix.site.tickets.ticket_validity import ticket_validity
+from veltrix.site.common.payment_view import BankTransferView, PaymentView, RefundPreview
+from veltrix.site.common.registration_view import AddOnView, PermissionView, RegistrationPageView, SeatView
+from veltrix.site.common.shared_renderings import field_indexes
+from veltrix.site.tickets.ticket_validity import TicketValidity
 from veltrix.texts import texts
 
 _GRADIENT: Final = re.compile("<linearGradient.*</linearGradient>")
+
+Validity = Callable[[frozenset[str]], TicketValidity]
+"""When a ticket of these categories is valid."""
 
 
 class TicketCard(NamedTuple):
@@ -91,6 +95,25 @@ class OrderPage(NamedTuple):
     ends_ms: int
 
 
+PERSONAL_FIELDS: Final = field_indexes(
+    {
+        RegistrationPageView: "lead name email seats payment permissions",
+        SeatView: "number attendee email ticket qr addons claim",
+        AddOnView: "number",
+        PermissionView: "seat",
+        PaymentView: "transfer",
+        BankTransferView: "reference qr",
+        OrderPage: "cards lines request give_back menu",
+        TicketCard: "seat name",
+        TicketLine: "title detail",
+        PaymentRequest: "transfer pays_by",
+        GiveBackOption: "label detail seat",
+        MenuItem: "hint post",
+    }
+)
+"""What differs between orders that look alike. The order's page gets placeholders for these."""
+
+
 class OrderPageBuilder:
     """`parts` has the sections of other features by name."""
 
@@ -115,7 +138,7 @@ class OrderPageBuilder:
         self._seats = [] if parts["card"] else view.seats  # a pass is not scanned at the door
         self._active = [seat for seat in self._seats if seat.active]
 
-    def build(self, colour: str) -> OrderPage:
+    def build(self, colour: str, validity: Validity) -> OrderPage:
         request, give_back = self._payment_request(), list(self._give_back_options())
         asks_first = request is not None and bool(self._view.pay_by)
         menu = list(self._menu(give_back))
@@ -125,7 +148,7 @@ class OrderPageBuilder:
             self._all_dates.ticket_count
             if self._all_dates
             else sum(seat.active for seat in self._view.seats),
-            self._cards(colour),
+            self._cards(colour, validity),
             [] if self._has_moved else list(self._lines(with_active=not asks_first)),
             request,
             asks_first,
@@ -150,16 +173,16 @@ class OrderPageBuilder:
         name = seat.attendee or (self._view.name if is_own else "")
         return name or str(self._text["seat"].format(number=seat.place))
 
-    def _cards(self, colour: str) -> list[TicketCard]:
+    def _cards(self, colour: str, validity: Validity) -> list[TicketCard]:
         seats, cards = [seat for seat in self._seats if seat.ticket], []
         cover = cover_svg(self._event.id, colour) if seats else ""
         for number, seat in enumerate(seats, 1):
-            categories = self._subject.registration.categories_of(seat.number)
-            caption = ticket_validity(self._event.spec, categories, self._fmt).words
+            caption = validity(frozenset(self._subject.registration.categories_of(seat.number))).words
             if len(seats) > 1:
                 caption += " · " + self._text["ticket_of"].format(number=number, count=len(seats))
+            if number == 2:
+                cover = _GRADIENT.sub("", cover)  # its id may occur only once in a page
             cards.append(TicketCard(seat, seat.attendee or self._view.name, caption, cover))
-            cover = _GRADIENT.sub("", cover)  # its id may occur only once in a page
         return cards
 
     def _lines(self, *, with_active: bool) -> Iterator[TicketLine]:

@@ -8,7 +8,8 @@ After an action, the redirect carries `done=…`, which selects the confirmation
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
-from typing import Any, Final
+from functools import cache, partial
+from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
 from msgspec import UNSET
@@ -22,6 +23,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.registration import FormerHolder, Registration, RegistrationStatus, Seat
 from veltrix.domain.statement import holder_statement
+from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.venues import join_url_for
 from veltrix.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
 from veltrix.payments.online.lifecycle import OnlinePayments
@@ -32,7 +34,7 @@ from veltrix.ports.vault import Vault
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.schemas.email_typos import suggest_email_correction
 from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
-from veltrix.site.common.event_view import event_view
+from veltrix.site.common.event_view import EventPageView, event_view
 from veltrix.site.common.forms import faults_by_field, is_decided
 from veltrix.site.common.pages import Pages
 from veltrix.site.common.registration_view import (
@@ -40,13 +42,15 @@ from veltrix.site.common.registration_view import (
     can_change,
     offers_addons,
 )
+from veltrix.site.common.shared_renderings import OneSecondCache, Placeholders
 from veltrix.site.common.transferred_tickets import TransferredTickets, transferred_view
 from veltrix.site.event.recent_registrations import RecentRegistrationCookie
-from veltrix.site.registration.order_page import OrderPageBuilder
+from veltrix.site.registration.order_page import PERSONAL_FIELDS, OrderPageBuilder, Validity
 from veltrix.site.registration.refund_form import RefundForm, RefundFormLoader
 from veltrix.site.registration.refund_status import RefundStatus
-from veltrix.site.tickets.event_facts import event_facts
+from veltrix.site.tickets.event_facts import EventFacts, event_facts
 from veltrix.site.tickets.ticket_page import should_show_tickets_first
+from veltrix.site.tickets.ticket_validity import ticket_validity
 from veltrix.texts import texts
 from veltrix.wallets.device_detection import wallets_for_device
 from veltrix.web.authorization import Audience
@@ -63,6 +67,7 @@ _STATUS_AFTER_ACTION: Final = {"withdraw": RegistrationStatus.CANCELLED, "paid":
 _MAILING_ACTIONS: Final = ("register", "paid", "address")
 """After these, the page reports if the mail with the tickets bounces."""
 _READERS: Final = Audience.HOLDER | Audience.FORMER_HOLDER
+_PERSONAL_VALUES: Final = ("it", "page", "link", "key", "reader_name")
 _ORDER_ACTIONS: Final = ("refund_account", "invoice")
 _UNPAID_ACTIONS: Final = ("unpaid", "paying", "unopened")
 _HIDDEN_IF_EVENT_CANCELLED: Final = (*_UNPAID_ACTIONS, "paid", "visit", "date", "addons")
@@ -72,6 +77,16 @@ status."""
 
 SectionLoader = Callable[[HttpRequest, RegistrationAccess], Awaitable[object]]
 """Loads the template data of one section of the page."""
+
+
+class _TranslatedEvent(NamedTuple):
+    """What the pages of all orders for the `original` event have in common."""
+
+    original: Event
+    event: Event
+    view: EventPageView
+    facts: EventFacts
+    validity: Validity
 
 
 class RegistrationViewLoader:
@@ -157,6 +172,7 @@ class RegistrationRenderer:
         self._transferred = transferred
         self._refund_forms = refund_forms
         self._parts = parts
+        self._events = OneSecondCache[_TranslatedEvent]()
 
     async def page(
         self,
@@ -195,10 +211,14 @@ class RegistrationRenderer:
         template: str = "",
         said: str = "",
     ) -> HttpResponse:
-        language = self._pages.language(request)
+        language, placeholders = self._pages.language(request), None
+        if not template and subject.former_holder is None:
+            template, placeholders = "registration.html", Placeholders(PERSONAL_FIELDS)
+            values = values | {name: placeholders.insert(values[name]) for name in _PERSONAL_VALUES}
         response = self._pages.page(
             request,
-            template or ("registration.html" if subject.former_holder is None else "former_holder.html"),
+            template or "former_holder.html",
+            placeholders,
             **values,
             said=said,
             errors=faults_by_field(problem, language),
@@ -211,11 +231,13 @@ class RegistrationRenderer:
     async def _values(self, request: HttpRequest, subject: RegistrationAccess) -> dict[str, Any]:
         pages = self._pages
         await pages.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
-        event, fmt = pages.translated(request, subject.entry.event), pages.formatter(request)
+        request.use_event_languages(subject.entry.event.spec)
+        fmt = pages.formatter(request)
+        translated = self._translated(request, subject.entry.event, fmt)
         transferred = await self._transferred.of(subject)
         refund_form = await self._refund_forms.load(subject, transferred)
         if (former := subject.former_holder) is None:
-            values = await self._holder_values(request, subject, event, refund_form)
+            values = await self._holder_values(request, subject, translated, refund_form)
         else:
             values = await self._order_values(request, subject, former)
         if refund_form is not None and not refund_form.is_needed:
@@ -225,15 +247,31 @@ class RegistrationRenderer:
             "dialogs": values["dialogs"] | {name for name, is_offered in dialogs.items() if is_offered},
             "transferred": transferred_view(subject, transferred, fmt),
             "refund_form": refund_form,
-            "event": event_view(event, fmt.language, fmt.now_ms),
+            "event": translated.view,
+            "facts": translated.facts,
             "link": subject.link,
             "key": pages.new_idempotency_key(),
             "typed": {},
         }
 
+    def _translated(self, request: HttpRequest, original: Event, fmt: Formatter) -> _TranslatedEvent:
+        def translate() -> _TranslatedEvent:
+            event = self._pages.translated(request, original)
+            view = event_view(event, fmt.language, fmt.now_ms)
+            validity = cache(partial(ticket_validity, event.spec, fmt=fmt))
+            return _TranslatedEvent(original, event, view, event_facts(event.spec, fmt), validity)
+
+        key = id(original), fmt.language, self._pages.preferred_languages(request)
+        return self._events.get(key, fmt.now_ms, translate)
+
     async def _holder_values(
-        self, request: HttpRequest, subject: RegistrationAccess, event: Event, refund_form: RefundForm | None
+        self,
+        request: HttpRequest,
+        subject: RegistrationAccess,
+        translated: _TranslatedEvent,
+        refund_form: RefundForm | None,
     ) -> dict[str, Any]:
+        event = translated.event
         viewer = await self._viewers.viewer(
             subject, event, self._pages.language(request), self._clock.now_ms()
         )
@@ -245,14 +283,15 @@ class RegistrationRenderer:
             trouble = await self._mail_reach.mail_trouble(event.organizer, view.email)
         parts = {name: await part(request, subject) for name, part in self._parts.items()}
         fmt, done = self._pages.formatter(request), lenient_query(request.scope).get("done", "")
-        page = OrderPageBuilder(subject, event, view, parts, fmt).build(request.branding.colour)
+        page = OrderPageBuilder(subject, event, view, parts, fmt).build(
+            request.branding.colour, translated.validity
+        )
         return {
             **parts,
             "page": page,
             "dialogs": page.dialogs,
             "done": done,
             "awaits_mail": done in _MAILING_ACTIONS and trouble is DeliveryProblem.NONE,
-            "facts": event_facts(event.spec, fmt),
             "join_url": join_url_for(event, subject.registration),
             "it": view,
             "reader_name": view.name,

@@ -59,7 +59,7 @@ class RebookingPart:
         again after rebooking. `instead` is the occurrence already rebooked to, and `why` the reason that
         rebooking is impossible. `series` links to the series page, for holders without an alternative.
         """
-        if subject.seat is not None:
+        if subject.seat is not None or subject.entry.event.spec.series is None:
             return None
         if instead := await self._replacement(request, subject):
             return {"dates": [], "instead": instead, "why": ""}

@@ -52,7 +52,8 @@ function copyOfPage() {
   copy.querySelector(".toast")?.remove();
   const headers = {
     "content-type": "text/html; charset=utf-8",
-    "content-security-policy": "default-src 'self'; img-src 'self' data:; base-uri 'none'; frame-ancestors 'none'",
+    "content-security-policy":
+      "default-src 'self'; img-src 'self' data:; base-uri 'none'; frame-ancestors 'none'",
     "referrer-policy": "no-referrer",
     "x-keep-until": page.dataset.keepUntil,
   };

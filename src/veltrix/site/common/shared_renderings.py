@@ -1,0 +1,101 @@
+"""Renders a template once for all readers whose pages differ only in values such as names and links.
+
+Those values are replaced by placeholders. All other values together identify the rendering, so nothing can
+be stale or reach another reader: a value that was overlooked only prevents the sharing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Mapping, Sequence
+from types import FunctionType
+from typing import Any, Final, Generic, TypeVar
+
+import msgspec
+from markupsafe import Markup, escape
+
+from veltrix.domain import limits
+
+T = TypeVar("T")
+_DELIMITER: Final = "\0"  # which user input never contains
+
+
+class OneSecondCache(Generic[T]):
+    """Keeps results until the second ends, so they may depend on the time."""
+
+    def __init__(self) -> None:
+        self._second = 0
+        self._results: dict[Hashable, T] = {}
+
+    def get(self, key: Hashable, now_ms: int, make: Callable[[], T]) -> T:
+        if self._second != now_ms // 1_000 or len(self._results) > limits.PAGES_CACHED:
+            self._second, self._results = now_ms // 1_000, {}
+        result = self._results.get(key)
+        if result is None:
+            result = self._results[key] = make()
+        return result
+
+
+class Placeholders:
+    """The values of one reader. `fields` names, for each type of named tuple, the fields that have such
+    values or lead to them. A template may print a placeholder and ask whether it is empty, nothing else."""
+
+    def __init__(self, fields: Mapping[type, Sequence[int]]) -> None:
+        self._fields = fields
+        self._values: list[object] = []
+
+    def insert(self, value: Any) -> Any:
+        """A copy of the value with placeholders in it."""
+        if not value:
+            return value
+        if isinstance(value, str | int):
+            self._values.append(value)
+            return f"{_DELIMITER}{len(self._values) - 1}{_DELIMITER}"
+        if isinstance(value, list):
+            return [self.insert(item) for item in value]
+        if isinstance(value, dict):
+            return {name: self.insert(item) for name, item in value.items()}
+        items = list(value)
+        for index in self._fields[type(value)]:
+            if items[index]:
+                items[index] = self.insert(items[index])
+        return tuple.__new__(type(value), items)
+
+    def fill(self, parts: Sequence[str]) -> str:
+        """The page of `parts`, which alternate between HTML and the numbers of placeholders."""
+        filled, numbers = list(parts), parts[1::2]
+        escaped = {number: escape(self._values[int(number)]) for number in set(numbers)}
+        filled[1::2] = [escaped[number] for number in numbers]
+        return "".join(filled)
+
+
+def field_indexes(names: Mapping[Any, str]) -> dict[type, list[int]]:
+    """The `fields` for `Placeholders`, from their names separated by spaces."""
+    return {kind: [kind._fields.index(name) for name in fields.split()] for kind, fields in names.items()}
+
+
+class SharedRenderings:
+    def __init__(self) -> None:
+        self._parts = OneSecondCache[list[str]]()
+        self._encoder = msgspec.msgpack.Encoder(enc_hook=_identify)
+
+    def page(
+        self, inputs: object, placeholders: Placeholders, now_ms: int, render: Callable[[], bytes]
+    ) -> bytes:
+        """The result of `render`, filled in. Apart from the time, it must depend only on `inputs`."""
+
+        def split() -> list[str]:
+            return render().decode().split(_DELIMITER)
+
+        try:
+            key = self._encoder.encode(inputs)
+        except (TypeError, OverflowError):
+            return placeholders.fill(split()).encode()
+        return placeholders.fill(self._parts.get(key, now_ms, split)).encode()
+
+
+def _identify(value: object) -> object:
+    if isinstance(value, Markup):
+        return msgspec.msgpack.Ext(0, value.encode())
+    if isinstance(value, FunctionType) and value.__closure__ is None:
+        return msgspec.msgpack.Ext(1, b"%d" % id(value.__code__))
+    raise TypeError(f"{type(value)} cannot be compared")
