@@ -15,6 +15,7 @@ from veltrix.commands.gateway import CommandGateway, DecidedCommand, QueuedComma
 from veltrix.commands.intake import QueueEntry
 from veltrix.commands.key_reserve import KeyReserve
 from veltrix.commands.mail_limit import MailLimit
+from veltrix.commands.origins import Origins
 from veltrix.domain.commands import (
     Actor,
     Command,
@@ -79,12 +80,14 @@ class CommandSubmitter:
         responses: DecisionResponses,
         links: Links,
         clock: Clock,
+        origins: Origins,
     ) -> None:
         self.gateway = gateway
         self.reserve = reserve
         self.random_bytes = random_bytes
         self.announcer = announcer
         self.mail_limit = mail_limit
+        self.origins = origins
         self._responses = responses
         self._links = links
         self._clock = clock

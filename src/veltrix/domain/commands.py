@@ -21,6 +21,7 @@ from veltrix.domain.registration import (
     InvoiceLine,
     InvoiceWish,
     MoneySource,
+    Origin,
     PaymentMethod,
     Source,
 )
@@ -141,6 +142,8 @@ class Register:
     """The invitation that it accepts; since rules 11."""
     paid: bool | UnsetType = UNSET
     """With the arrangement to pay later: the organizer has received the total already. Since rules 11."""
+    origin: Origin | UnsetType = UNSET
+    """Set if the event's limit on unpaid tickets applies to it; since rules 11."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -189,11 +192,13 @@ class Cancel:
 
 @dataclass(frozen=True, slots=True)
 class Move:
-    """Move a seat to another category, at that category's price."""
+    """Move a seat to another category, at that category's price. `origin` is for a registration that has
+    none because it was free."""
 
     registration: str
     seat: int
     category: str
+    origin: Origin | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)

@@ -248,6 +248,14 @@ class Holds:
     registrant_may_confirm: bool = True
 
 
+@dataclass(frozen=True, slots=True)
+class UnpaidLimit:
+    """How many unpaid tickets one network and one mailbox may have: see `domain/money/unpaid.py`."""
+
+    network_percent: int = limits.UNPAID_NETWORK_PERCENT
+    mailbox_seats: int = limits.UNPAID_MAILBOX_SEATS
+
+
 class DiscountKind(StrEnum):
     """How a code changes a price: by a percentage, by an amount, or to a fixed price."""
 
@@ -505,6 +513,7 @@ class EventSpec:
     """Only invited people can register, and no public list has the event."""
     join_url: str | None = field(default=None, metadata=ADDED_LATER)
     """The link to join online. Only holders of a valid ticket may see it."""
+    unpaid_limit: UnpaidLimit | None = field(default=None, metadata=ADDED_LATER)
 
     @property
     def limits_people(self) -> bool:

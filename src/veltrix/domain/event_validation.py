@@ -343,6 +343,11 @@ def _check_rules(spec: EventSpec) -> Iterator[Fault]:
         )
     if spec.seats_per_person is not None and spec.seats_per_person < 1:
         yield Fault("seats_per_person", "below_one", {"given": spec.seats_per_person})
+    if (limit := spec.unpaid_limit) is not None:
+        if not 1 <= (percent := limit.network_percent) <= 100:
+            yield Fault("unpaid_limit.network_percent", "outside_one_to", {"given": percent, "most": 100})
+        if limit.mailbox_seats < 1:
+            yield Fault("unpaid_limit.mailbox_seats", "below_one", {"given": limit.mailbox_seats})
     if spec.waitlist is not None and not 1 <= spec.waitlist.size <= limits.WAITLIST_MAX:
         yield Fault(
             "waitlist.size", "outside_one_to", {"given": spec.waitlist.size, "most": limits.WAITLIST_MAX}

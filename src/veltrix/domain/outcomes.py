@@ -68,6 +68,13 @@ class Refusal(StrEnum):
     # free seats
     FULL = "full"
     WAITLIST_FULL = "waitlist_full"
+    # unpaid seats
+    MAILBOX_UNPAID = "mailbox_unpaid"
+    NETWORK_UNPAID = "network_unpaid"
+    PAY_ONLINE = "pay_online"
+
+
+UNPAID_REFUSALS: Final = (Refusal.MAILBOX_UNPAID, Refusal.NETWORK_UNPAID, Refusal.PAY_ONLINE)
 
 
 class Outcome(StrEnum):

@@ -57,6 +57,17 @@ class EncryptedPayload:
     sealed: bytes
 
 
+@dataclass(frozen=True, slots=True)
+class Origin:
+    """Where a visitor's order comes from, as hashes under the event's key. Its unpaid tickets count for both.
+
+    The network is a whole prefix, so even the key reveals no visitor's address.
+    """
+
+    network: str
+    mailbox: str
+
+
 class AddOnStatus(StrEnum):
     """Whether an add-on has its place: given, held until it is paid, or waiting in line. Two say why it has
     none and is not active: it was full, or it was held and not paid in time."""
@@ -489,6 +500,7 @@ class Registration:
     holder_skips: HolderSkips = UNSET
     invitation: int | UnsetType = UNSET
     """The number of the invitation that it accepted."""
+    origin: Origin | UnsetType = UNSET
 
     def held_since(self, holder: int) -> int:
         """The first holder version of the person who had this one; 1 stands for the very first."""
@@ -684,4 +696,5 @@ class Registration:
             self.former_holders,
             self.holder_skips,
             self.invitation,
+            self.origin,
         )

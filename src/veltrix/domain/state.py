@@ -6,6 +6,7 @@ The state is a working copy of the ledger. Only the parts that commands need are
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
@@ -26,6 +27,7 @@ from veltrix.domain.commands import (
 from veltrix.domain.event import Event, EventSpec
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.holder_versions import floor_after_restore
+from veltrix.domain.money.unpaid import unpaid_tickets
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.registration import ACTIVE, SEATED, AddOnStatus, Registration, Seat
 from veltrix.domain.waitlist import Need, WaitingLine
@@ -36,6 +38,7 @@ the count, and processes of earlier releases leave it as it is."""
 _RESTORED_MS: Final = "restored_ms"
 _SEATS_SKIPPED: Final = "seats_skipped"
 _HOLDER_FLOOR: Final = "holder_floor/"
+_UNPAID: Final = "unpaid_tickets"
 
 
 @dataclass(slots=True)
@@ -90,6 +93,9 @@ class EventState:
     changed: dict[str, Registration] = field(default_factory=dict)
     whole: bool = False
     settled: bool = False
+    unpaid: Counter[str] = field(default_factory=Counter)
+    """Unpaid tickets by the hashes in their `Origin`. The ledger stores only their sum, and counts them anew
+    when it loads the event."""
     _needs: dict[tuple[str, ...], Need] = field(default_factory=dict)
     _always_offered: dict[tuple[str, ...], bool] = field(default_factory=dict)
     _locked: frozenset[str] | None = None
@@ -166,6 +172,22 @@ class EventState:
             self.registrations[each.id] = each
             for seat in each.seats:
                 _count_waiting(self, each, seat, +1)
+
+    @property
+    def unpaid_total(self) -> int:
+        """How many tickets `unpaid` has once it is loaded."""
+        return self.code_uses.get(_UNPAID, 0)
+
+    def count_unpaid(self, registration: Registration, sign: int = 1) -> int:
+        """Count a registration's unpaid tickets for its origin, and return the difference."""
+        origin = registration.origin
+        if origin is UNSET or not (tickets := sign * unpaid_tickets(registration)):
+            return 0
+        for key in (origin.network, origin.mailbox):
+            self.unpaid[key] += tickets
+            if not self.unpaid[key]:
+                del self.unpaid[key]
+        return tickets
 
     def change(self, event: Event) -> None:
         """Replace the event and its specification."""
@@ -341,6 +363,8 @@ def _count(event: EventState, registration: Registration, sign: int) -> None:
         count_invitation(event.code_uses, registration.invitation, sign)
     if status not in ACTIVE:
         return
+    if registration.origin is not UNSET and (unpaid := event.count_unpaid(registration, sign)):
+        event.code_uses[_UNPAID] = event.unpaid_total + unpaid
     places: list[str] = []
     tickets = 0
     for seat in registration.seats:

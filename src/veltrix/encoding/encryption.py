@@ -175,18 +175,23 @@ class KeyedHashes:
     Creating an HMAC takes four times as long as using it, so one is prepared for each purpose and copied.
     """
 
-    __slots__ = ("_code", "_code_key", "_person", "_request", "_single_use")
+    __slots__ = ("_code", "_code_key", "_origin", "_person", "_request", "_single_use")
 
     def __init__(self, key: bytes) -> None:
         self._person = _prefixed_hmac(key, b"p\0")
         self._code = _prefixed_hmac(key, b"a\0")
         self._code_key = _prefixed_hmac(key, b"e\0").finalize()
+        self._origin = _prefixed_hmac(key, b"n\0")
         self._request = _prefixed_hmac(key, b"f\0")
         self._single_use = _prefixed_hmac(key, b"s\0")
 
     def person(self, email: str) -> str:
         """The hash of the person with this canonical e-mail address."""
         return _hash(self._person, email.encode())
+
+    def origin(self, name: str) -> str:
+        """The hash of a network, or of a mailbox."""
+        return _hash(self._origin, name.encode())
 
     def access_code(self, code: str) -> str:
         """The hash of a new access code, ignoring letter case and surrounding spaces."""

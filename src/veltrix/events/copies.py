@@ -17,6 +17,8 @@ from veltrix.schemas.days import existing_times
 from veltrix.schemas.events import EventIn
 
 _INSTANT_FIELDS: Final = ("opens_at", "closes_at")
+_NEWER_FIELDS: Final = ("invited_only", "join_url", "unpaid_limit")
+"""Left out unless they are used, because a series stores the body and release 0.7.0 refuses them."""
 _ACCESS_CODE_FIELDS: Final = ("label", "uses", "categories", "discount", "locks", *_INSTANT_FIELDS)
 _MESSAGE_FIELDS: Final = ("texts", "to", "guests", "send")
 _SCHEDULED: Final = ("before_start", "after_end", "at")
@@ -31,6 +33,9 @@ def copy_request_body(
     unless it gets one. So are cancelled days.
     """
     body = {name: event[name] for name in EventIn.__struct_fields__ if name in event}
+    for name in _NEWER_FIELDS:
+        if not body.get(name):
+            body.pop(name, None)
     batches = [
         {name: batch[name] for name in CodeBatchIn.__struct_fields__} for batch in event["code_batches"]
     ]

@@ -195,8 +195,8 @@ class Ledger(Protocol):
         ...
 
     async def load(self, partition: int, needs: Needs) -> Loaded:
-        """Everything that a batch needs. An event includes its pools, its counters, its whole waitlist and
-        all registrations that wait for add-ons; a seat includes the registration of its owner."""
+        """Everything that a batch needs. An event includes its pools, its counters, its whole waitlist, all
+        registrations that wait for add-ons, and `unpaid`; a seat includes the registration of its owner."""
         ...
 
     async def commit(self, changes: Changes) -> None:

@@ -29,6 +29,8 @@ class PeopleQuery:
     mail_returned: bool = False
     twice: bool = False
     metadata: tuple[str, str] | None = None
+    suspicious: bool = False
+    """Only unpaid orders of which one network or mailbox has many."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +70,8 @@ class Totals:
     metadata: dict[str, int] = field(default_factory=dict)
     mail_returned: int = 0
     twice: int = 0
+    suspicious_orders: int = 0
+    suspicious_seats: int = 0
 
 
 @dataclass(slots=True)

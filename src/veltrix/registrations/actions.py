@@ -43,7 +43,7 @@ from veltrix.domain.identifiers import REGISTRATION, created_ms_of, is_id
 from veltrix.domain.languages import tag_of
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.refunds import may_return_moved
-from veltrix.domain.outcomes import Refusal
+from veltrix.domain.outcomes import UNPAID_REFUSALS, Refusal
 from veltrix.domain.registration import ACTIVE, FormerHolder, Registration, RegistrationStatus
 from veltrix.domain.rules.bridge.versions import HELD_TRANSFER_RULES, TICKETING_RULES
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
@@ -376,13 +376,15 @@ class RegistrationOperations:
         Refusal.ADDON_NOT_ALLOWED,
         Refusal.ORGANIZER_MUST_CHANGE,
         Refusal.ACCESS_CODE_INVALID,
+        *UNPAID_REFUSALS,
     )
     async def move(self, request: HttpRequest) -> HttpResponse:
         body = await request.json(_move_decoder, self._settings.current.body_max_bytes)
         subject = await self.resolve(request)
         if subject.link is not None:
             _check_access_code(subject, body.category)
-        command = Move(subject.registration.id, body.seat, body.category)
+        origin = await self._submitter.origins.for_move(request, subject.entry, subject.registration)
+        command = Move(subject.registration.id, body.seat, body.category, origin)
         return await self.submit_action(request, "move", subject, command, body)
 
     @_change_operation(

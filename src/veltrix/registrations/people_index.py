@@ -25,6 +25,7 @@ from veltrix.domain.money.payment_reference import payment_references
 from veltrix.domain.registration import ACTIVE, PaymentState, Registration, RegistrationStatus
 from veltrix.domain.statement import Statement, statement_of
 from veltrix.encoding.encryption import Answer, Person
+from veltrix.formatting.email_addresses import mailbox_of
 from veltrix.formatting.name_matching import fold_name, phonetic_key, search_words
 from veltrix.ports.people_search import Counts, Movements, PeopleFound, PeopleQuery, ReportQuery, Totals
 from veltrix.ports.queries import Filter, Queries
@@ -32,6 +33,7 @@ from veltrix.ports.vault import Vault
 from veltrix.records.notes import NoteStore
 from veltrix.registrations.event_totals import EventTotals, payment_movements
 from veltrix.registrations.report_totals import ReportAnswers, ReportTotals, report_answers_of
+from veltrix.registrations.suspicious_holds import suspicious_holds
 from veltrix.schemas.personal_data import PersonalData, decrypt_registrations
 
 _BATCH_SIZE: Final = 100
@@ -57,6 +59,7 @@ class _IndexEntry:
     answers: tuple[tuple[str, str], ...] = ()
     metadata: tuple[tuple[str, str], ...] = ()
     given: ReportAnswers | None = None
+    mailbox: str = ""
     statement: Statement | None = None
     payment_states: tuple[PaymentState, ...] = ()
 
@@ -92,6 +95,12 @@ class _EventIndex:
             entry.payment_states = entry.statement.states
         self.totals.add(entry.registration, entry.statement)
 
+    def suspicious(self) -> dict[str, int]:
+        if self.event is None or self.event.spec.payment is None:
+            return {}
+        orders = ((entry.registration, entry.mailbox) for entry in self.entries.values())
+        return suspicious_holds(self.event.spec, orders)
+
     def failed(self) -> bool:
         """Whether the initial load failed and must be retried."""
         return self.loading is not None and self.loading.done() and self.loading.exception() is not None
@@ -119,6 +128,9 @@ class PeopleIndex:
         entries, notes = list(reversed(index.entries.values())), index.notes  # newest first
         if query.twice:
             entries = _duplicate_entries(entries)
+        if query.suspicious:
+            suspicious = index.suspicious()
+            entries = [entry for entry in entries if entry.registration.id in suspicious]
         if query.registrations is not None:
             entries = [entry for entry in entries if entry.registration.id in query.registrations]
         if query.tags:
@@ -163,7 +175,11 @@ class PeopleIndex:
             len(_duplicate_entries(index.entries.values())),
             dict(metadata_counts.most_common()),
         )
-        return replace(index.totals.totals(complete=complete), tags=tags, metadata=metadata, twice=duplicates)
+        suspicious = index.suspicious()
+        return replace(
+            index.totals.totals(complete=complete), tags=tags, metadata=metadata, twice=duplicates,
+            suspicious_orders=len(suspicious), suspicious_seats=sum(suspicious.values()),
+        )  # fmt: skip
 
     async def counts(self, query: ReportQuery) -> Counts:
         index, complete = await self._updated_index(query.event)
@@ -290,6 +306,7 @@ class PeopleIndex:
                     index.report.add(registration, ())
                     entry.given = ()
                 entry.text, entry.codes, entry.answers, entry.metadata = "", "", (), ()
+                entry.mailbox = ""
                 self._clear_note(index, registration.id)
 
     @staticmethod
@@ -331,6 +348,8 @@ class PeopleIndex:
                     metadata,
                     report_answers,
                 )
+                if data.person is not None and registration.has_price():
+                    entry.mailbox = mailbox_of(data.person.email)
                 index.count(entry)
 
     async def _left_the_waitlist(self, registration: Registration) -> bool:

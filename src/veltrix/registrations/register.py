@@ -22,7 +22,7 @@ from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, canoni
 from veltrix.domain.commands import ChosenAddOn, Envelope, Guest, Register
 from veltrix.domain.event import Event, Form
 from veltrix.domain.money.pricing import ordered_minor
-from veltrix.domain.outcomes import Refusal
+from veltrix.domain.outcomes import UNPAID_REFUSALS, Refusal
 from veltrix.domain.registration import Arrangement, InvoiceWish, PaymentMethod, Source
 from veltrix.domain.rules.bridge.versions import TICKETING_RULES
 from veltrix.encoding.encryption import (
@@ -185,6 +185,7 @@ class RegisterHandler:
             Refusal.SEATS_PER_PERSON,
             Refusal.FULL,
             Refusal.WAITLIST_FULL,
+            *UNPAID_REFUSALS,
             "too_many_codes",
             "too_many_mails",
             "event_busy",
@@ -239,6 +240,7 @@ class RegisterHandler:
         if b"if-match" in request.headers:
             await self._check_if_match(request, cached_event, envelope)
         await self.limit_total(cached_event, envelope, shown_total_minor)
+        self.limit_unpaid(request, cached_event, envelope, body.contact.email)
         self._demand.add(event_id, [seat.category for seat in body.seats])
         if standing is not None:
             standing.email = body.contact.email
@@ -265,6 +267,10 @@ class RegisterHandler:
         if shown_minor is not None and await self._submitter.gateway.has_journal(cached_event.partition):
             assert isinstance(envelope.body, Register)
             envelope.body.max_total_minor = shown_minor
+
+    def limit_unpaid(self, request: HttpRequest, entry: CachedEvent, envelope: Envelope, email: str) -> None:
+        """Have the registration refused if its network or mailbox has too many unpaid tickets."""
+        self._submitter.origins.add_to(envelope, request, entry, email)
 
     async def _earlier_decision(
         self, identity: RequestIdentity, cached_event: CachedEvent, body: RegisterBody

@@ -82,6 +82,11 @@ SEARCHES: Final = (
         {"type": "string", "enum": ["true"]},
     ),
     QueryParam(
+        "suspicious",
+        "`true`: only unpaid orders of which one network or mailbox has many.",
+        {"type": "string", "enum": ["true"]},
+    ),
+    QueryParam(
         "mail",
         "`returned`: only people to whom a mail could not be delivered.",
         {"type": "string", "enum": [_RETURNED]},
@@ -117,8 +122,9 @@ def people_query(signer: Signer, event: Event, parameters: Mapping[str, str]) ->
             raise invalid_query(name, "too_long", most=limits.SEARCH_TEXT_MAX_CHARS)
     if parameters.get("mail", _RETURNED) != _RETURNED:
         raise invalid_query("mail", "wrong_value", expected=_RETURNED)
-    if parameters.get("twice", "true") != "true":
-        raise invalid_query("twice", "wrong_value", expected="true")
+    for name in ("twice", "suspicious"):
+        if parameters.get(name, "true") != "true":
+            raise invalid_query(name, "wrong_value", expected="true")
     return PeopleQuery(
         parse_filter(event, parameters),
         _search_text(signer, event, parameters.get("q", "")),
@@ -127,6 +133,7 @@ def people_query(signer: Signer, event: Event, parameters: Mapping[str, str]) ->
         registrations=_parse_registration_ids(parameters.get("registrations")),
         mail_returned="mail" in parameters,
         twice="twice" in parameters,
+        suspicious="suspicious" in parameters,
         metadata=parse_metadata_filter(parameters),
     )
 

@@ -72,6 +72,8 @@ class EventSummary(msgspec.Struct):
     tags: dict[str, int]
     returned_mails: int
     registered_twice: int
+    suspicious_orders: int
+    suspicious_seats: int
 
 
 class SummaryOperations:
@@ -115,5 +117,6 @@ class SummaryOperations:
         summary = EventSummary(
             cached_event.event.id, totals.complete, counted["registrations"], tickets, payments, hours,
             totals.tags, totals.mail_returned, totals.twice,
+            totals.suspicious_orders, totals.suspicious_seats,
         )  # fmt: skip
         return json_response(summary)

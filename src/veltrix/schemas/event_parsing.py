@@ -24,6 +24,7 @@ from veltrix.domain.event import (
     RefundStep,
     TaxPart,
     Text,
+    UnpaidLimit,
     Waitlist,
     Window,
 )
@@ -62,9 +63,11 @@ def parse_event_spec(
         parse_access_codes(body.access_codes, hashes, current.access_codes if current else (), faults)
     )
     payment, batches = body.payment or None, body.code_batches or []
+    title = _parse_text("/title", body.title, faults)
+    description = None if body.description is None else _parse_text("/description", body.description, faults)
     spec = EventSpec(
         slug=body.slug,
-        title=_parse_text("/title", body.title, faults),
+        title=title,
         time_zone=resolve_time_zone(body.time_zone),
         starts_local=body.starts_at or "",
         ends_local=body.ends_at or "",
@@ -73,9 +76,7 @@ def parse_event_spec(
             _parse_category(f"/categories/{index}", category, body, faults)
             for index, category in enumerate(body.categories)
         ),
-        description=None
-        if body.description is None
-        else _parse_text("/description", body.description, faults),
+        description=description,
         venue=None if body.venue is None else _parse_text("/venue", body.venue, faults),
         join_url=body.join_url or None,
         windows=_parse_windows(body, faults),
@@ -95,6 +96,7 @@ def parse_event_spec(
         returning=body.returning is not False,
         check_in_lists=_parse_check_in_lists(body, faults),
         answers_kept_days=body.answers_kept_days,
+        unpaid_limit=_parse_unpaid_limit(body),
         archived=body.archived,
         languages=tuple(body.languages or ()),
         returning_until=body.returning_until,
@@ -107,6 +109,11 @@ def parse_event_spec(
     )
     faults += check_texts("/metadata", body.metadata or {})
     return _with_days(spec, body, current, faults), faults
+
+
+def _parse_unpaid_limit(body: EventIn) -> UnpaidLimit | None:
+    limit = body.unpaid_limit
+    return UnpaidLimit(limit.network_percent, limit.mailbox_seats) if limit else None
 
 
 def _with_days(

@@ -118,6 +118,13 @@ class HoldsIn(msgspec.Struct, forbid_unknown_fields=True):
     registrant_may_confirm: bool = True
 
 
+class UnpaidLimitIn(msgspec.Struct, forbid_unknown_fields=True):
+    """Limits the unpaid seats of one visitor. An order of the allowed size is always possible."""
+
+    network_percent: Annotated[int, Meta(ge=1, le=100)] = limits.UNPAID_NETWORK_PERCENT
+    mailbox_seats: Limit = limits.UNPAID_MAILBOX_SEATS
+
+
 class QuestionIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
     """A question of the form. `categories`: it applies only to seats of these categories.
 
@@ -216,6 +223,7 @@ class EventIn(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     returning: bool | UnsetType = UNSET
     check_in_lists: CheckInListsIn | UnsetType = UNSET
     answers_kept_days: Annotated[int, Meta(ge=1, le=limits.ANSWERS_KEPT_DAYS_MAX)] | None = None
+    unpaid_limit: UnpaidLimitIn | UnsetType | None = UNSET
     programme: ProgrammeIn | UnsetType = UNSET
     archived: bool = False
     returning_until: Annotated[int, Meta(ge=0, le=limits.RETURNING_UNTIL_MAX_H)] | None = None
@@ -278,6 +286,13 @@ class HoldsOut(msgspec.Struct):
 
     ttl_s: int
     registrant_may_confirm: bool
+
+
+class UnpaidLimitOut(msgspec.Struct):
+    """The limit on the unpaid seats of one visitor."""
+
+    network_percent: int
+    mailbox_seats: int
 
 
 class QuestionOut(msgspec.Struct):
@@ -374,6 +389,7 @@ class EventOut(msgspec.Struct, kw_only=True):
     code_batches: list[CodeBatchOut] | UnsetType = UNSET
     metadata: dict[str, str] | UnsetType = UNSET
     join_url: str | UnsetType | None = UNSET
+    unpaid_limit: UnpaidLimitOut | UnsetType | None = UNSET
 
 
 class EventPage(msgspec.Struct):
@@ -486,6 +502,8 @@ def _add_private_fields(
     body.code_batches = code_batches_out(spec, codes)
     body.metadata = dict(spec.metadata)
     body.join_url = spec.join_url
+    limit = spec.unpaid_limit
+    body.unpaid_limit = None if limit is None else UnpaidLimitOut(limit.network_percent, limit.mailbox_seats)
 
 
 def _category_out(category: Category) -> CategoryOut:

@@ -60,6 +60,9 @@ REFUSALS: Final[dict[str, int]] = {
     Refusal.PAYMENT_REFUSED: 422,
     Refusal.ALREADY_REGISTERED: 409,
     Refusal.SEATS_PER_PERSON: 409,
+    Refusal.MAILBOX_UNPAID: 409,
+    Refusal.NETWORK_UNPAID: 409,
+    Refusal.PAY_ONLINE: 409,
     Refusal.FULL: 409,
     Refusal.WAITLIST_FULL: 409,
 }

@@ -21,6 +21,7 @@ Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 _HOPS_MAX = 20
 _ROUNDING = 1e-6
 _IPV6_PREFIX = 64
+_IPV6_SITE_PREFIX = 48
 _MAPPED = "::ffff:"
 
 
@@ -154,6 +155,16 @@ def client_network(address: str) -> str:
     except ValueError:
         return address
     return str(network.network_address)
+
+
+def site_network(address: str) -> str:
+    """The addresses that one visitor can easily have: the /24 network of IPv4, or the /48 of IPv6."""
+    if ":" not in address:
+        return address.rpartition(".")[0]
+    try:
+        return str(ipaddress.ip_network((address.partition("%")[0], _IPV6_SITE_PREFIX), strict=False))
+    except ValueError:
+        return address
 
 
 def is_in_networks(address: str, networks: Iterable[Network]) -> bool:

@@ -34,12 +34,13 @@ from veltrix.domain.event import (
     Holds,
     OnlinePayment,
     PaymentTerms,
+    UnpaidLimit,
     Waitlist,
     Window,
 )
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.outcomes import Refusal as R  # noqa: N817 - the tables below read better
-from veltrix.domain.registration import PaymentMethod
+from veltrix.domain.registration import Origin, PaymentMethod
 
 PRECEDENCE = list(R)
 CLOSED = Window(None, 1)
@@ -157,6 +158,24 @@ def _register_spec(reasons: Reasons, now_ms: int) -> EventSpec:
     if R.FULL in reasons:
         spec = with_capacity(spec, main=0)
     return spec
+
+
+def register_unpaid(reasons: Reasons) -> Judgement:
+    """A second unpaid ticket in an event that limits them."""
+    partition = reasons.partition()
+    online = None if R.NETWORK_UNPAID in reasons else OnlinePayment()
+    spec = replace(
+        with_capacity(SPEC, main=1 if R.WAITLIST_FULL in reasons else 5),
+        categories=(category("std", price_minor=100),), seats_per_registration=1, waitlist=Waitlist(1),
+        holds=None, payment=PaymentTerms(at_door=True, online=online), unpaid_limit=UnpaidLimit(1, 1),
+    )  # fmt: skip
+    event = partition.create(spec)
+    order = {"form_version": 2, "payment": PaymentMethod.AT_DOOR}
+    partition.registered(event, origin=Origin("network", "mailbox"), **order)
+    partition.registered(event, **order)
+    network = "network" if reasons & {R.NETWORK_UNPAID, R.PAY_ONLINE} else "other network"
+    mailbox = "mailbox" if R.MAILBOX_UNPAID in reasons else "other mailbox"
+    return partition.register(event, origin=Origin(network, mailbox), **order)
 
 
 def register(reasons: Reasons) -> Judgement:
@@ -437,6 +456,7 @@ TABLE: dict[Case, tuple[R, ...]] = {
         R.FULL,
         R.WAITLIST_FULL,
     ),
+    register_unpaid: (R.WAITLIST_FULL, R.MAILBOX_UNPAID, R.NETWORK_UNPAID, R.PAY_ONLINE),
     confirm: (*TOUCH, R.NOT_HELD, R.ORGANIZER_MUST_CONFIRM),
     extend: (*TOUCH, R.NOT_HELD),
     release: (*TOUCH, R.NOT_HELD),
@@ -516,6 +536,7 @@ ADDED = {
     *(R.NOT_INVITED, R.INVITATION_USED),
 }
 ADDED_HERE: dict[Case, set[R]] = {
+    register_unpaid: set(R),
     pay: set(R),
     refund: set(R),
     choose: set(R),
@@ -533,6 +554,7 @@ EXCLUSIVE = (
     {R.ACCESS_CODE_REQUIRED, R.ACCESS_CODE_INVALID},  # no code is not a wrong one
     {R.ACCESS_CODE_REQUIRED, R.ACCESS_CODE_USED_UP},
     {R.NOT_INVITED, R.INVITATION_USED},
+    {R.NETWORK_UNPAID, R.PAY_ONLINE},
     {R.ALREADY_CHECKED_IN, R.NOT_CHECKED_IN},
     {R.LIST_NOT_OPEN, R.NOT_CHECKED_IN},  # a mistake can be taken back at any time
     {R.UNKNOWN_REGISTRATION, R.LINK_REPLACED},  # of what is not there nothing else is true

@@ -363,6 +363,26 @@ async def waitlist_full(house):
     return await house.register(event)
 
 
+async def second_unpaid_order(house, name, **payment):
+    event = await house.open_event(
+        payment={"at_door": True} | payment, seats_per_registration=1, unpaid_limit={"mailbox_seats": 1}
+    )
+    await house.register(event, person(payment="at_door"))
+    return await house.register(event, person(name, payment="at_door"))
+
+
+async def mailbox_unpaid(house):
+    return await second_unpaid_order(house, "Ada")
+
+
+async def network_unpaid(house):
+    return await second_unpaid_order(house, "Eve")
+
+
+async def pay_online(house):
+    return await second_unpaid_order(house, "Eve", online={})
+
+
 async def malformed_json(house):
     event = await house.open_event()
     return await house.public.post(f"/v1/events/{event}/registrations", content=b"{")

@@ -30,6 +30,7 @@ from veltrix.domain.registration import (
     CardVisit,
     EncryptedPayload,
     InvoiceWish,
+    Origin,
     PaymentMethod,
     Registration,
 )
@@ -143,6 +144,7 @@ class Partition:
         booking: str | UnsetType = UNSET,
         visit: CardVisit | UnsetType = UNSET,
         invitation: Invited | UnsetType = UNSET,
+        origin: Origin | UnsetType = UNSET,
         **rest: Any,
     ) -> Judgement:
         """Ask for one seat for each category, `std` by default, as a new person unless one is named.
@@ -154,7 +156,7 @@ class Partition:
         box = sealed(envelope.id, form_version)
         envelope.body = body = Register(person, box, categories or ("std",), form_version, access_code)
         body.payment, body.prices, body.invoice, body.booking = payment, prices, invoice, booking
-        body.visit, body.invitation = visit, invitation
+        body.visit, body.invitation, body.origin = visit, invitation, origin
         if addons:
             body.addons = tuple(ChosenAddOn(seat, key) for seat, key in addons)
         if guests:

@@ -232,6 +232,9 @@ class MemoryLedger(MemoryQueries):
         state.line_up_addons(
             [registrations[id_] for id_ in self._tables.waiting_for_addons.get(event_id, ())]
         )
+        for registration in registrations.values() if state.unpaid_total else ():
+            if registration.event == event_id:
+                state.count_unpaid(registration)
         return state
 
     def _person(self, key: tuple[str, str]) -> Person:

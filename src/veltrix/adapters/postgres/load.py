@@ -34,6 +34,11 @@ _WAITING: Final = """
 SELECT arrival, snapshot FROM ledger.registrations
 WHERE event = $1 AND status = 'waitlisted' AND arrival > $2 ORDER BY arrival LIMIT $3
 """
+_NEWEST: Final = f"""
+SELECT arrival, snapshot FROM ledger.registrations
+WHERE event = $1 AND arrival < $2 AND {ACTIVE} ORDER BY arrival DESC LIMIT $3
+"""
+_LAST_ARRIVAL: Final = 2**63 - 1
 # In the order of their ids, of which the index has several for one registration.
 _WAITING_FOR_ADDONS: Final = f"""
 SELECT r.id, r.snapshot
@@ -114,6 +119,15 @@ async def _load_events(connection: Connection, wanted: list[str], loaded: Loaded
         # People keep waiting when an event's waitlist is removed.
         await _load_waiting(connection, _WAITING, -1, state, state.line_up)
         await _load_waiting(connection, _WAITING_FOR_ADDONS, "", state, state.line_up_addons)
+        await _load_unpaid(connection, state)
+
+
+async def _load_unpaid(connection: Connection, state: EventState) -> None:
+    """Count the unpaid tickets of each origin. They are mostly new, so reading backwards ends early."""
+    missing, before = state.unpaid_total, _LAST_ARRIVAL
+    while missing and (page := await connection.fetch(_NEWEST, state.event.id, before, SCAN_ROWS)):
+        missing -= sum(state.count_unpaid(decode_registration(snapshot)) for _, snapshot in page)
+        before = page[-1][0]
 
 
 async def _load_waiting(

@@ -45,6 +45,11 @@ _WAITING: Final = """
 SELECT arrival, snapshot FROM registrations
 WHERE event = ? AND status = 'waitlisted' AND arrival > ? ORDER BY arrival LIMIT ?
 """
+_NEWEST: Final = f"""
+SELECT arrival, snapshot FROM registrations
+WHERE event = ? AND arrival < ? AND {ACTIVE} ORDER BY arrival DESC LIMIT ?
+"""
+_LAST_ARRIVAL: Final = 2**63 - 1
 # In the order of their ids, of which the index has several for one registration.
 _WAITING_FOR_ADDONS: Final = f"""
 SELECT r.id, r.snapshot
@@ -102,6 +107,16 @@ async def load_events(connection: sqlite3.Connection, events: Iterable[str], loa
         loaded.events[event_id] = state
         await _load_waiting(connection, _WAITING, -1, state, state.line_up)
         await _load_waiting(connection, _WAITING_FOR_ADDONS, "", state, state.line_up_addons)
+        await _load_unpaid(connection, state)
+
+
+async def _load_unpaid(connection: sqlite3.Connection, state: EventState) -> None:
+    """Count the unpaid tickets of each origin. They are mostly new, so reading backwards ends early."""
+    missing, before = state.unpaid_total, _LAST_ARRIVAL
+    while missing and (page := connection.execute(_NEWEST, (state.event.id, before, SCAN_ROWS)).fetchall()):
+        missing -= sum(state.count_unpaid(registration_of(snapshot)) for _, snapshot in page)
+        before = page[-1][0]
+        await asyncio.sleep(0)
 
 
 async def _load_waiting(

@@ -15,6 +15,9 @@ from veltrix.organizers.bulk.job_reports import EXPLAINED, ListedPerson, ReportP
 from veltrix.schemas.events import EventOut
 
 _ROWS_SHOWN: Final = 100
+_DANGEROUS: Final = (
+    Action.CANCEL, Action.RELEASE_UNPAID, Action.CANCEL_TICKETS, Action.RETURN_MONEY, Action.RETURN_PART,
+)  # fmt: skip
 _GOOD: Final = ("done", "accepted", "meant")
 _WOULD_CHANGE: Final = ("meant", "accepted", "waitlisted")
 _ENDED: Final = ("done", "stopped", "failed")
@@ -108,7 +111,7 @@ async def job_view(visitor: Visitor, event: EventOut, job: JobOut) -> JobView:
         [row for row in planned.items if not row.explanation],
         bool(notable.next_cursor or planned.next_cursor),
         begin,
-        action in (Action.CANCEL, Action.CANCEL_TICKETS, Action.RETURN_MONEY, Action.RETURN_PART),
+        action in _DANGEROUS,
     )
 
 
@@ -116,6 +119,8 @@ def _consequences(visitor: Visitor, event: EventOut, job: JobOut) -> Iterator[st
     """What a bulk action will do, in sentences."""
     words, ending, order = visitor.text["bulk"], visitor.text["end_tickets"], job.order
     amounts = [(words["unsent"], job.unsent_minor), (words["records"], job.record_minor)]
+    if job.seats:
+        yield words["seats"].format(count=job.seats)
     if job.total and order["action"] not in _SILENT:
         yield visitor.promise(words["mailed"])
     if job.total and (hint := words["hints"].get(order["action"])):

@@ -20,7 +20,7 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
 from veltrix.web.url_repair import lenient_query
 
-_MONEY_ACTIONS: Final = (Action.RETURN_MONEY, Action.RETURN_PART)
+_MONEY_ACTIONS: Final = (Action.RETURN_MONEY, Action.RETURN_PART, Action.RELEASE_UNPAID)
 
 
 class JobPages:

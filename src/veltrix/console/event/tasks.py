@@ -130,6 +130,8 @@ async def _unclear_payments(visitor: Visitor, event: EventOut) -> AsyncIterator[
 
 def _of_people(event: EventOut, totals: EventSummary) -> Iterator[_Need]:
     yield _Need("returned_mails", "/people?mail=returned", "bad", totals.returned_mails)
+    if event.status in ("open", "closed"):
+        yield _Need("suspicious", "/people?suspicious=true", "warn", totals.suspicious_seats)
     if sums := totals.payments:
         if event.status == "cancelled":
             yield _Need("money_kept", "/actions?action=return_money", "warn", sums.payers)

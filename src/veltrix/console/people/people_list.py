@@ -87,6 +87,8 @@ class PeoplePages:
             kind, body = "exports", {"by": "registration"}
         elif action == "paid":
             kind, body = "actions", {"action": "confirm"}
+        elif action == "release":
+            kind, body = "actions", {"action": "release_unpaid"}
         else:
             raise Problem("not_found")
         job = await visitor.api.call(JobOut, "POST", f"/v1/events/{event}/{kind}", {**body, "people": people})
@@ -114,6 +116,7 @@ def _shortcuts(visitor: Visitor, event: EventOut, totals: EventSummary, selectio
         (words["waitlist"], sum(total.waiting for total in tickets), {"status": "waitlisted"}),
         (words["returned"], totals.returned_mails, {"mail": "returned"}),
         (words["twice"], totals.registered_twice, {"twice": "true"}),
+        (words["suspicious"], totals.suspicious_orders, {"suspicious": "true"}),
         *(
             (titles[total.category], total.taken, {"status": "confirmed,held", "category": total.category})
             for total in sold[:_TICKETS_SHOWN]

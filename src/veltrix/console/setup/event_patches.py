@@ -28,6 +28,10 @@ _HOLDS: Final = {
 """How long tickets are usually held for online payment."""
 _DAYS: Final = {"days": 14, "ends_days": 0}
 """How long they are usually held for a transfer, and how long before the event transfers end."""
+_UNPAID: Final = {
+    "network_percent": limits.UNPAID_NETWORK_PERCENT,
+    "mailbox_seats": limits.UNPAID_MAILBOX_SEATS,
+}
 REMINDER: Final = "reminder."
 _KEPT_DAYS: Final = 30
 
@@ -67,6 +71,8 @@ def fields_of(event: _EVENT) -> Fields:
         "cash_at_door": _check(payment.get("cash_at_door", True)),
         "online": _check(payment["online"] is not None),
         **{name: str((payment["online"] or _HOLDS)[name]) for name in _HOLDS},
+        "limits_unpaid": _check(event["unpaid_limit"] is not None),
+        **{name: str((event["unpaid_limit"] or _UNPAID)[name]) for name in _UNPAID},
         "transfer": _check(bool(transfer)),
         "ends_days": str(transfer.get("ends_days") or ""),
         **{name: str(transfer.get(name, "")) for name in ("account_holder", "iban", "bic")},
@@ -89,7 +95,7 @@ def patch_of(fields: Fields, event: _EVENT) -> Patch:
 def _everything(fields: Fields, event: _EVENT) -> Patch:
     body: dict[str, Any] = {}
     places: dict[str, str] = {}
-    for part in (question_rows.questions, programme_rows.items, _about, _rules, _payment):
+    for part in (question_rows.questions, programme_rows.items, _about, _rules, _payment, _unpaid):
         part_body, part_places = part(fields, event)
         body |= part_body
         places |= part_places
@@ -148,6 +154,11 @@ def _payment(fields: Fields, event: _EVENT) -> Patch:
     body = known | ways if any(map(fields.get, WAYS_TO_PAY)) else None
     places = {f"/payment/transfer/{name}": name for name in (*given, *_DAYS)}
     return Patch({"payment": body}, places | {f"/payment/online/{name}": name for name in _HOLDS})
+
+
+def _unpaid(fields: Fields, event: _EVENT) -> Patch:
+    limit = _wholes(fields, _UNPAID) if fields.get("limits_unpaid") else None
+    return Patch({"unpaid_limit": limit}, {f"/unpaid_limit/{name}": name for name in _UNPAID})
 
 
 def _wholes(fields: Fields, usual: Mapping[str, int]) -> dict[str, Any]:

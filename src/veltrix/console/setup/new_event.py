@@ -100,7 +100,7 @@ class NewEventPages:
         body = event_of(fields, self._now())
         body["check_in_lists"] = day_lists(visitor, body)
         try:
-            made = await create(visitor, body, fields.get("key", ""))
+            made = await _create_with_limit(visitor, body, fields.get("key", ""))
         except Problem as problem:
             return self._form(visitor, fields, problem, by_field(visitor.faults(problem)))
         if re.fullmatch(_DRAFT, fields.get("draft", "")) and not visitor.member.events:
@@ -187,6 +187,16 @@ def _card(visitor: Visitor, fields: Fields, now: datetime) -> Card:
         list(filter(None, details)),
         prices,
     )
+
+
+async def _create_with_limit(visitor: Visitor, body: dict[str, Any], key: str) -> str:
+    """Create an event that limits unpaid tickets, unless the rules are pinned to a version that cannot."""
+    try:
+        return await create(visitor, body | {"unpaid_limit": {}}, key)
+    except Problem as problem:
+        if problem.code != "upgrade_in_progress":
+            raise
+    return await create(visitor, body, key)
 
 
 async def create(visitor: Visitor, body: dict[str, Any], key: str) -> str:

@@ -61,6 +61,7 @@ PARTS: Final[Mapping[str, Part]] = {
     "holds": Part("minutes|waitlist_minutes", _ADVANCED),
     "transfer": Part("ends_days|bic", _ADVANCED),
     "cash": Part("cash_at_door", _ADVANCED),
+    "unpaid": Part("limits_unpaid|network_percent|mailbox_seats", _ADVANCED),
     "retention": Part("delete|kept_days", _ADVANCED),
 }
 

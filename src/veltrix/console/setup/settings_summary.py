@@ -65,6 +65,7 @@ class SettingsSummary:
                 until = self._says.until(days * 24) if days else say("until_end")
                 yield self._part("transfer", say("transfers", until=until))
             yield self._part("cash", say("cash" if payment.cash_at_door else "no_cash"))
+            yield self._part("unpaid", self._unpaid_limit())
         yield self._part("retention", self._retention())
 
     def endings(self) -> list[Link]:
@@ -115,6 +116,13 @@ class SettingsSummary:
         yield self._part("reminders", self._says.reminders())
         if not self._is_series:
             yield Setting("check_in", self._says.check_in(), f"{self._base}/door", dialog=False)
+
+    def _unpaid_limit(self) -> str:
+        limit, say = self._event.unpaid_limit, self._says.say
+        if not limit:
+            return say("no_unpaid_limit")
+        seats = max(limit.mailbox_seats, self._event.seats_per_registration)
+        return say("unpaid_limit", seats=seats, percent=limit.network_percent)
 
     def _retention(self) -> str:
         event = self._event

@@ -13,6 +13,7 @@ from veltrix.domain.facts import TICKET_ADDED, TICKET_CLAIMED, FactKind
 from veltrix.domain.money.allocation import settle
 from veltrix.domain.money.fees import charge_downgrade_fee
 from veltrix.domain.money.pricing import price_with
+from veltrix.domain.money.unpaid import unpaid_tickets
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.passes import cards_of
 from veltrix.domain.registration import SEATED, Registration, RegistrationStatus, Seat
@@ -22,6 +23,7 @@ from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import active_seat, find_active_registration, next_version, seats_with
 from veltrix.domain.rules.settlement import confirm_if_paid, grant_paid_addons
 from veltrix.domain.rules.transfers import with_new_code
+from veltrix.domain.rules.unpaid_limit import unpaid_refusal
 from veltrix.domain.seating import can_seat, hold_s, seated_addon
 
 
@@ -62,6 +64,11 @@ def move(context: Context, body: Move) -> Decided:
     if context.by_registrant:
         charge_downgrade_fee(context.event.event, registration, after, seat.number, context.now_ms)
     settle(context.event.event, after)
+    after.origin = registration.origin or body.origin
+    if context.by_registrant and after.origin is not UNSET:
+        counted = 0 if registration.origin is UNSET else unpaid_tickets(registration)
+        if refusal := unpaid_refusal(context, after, unpaid_tickets(after) - counted):
+            return refusal
     grant_paid_addons(context, after)
     fact = context.fact(FactKind.REGISTRATION_MOVED, after, seat=body.seat)
     return accepted(fact, *confirm_if_paid(context, after))

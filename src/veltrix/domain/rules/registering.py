@@ -46,6 +46,7 @@ from veltrix.domain.rules.admission import (
 )
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import addon_seats, payment_of
+from veltrix.domain.rules.unpaid_limit import unpaid_refusal
 from veltrix.domain.seating import can_seat, could_ever_fit, hold_end_ms, hold_s
 
 
@@ -75,10 +76,12 @@ def register(context: Context, body: Register) -> Decided:
     registration = _with_seats(context, body, status)
     if refusal := _total_refusal(body, registration):
         return _record_refusal(context, body, refusal)
-    if not is_seated:
-        return accepted(context.fact(FactKind.REGISTRATION_WAITLISTED, registration))
     if _is_for_series(body) and (refusal := _bank_transfer_refusal(context, body, registration)):
         return _record_refusal(context, body, refusal)
+    if body.origin is not UNSET and (refusal := _origin_refusal(context, registration)):
+        return _record_refusal(context, body, refusal)
+    if not is_seated:
+        return accepted(context.fact(FactKind.REGISTRATION_WAITLISTED, registration))
     if body.paid is True and not context.by_registrant:
         _receive_total(context, registration)
     ttl_s = hold_s(event, registration)
@@ -127,6 +130,11 @@ def _total_refusal(body: Register, registration: Registration) -> Decided | None
     if total_minor <= body.max_total_minor:
         return None
     return refused(Refusal.PRICE_REFUSED, f"the total is {total_minor} now")
+
+
+def _origin_refusal(context: Context, registration: Registration) -> Decided | None:
+    priced = sum(ticket.price_minor > 0 for ticket in registration.tickets())
+    return unpaid_refusal(context, registration, 0 if registration.payment is UNSET else priced)
 
 
 def _waitlist_refusal(context: Context, body: Register) -> Decided | None:
@@ -184,6 +192,8 @@ def _with_seats(context: Context, body: Register, status: RegistrationStatus) ->
     registration.visit = body.visit
     if body.invitation is not UNSET:
         registration.invitation = body.invitation.number
+    else:
+        registration.origin = body.origin
     if body.order is not UNSET:
         registration.account = Account(body.order)
     registration.invoice_wish = body.invoice

@@ -137,6 +137,7 @@ def _split_off(context: Context, body: Transfer, registration: Registration, tic
         changed_ms=context.now_ms,
         source=registration.source,
         from_booking=registration.booking or registration.from_booking,
+        origin=registration.origin,
     )
     # Its id is the same as that of a registration that a restore has lost.
     received.holder, received.holder_skips = next_holder(0, UNSET, context.event.holder_floor)

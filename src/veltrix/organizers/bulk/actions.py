@@ -23,8 +23,10 @@ from veltrix.domain import limits
 from veltrix.domain.commands import ReturnMoney
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.money.unpaid import is_releasable
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
+from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
 from veltrix.domain.statement import granted_refund_minor, statement_of
 from veltrix.events.operations import load_own_event
 from veltrix.jobs.api_requests import JobApiClient
@@ -84,9 +86,9 @@ class OnlineRefundProblems(Protocol):
 
 class Action(StrEnum):
     """What to do with each registration. `confirm` also records that what is due was paid. `return_money`
-    refunds cancelled tickets; of a cancelled event, all tickets. `return_part` refunds
-    a part of the price of tickets that stay valid. The last two end one kind of ticket for
-    everybody."""
+    refunds cancelled tickets; of a cancelled event, all tickets. `return_part` refunds a part of the price of
+    tickets that stay valid. `release_unpaid` cancels only orders for which no money has arrived or may be on
+    its way. The last two end one kind of ticket for everybody."""
 
     CANCEL = "cancel"
     CONFIRM = "confirm"
@@ -96,6 +98,7 @@ class Action(StrEnum):
     REMOVE_TAG = "remove_tag"
     RETURN_MONEY = "return_money"
     RETURN_PART = "return_part"
+    RELEASE_UNPAID = "release_unpaid"
     CANCEL_TICKETS = "cancel_tickets"
     MOVE_TICKETS = "move_tickets"
 
@@ -144,6 +147,7 @@ class ActionProgress(DiscontinuationProgress):
     refund_minor: int | UnsetType = msgspec.field(default=UNSET, name="give_back")
     unsent_minor: int | UnsetType = msgspec.field(default=UNSET, name="unsent")
     payments_minor: int | UnsetType = msgspec.field(default=UNSET, name="record")
+    seats: int | UnsetType = UNSET
     started: bool = msgspec.field(default=False, name="planned")
     plan: list[_RegistrationPlan] | UnsetType = UNSET
 
@@ -225,6 +229,8 @@ class BulkActionOperations:
             require_scope(key, Scope.CHECK_IN)
         if body.action is Action.RETURN_PART and body.percent is None:
             raise invalid_body(FieldFault("/percent", "missing"))
+        if body.action is Action.RELEASE_UNPAID or "suspicious" in body.people:  # 0.7.0 knows neither
+            await self._gateway.require_rules(entry.partition, JOURNAL_RULES)
         if body.action in _REFUND_ACTIONS:
             await self._gateway.require_rules_for(entry.partition, ReturnMoney(registration=""))
         started = await self._jobs.start(
@@ -435,7 +441,7 @@ class BulkActions:
                 plan.requests.append((f"{path}/refunds", {"payment": payment, "amount_minor": amount_minor}))
         elif action is Action.RETURN_PART:
             plan.requests = [(f"{path}/money-returns", {"percent": params.percent})]
-        elif action is Action.CANCEL:
+        elif action in (Action.CANCEL, Action.RELEASE_UNPAID):
             plan.requests = [(f"{path}/cancel", {})]
         elif action is Action.CONFIRM and (due_minor := _due_minor(event, registration)):
             plan.requests = [(f"{path}/payments", {"amount_minor": due_minor})]
@@ -499,6 +505,8 @@ def _preview(
         progress.refund_minor = (progress.refund_minor or 0) + refund_minor
     elif params.action is Action.CONFIRM:
         progress.payments_minor = (progress.payments_minor or 0) + _due_minor(event, registration)
+    elif params.action is Action.RELEASE_UNPAID:
+        progress.seats = (progress.seats or 0) + len(registration.tickets())
     return True
 
 
@@ -518,8 +526,8 @@ def _applies(body: ActionBody, event: Event, registration: Registration) -> bool
     action = body.action
     if action in DISCONTINUATIONS:
         return ticket_discontinuation.has_category(registration, body.category)
-    if action is Action.CANCEL:
-        return registration.status in ACTIVE
+    if action in (Action.CANCEL, Action.RELEASE_UNPAID):
+        return registration.status in ACTIVE if action is Action.CANCEL else is_releasable(registration)
     if action is Action.CONFIRM:
         return registration.status is RegistrationStatus.HELD or _due_minor(event, registration) > 0
     if action in _TAG_FIELDS:

@@ -101,6 +101,7 @@ class JobOut(msgspec.Struct):
     stalled_since: str | UnsetType = UNSET
     indivisible: bool | UnsetType = UNSET
     idempotency_key: str | UnsetType = UNSET
+    seats: int | UnsetType = UNSET
 
 
 class StalledWork(msgspec.Struct):
@@ -157,6 +158,7 @@ class _PublicProgress(AccountingProgress):
     refund_minor: int | UnsetType = msgspec.field(default=UNSET, name="give_back")
     unsent_minor: int | UnsetType = msgspec.field(default=UNSET, name="unsent")
     payments_minor: int | UnsetType = msgspec.field(default=UNSET, name="record")
+    seats: int | UnsetType = UNSET
 
 
 def job_out(record: Record[Job], language: str) -> JobOut:
@@ -187,6 +189,7 @@ def job_out(record: Record[Job], language: str) -> JobOut:
         progress.taxes_together,
         progress.open_invoices,
         progress.open_questions,
+        seats=progress.seats,
     )
 
 

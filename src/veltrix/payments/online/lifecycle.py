@@ -54,6 +54,7 @@ from veltrix.payments.online.refund_checks import payments_to_check
 from veltrix.payments.online.refund_takeover import RefundTakeover
 from veltrix.payments.online.refunds import OnlineRefundProcessor
 from veltrix.payments.online.refunds_legacy import too_late_minor
+from veltrix.payments.online.requested_polls import RequestedPolls
 from veltrix.payments.online.throttle import ProviderThrottle
 from veltrix.payments.online.unaccounted import UnaccountedStore
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected, Unavailable
@@ -121,6 +122,7 @@ class OnlinePayments:
             ports, links.signer, records, failures, self.refunds, purchases.submit
         )
         self._throttles: dict[str, ProviderThrottle] = {}
+        self._requested_polls = RequestedPolls(ports.clock, self._throttle, self.advance, self._latest)
         self.work = DueWork(
             WorkKind.PAYMENT,
             records,
@@ -200,7 +202,13 @@ class OnlinePayments:
         elif throttle.waits(record.id) or throttle.wait_s > _PATIENCE_S:
             throttle.joined(record.id)
             return record
-        return await self.advance(record)
+        is_new_or_over = record.value.stage is Stage.WAITING or await self.is_outdated(record)
+        return await (self.advance(record) if is_new_or_over else self.check(record))
+
+    async def check(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
+        """`advance` for a visitor, who may repeat the request at any rate. `looked_ms` shows whether the
+        provider was asked."""
+        return await self._requested_polls.poll(record)
 
     async def opened(self, organizer: str, registration: Registration) -> Record[PaymentRecord] | None:
         """The open checkout of the registration's present holder."""

@@ -24,7 +24,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Envelope, Register
 from veltrix.domain.event import EventSpec
 from veltrix.domain.identifiers import command_id
-from veltrix.domain.outcomes import Refusal
+from veltrix.domain.outcomes import UNPAID_REFUSALS, Refusal
 from veltrix.domain.registration import PaymentMethod, RegistrationStatus, Source
 from veltrix.formatting.formats import format_local_datetime
 from veltrix.jobs.system_commands import FENCED
@@ -158,6 +158,7 @@ class BookingOperations:
             "unknown_event",
             "only_together",
             "dates_refused",
+            *UNPAID_REFUSALS,
             "too_many_mails",
             "upgrade_in_progress",
             "overloaded",
@@ -190,6 +191,9 @@ class BookingOperations:
             if attempt < limits.BOOKING_ATTEMPTS_MAX:
                 record = await self._decide_retry(record, body, until_s)
             if not record.value.retried:
+                refusals = {occurrence.refusal for occurrence in record.value.dates}
+                if over_limit := next((refusal for refusal in UNPAID_REFUSALS if refusal in refusals), None):
+                    raise Problem(over_limit.value)  # it is about the buyer, so another date would not help
                 faults = await self._refusal_faults(record.value, request.language)
                 raise Problem("dates_refused", errors=faults)
             attempt += 1
@@ -356,6 +360,7 @@ class BookingOperations:
         )
         assert isinstance(envelope.body, Register)
         envelope.body.booking = booking_id
+        self._register.limit_unpaid(request, entry, envelope, body.contact.email)
         if is_course and method is PaymentMethod.TRANSFER and request.key is None:
             envelope.body.course = True
         envelope.fingerprint = entry.hashes.request(canonical_json(register_body) + booking_id.encode())

@@ -50,11 +50,13 @@ _log = get_logger("registration")
 
 
 class RebookingParams(msgspec.Struct):
-    """The registration to rebook, the version of the `holder` who asked, and the new occurrence's event."""
+    """The registration to rebook, the version of the `holder` who asked, and the new occurrence's event.
+    `network` is the holder's, if that event limits unpaid tickets and these are."""
 
     registration: str
     holder: int
     to: str
+    network: str | msgspec.UnsetType = UNSET
 
 
 class Departure(msgspec.Struct):
@@ -136,7 +138,11 @@ class RebookingJob:
         await self._replacements.claim(context.organizer, old, RebookingRecord(to, job=context.id))
         try:
             return await self._replacements.register(
-                context, old, to, partial(replace, booking=booking, order=order_of(old))
+                context,
+                old,
+                to,
+                partial(replace, booking=booking, order=order_of(old)),
+                network=context.params.network,
             )
         except Problem as problem:
             if not problem.is_retryable:

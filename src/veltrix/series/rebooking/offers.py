@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from typing import Any, Final, Protocol
 
-from msgspec import UNSET
+from msgspec import UNSET, UnsetType
 
 from veltrix.commands.booked_occurrences import is_same_person
 from veltrix.commands.event_cache import EventCache
-from veltrix.commands.gateway import CommandGateway
-from veltrix.commands.mail_limit import MailLimit
+from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.money.pricing import sells_at
 from veltrix.domain.money.refunds import may_return_moved
+from veltrix.domain.money.unpaid import unpaid_tickets
 from veltrix.domain.registration import (
     ACTIVE,
     Registration,
@@ -32,6 +32,7 @@ from veltrix.series.rebooking.rebooking_legacy import LegacyParams, LegacyRebook
 from veltrix.series.rebooking.replacement import Replacements
 from veltrix.series.records import Series, SeriesStore
 from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpRequest
 
 _CANDIDATES_MAX: Final = 60
 _OFFERS_MAX: Final = 20
@@ -54,23 +55,23 @@ class Rebookings:
         self,
         ports: Ports,
         event_cache: EventCache,
-        gateway: CommandGateway,
+        submitter: CommandSubmitter,
         jobs: JobRunner,
         series_store: SeriesStore,
         replacements: Replacements,
         refund_files: OpenRefundFiles,
         job: RebookingJob,
         legacy_job: LegacyRebookingJob,
-        mail_limit: MailLimit,
     ) -> None:
         self._ports = ports
         self._event_cache = event_cache
-        self._gateway = gateway
+        self._gateway = submitter.gateway
         self._jobs = jobs
         self._store = series_store
         self._claims = replacements.claims
         self._refund_files = refund_files
-        self._mail_limit = mail_limit
+        self._mail_limit = submitter.mail_limit
+        self._origins = submitter.origins
         self.replacements = replacements
         self.job_kind = job.job_kind
         self.legacy_job_kind = legacy_job.job_kind
@@ -159,7 +160,7 @@ class Rebookings:
         return bool(await self._ports.queries.registrations(query, -1, 1))
 
     async def rebook(
-        self, registration: Registration, event: Event, to: str, *, by_link: bool
+        self, registration: Registration, event: Event, to: str, *, by_link: bool, request: HttpRequest
     ) -> Registration:
         """Rebook a registration to the event `to`, and return the new registration. A repeated request gets
         the result of the first. Raises `Problem`."""
@@ -171,7 +172,10 @@ class Rebookings:
                 await self._mail_limit.check_rebooking(registration, to)
             if not await self._refund_files.reserve_open_files(event, registration):
                 raise Problem("refund_in_file")
-            job = await self._start_job(registration, event, to)
+            network = self._origins.network(request, await self._event_cache.find(to))
+            job = await self._start_job(
+                registration, event, to, network if unpaid_tickets(registration) else UNSET
+            )
         # A concurrent request may be the reason why the occurrence is no longer offered.
         job = job or await self._earlier_job(registration, event, to)
         if job is not None:
@@ -213,7 +217,9 @@ class Rebookings:
                     return job
         return None
 
-    async def _start_job(self, registration: Registration, event: Event, to: str) -> Record[Job]:
+    async def _start_job(
+        self, registration: Registration, event: Event, to: str, network: str | UnsetType = UNSET
+    ) -> Record[Job]:
         assert event.spec.series is not None, "occurrences were offered"
         key = series_api_key(event.organizer, event.spec.series.id)
         partitions = [(await self._event_cache.find(event_id)).partition for event_id in (event.id, to)]
@@ -221,7 +227,13 @@ class Rebookings:
         current, legacy = self._job_arguments(registration, to)
         kind, params, once = current if has_journal else legacy
         for attempt in range(_ATTEMPTS_MAX):
-            job = await self._jobs.start(key, kind, params, event=event.id, once=_attempt_key(once, attempt))
+            attempt_key = _attempt_key(once, attempt)
+            if isinstance(params, RebookingParams):  # an earlier attempt may have come from another network
+                known = await self._jobs.records.get(
+                    event.organizer, JobRunner.id_of(key, kind, event.id, attempt_key)
+                )
+                params.network = network if known is None else known.value.order.get("network", UNSET)
+            job = await self._jobs.start(key, kind, params, event=event.id, once=attempt_key)
             if job.value.status not in _UNSUCCESSFUL:
                 return job  # otherwise that attempt found no room, but now there is some
         raise Problem("date_taken")

@@ -109,7 +109,16 @@ class RebookingOperations:
         open_to=Audience.CONTACT,
         body=(BodySchema(OtherDateIn, example={"event": EVENT + "1" * 32}),),
         answers={200: BodySchema(NewDateOut, meaning="The new registration")},
-        problems=(*BY_REF, "date_taken", "refund_in_file", "person_erased", "too_many_mails", "overloaded"),
+        problems=(
+            *BY_REF,
+            "date_taken",
+            "refund_in_file",
+            "person_erased",
+            "too_many_mails",
+            "overloaded",
+            "mailbox_unpaid",
+            "network_unpaid",
+        ),
     )
     async def rebook(self, request: HttpRequest) -> HttpResponse:
         request.query()
@@ -119,7 +128,7 @@ class RebookingOperations:
         if not _caller_sees(request, body.event):
             raise Problem("date_taken")
         replacement = await self._rebookings.rebook(
-            registration, event, body.event, by_link=subject.link is not None
+            registration, event, body.event, by_link=subject.link is not None, request=request
         )
         return json_response(await self._out(subject, replacement))
 

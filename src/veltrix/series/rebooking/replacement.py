@@ -12,6 +12,7 @@ from msgspec import UNSET
 from veltrix.commands.calendar_sequence import latest_sequence
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.gateway import DecidedCommand
+from veltrix.commands.origins import origin_of
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import (
@@ -22,7 +23,7 @@ from veltrix.domain.commands import (
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventSpec, EventStatus
 from veltrix.domain.money.refunds import percent_back
-from veltrix.domain.outcomes import Outcome
+from veltrix.domain.outcomes import UNPAID_REFUSALS, Outcome, Refusal
 from veltrix.domain.registration import (
     ACTIVE,
     Registration,
@@ -93,6 +94,8 @@ class Replacements:
         to: str,
         complete: Callable[[Register], Register],
         buyer: Buyer | None = None,
+        *,
+        network: str | msgspec.UnsetType = UNSET,
     ) -> Registration:
         """Register at the event `to`, once for each job, which may `complete` the command. With a `buyer`, an
         invoice is requested. Raises `Problem`."""
@@ -102,7 +105,7 @@ class Replacements:
         )
         earlier = await self._ports.queries.decision(self._submitter.command_id(request, entry))
         if earlier is None:
-            envelope = await self._build_envelope(request, old, entry, buyer)
+            envelope = await self._build_envelope(request, old, entry, buyer, network)
             assert isinstance(envelope.body, Register)
             envelope.body = complete(envelope.body)
             outcome = await self._submitter.gateway.append_and_wait(
@@ -113,6 +116,9 @@ class Replacements:
             decision = outcome.decision
         else:
             decision, _ = earlier
+        if decision.refusal in UNPAID_REFUSALS:  # the payment method cannot be changed here
+            is_mailbox = decision.refusal is Refusal.MAILBOX_UNPAID
+            raise Problem(Refusal.MAILBOX_UNPAID.value if is_mailbox else Refusal.NETWORK_UNPAID.value)
         if decision.outcome is not Outcome.ACCEPTED:
             raise Problem("date_taken")
         return await self.load(decision.subject)
@@ -155,7 +161,12 @@ class Replacements:
         return None if percent in (None, _FULL_REFUND_PERCENT) else from_ms
 
     async def _build_envelope(
-        self, request: RequestIdentity, old: Registration, target: CachedEvent, buyer: Buyer | None
+        self,
+        request: RequestIdentity,
+        old: Registration,
+        target: CachedEvent,
+        buyer: Buyer | None,
+        network: str | msgspec.UnsetType,
     ) -> Envelope:
         if old.status not in ACTIVE:  # it has ended since the job was started
             raise Problem("date_taken")
@@ -174,6 +185,7 @@ class Replacements:
             entry_before=await self._calendar_entry(old, person),
         )  # fmt: skip
         assert isinstance(envelope.body, Register)
+        envelope.body.origin = origin_of(target, network, person.email)
         from_ms, starts_ms = await self.refunds_from_ms(old, old_event), target.event.spec.starts_ms()
         if from_ms is not None and from_ms < starts_ms:
             envelope.body.lead_ms = starts_ms - from_ms

@@ -663,16 +663,7 @@ def _rebookings(
     job = RebookingJob(clock, cache, gateway, commands, accounts, replacements)
     legacy_job = LegacyRebookingJob(clock, cache, commands, accounts, replacements, find_buyer)
     return Rebookings(
-        base.ports,
-        cache,
-        gateway,
-        runner,
-        store,
-        replacements,
-        refund_files,
-        job,
-        legacy_job,
-        base.submitter.mail_limit,
+        base.ports, cache, base.submitter, runner, store, replacements, refund_files, job, legacy_job
     )
 
 

@@ -16,6 +16,7 @@ from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.intake import DemandEstimator
 from veltrix.commands.key_reserve import KeyReserve
 from veltrix.commands.mail_limit import MailLimit
+from veltrix.commands.origins import Origins
 from veltrix.commands.service_state import ServiceState
 from veltrix.commands.settings import LiveSettings, Settings
 from veltrix.commands.submitter import CommandSubmitter, RandomBytes
@@ -275,6 +276,7 @@ class Foundation:
             ),
             self.links,
             ports.clock,
+            Origins(ports.vault, self.code_guesses.address),
         )
 
 

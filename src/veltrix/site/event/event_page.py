@@ -473,9 +473,11 @@ class EventPages:
         locale = self._pages.mail_locale(request, event)
         body = register_body_from_form(values, event.spec, self._pages.language(request), locale)
         request_identity = RequestIdentity(REGISTER, PUBLIC, key[:256], False, Actor.REGISTRANT)
-        return await self._register_handler.build_envelope(
+        envelope = await self._register_handler.build_envelope(
             request_identity, entry, body, Source.PUBLIC, locale
         )
+        self._register_handler.limit_unpaid(request, entry, envelope, body.contact.email)
+        return envelope
 
     def _render(
         self, request: HttpRequest, view: EventView, values: dict[str, str], problem: Problem | None = None,

@@ -24,6 +24,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventSpec
 from veltrix.domain.money.pricing import Quote, TicketChoice, price_steps, seats_across_steps
 from veltrix.domain.money.refunds import Course
+from veltrix.domain.outcomes import UNPAID_REFUSALS
 from veltrix.domain.registration import PaymentMethod
 from veltrix.formatting.formatter import Formatter
 from veltrix.invoices.issuer import InvoiceDetailsOperations
@@ -381,8 +382,12 @@ class BookingPages:
                 booking = await self._operations.create_booking(request, body, identity)
             await self._operations.check_same_request(booking.value, body)
         except Problem as problem:
-            if problem.code in ("dates_refused", "key_reused"):  # another attempt may succeed
-                values["key"] = next_idempotency_key(key)
+            if problem.code in (
+                "dates_refused",
+                "key_reused",
+                *UNPAID_REFUSALS,
+            ):
+                values["key"] = next_idempotency_key(key)  # another attempt may succeed
             if problem.code == "key_reused":
                 values["again"] = "yes"  # this notice already asks for confirmation
             return await self._render(request, values, orders=True, problem=problem)

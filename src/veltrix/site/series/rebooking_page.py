@@ -191,7 +191,11 @@ class RebookingPages:
             raise Problem("organizers_only")
         try:
             new_registration = await self._rebookings.rebook(
-                subject.registration, subject.entry.event, values.get("date", ""), by_link=True
+                subject.registration,
+                subject.entry.event,
+                values.get("date", ""),
+                by_link=True,
+                request=request,
             )
         except Problem as problem:
             return await self._registration_pages.page(request, subject, problem=problem)

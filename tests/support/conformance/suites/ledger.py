@@ -33,11 +33,11 @@ from veltrix.domain.commands import (
     Transfer,
 )
 from veltrix.domain.decider import REMINDING_RULES
-from veltrix.domain.event import Holds, OnlinePayment, PaymentTerms, PoolSpec, Waitlist
+from veltrix.domain.event import Holds, OnlinePayment, PaymentTerms, PoolSpec, UnpaidLimit, Waitlist
 from veltrix.domain.facts import FactKind
 from veltrix.domain.identifiers import first_offset, split_arrival
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.registration import Origin, RegistrationStatus
 from veltrix.domain.state import Needs, Person
 from veltrix.ports.errors import Fenced, Mismatch, Rejected, Unavailable
 from veltrix.ports.ledger import Due, PoolRow, Term
@@ -386,6 +386,24 @@ async def test_load_brings_an_event_with_its_waiting_line(ledger: Subject[WholeL
     assert state is not None
     assert state.event.spec.waitlist is None
     assert len(state.registrations) == 2, "who waits goes on waiting when the waitlist is taken away"
+
+
+async def test_load_counts_the_unpaid_tickets_of_each_origin(ledger: Subject[WholeLedger]):
+    """Those with a seat and those that wait, but not paid or cancelled ones."""
+    at = await gateway(ledger.it)
+    await at.decide(at.ask(AdoptRules(11)))
+    spec = event_spec(2, categories=(category("std", price_minor=100),), waitlist=Waitlist(5))
+    event = await at.create(replace(spec, payment=PaymentTerms(at_door=True), unpaid_limit=UnpaidLimit()))
+    orders = [at.register(event) for _ in range(4)]
+    for index, order in enumerate(orders):
+        order.body = replace(order.body, origin=Origin("network", f"mailbox {index}"))
+    paid, _, cancelled, _ = (await at.decide(*orders)).registrations
+    await at.decide(
+        at.ask(RecordPayment(paid.id, paid.person, 100), event), at.ask(Cancel(cancelled.id), event)
+    )
+    state = (await ledger.it.load(0, Needs(events={event}))).events[event]
+    assert state is not None
+    assert state.unpaid == {"network": 2, "mailbox 1": 1, "mailbox 3": 1}
 
 
 async def test_load_gives_copies(ledger: Subject[WholeLedger]):

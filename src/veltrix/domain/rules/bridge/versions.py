@@ -14,6 +14,7 @@ from veltrix.domain.commands import (
     Command,
     CorrectTime,
     CreateEvent,
+    Move,
     RecordPayment,
     Register,
     RemoveAttendee,
@@ -55,8 +56,9 @@ _FIELD_VERSIONS: Final[dict[type[Command], dict[str, int]]] = {
     Register: {
         "addons": 4, "guests": 4, "prices": 7, "invoice": 7, "booking": 7, "visit": 7, "lead_ms": 8,
         "course": 9, "max_total_minor": 11, "arrangement": 11,
-        "invitation": 11, "paid": 11,
+        "invitation": 11, "paid": 11, "origin": 11,
     },
+    Move: {"origin": 11},
     Cancel: {"moved": 7, "fee_minor": 10},
     Transfer: {"corrects": 7, "follows": 9, "order": 11},
     CheckIn: {"list_key": 5},
@@ -85,7 +87,7 @@ def oldest_rules_for(command: Command) -> int:
 
 
 def _oldest_rules_for_event(spec: EventSpec) -> int:
-    if spec.days or spec.invited_only or spec.join_url is not None:
+    if spec.days or spec.invited_only or spec.join_url is not None or spec.unpaid_limit is not None:
         return 11
     if _uses_version_7(spec):
         return 7

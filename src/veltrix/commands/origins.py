@@ -1,0 +1,53 @@
+"""Finds the `Origin` of a visitor's order, by which the decider limits unpaid tickets."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+
+from msgspec import UNSET, UnsetType
+from starlette.types import Scope
+
+from veltrix.commands.event_cache import CachedEvent
+from veltrix.domain.commands import Envelope, Register
+from veltrix.domain.registration import Origin, Registration
+from veltrix.formatting.email_addresses import mailbox_of
+from veltrix.ports.vault import Vault
+from veltrix.schemas.personal_data import decrypt_registrations
+from veltrix.web.rate_limits import site_network
+from veltrix.web.requests import HttpRequest
+
+
+class Origins:
+    def __init__(self, vault: Vault, client_address: Callable[[Scope, Mapping[bytes, bytes]], str]) -> None:
+        self._vault = vault
+        self._address = client_address
+
+    def network(self, request: HttpRequest, entry: CachedEvent) -> str | UnsetType:
+        """The hash of the client's network; unset for organizers, and if the event has no limit."""
+        spec = entry.event.spec
+        if spec.unpaid_limit is None or spec.payment is None or request.key is not None:
+            return UNSET
+        return entry.hashes.origin(site_network(self._address(request.scope, request.headers)))
+
+    def add_to(self, envelope: Envelope, request: HttpRequest, entry: CachedEvent, email: str) -> None:
+        """Give a new registration its origin, unless it is free."""
+        register, spec = envelope.body, entry.event.spec
+        assert isinstance(register, Register)
+        if spec.unpaid_limit is not None and any(
+            category.may_cost and category.key in register.categories for category in spec.categories
+        ):
+            register.origin = origin_of(entry, self.network(request, entry), email)
+
+    async def for_move(
+        self, request: HttpRequest, entry: CachedEvent, registration: Registration
+    ) -> Origin | UnsetType:
+        """The origin of a registration that has none yet, and may cost something after a move."""
+        network = self.network(request, entry)
+        if network is UNSET or registration.origin is not UNSET or registration.has_price():
+            return UNSET
+        (data,) = await decrypt_registrations(self._vault, [registration])
+        return origin_of(entry, network, "" if data.person is None else data.person.email)
+
+
+def origin_of(entry: CachedEvent, network: str | UnsetType, email: str) -> Origin | UnsetType:
+    return UNSET if network is UNSET else Origin(network, entry.hashes.origin(mailbox_of(email)))

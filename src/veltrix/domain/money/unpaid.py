@@ -1,0 +1,63 @@
+"""Which tickets count as unpaid, and how many of them one network or mailbox may have in an event.
+
+The decider enforces these allowances (`rules/unpaid_limit.py`), so that one visitor cannot hold a sale's
+seats without paying.
+"""
+
+from __future__ import annotations
+
+from msgspec import UNSET
+
+from veltrix.domain import limits
+from veltrix.domain.event import EventSpec, UnpaidLimit
+from veltrix.domain.registration import ACTIVE, SEATED, PaymentState, Registration
+
+
+def unpaid_tickets(registration: Registration) -> int:
+    """The tickets with a price that no money covers. Waitlisted ones count, because they become holds."""
+    if registration.payment is UNSET or registration.status not in ACTIVE:
+        return 0
+    if registration.status in SEATED and PaymentState.DUE not in registration.payment_states():
+        return 0
+    unpaid, left_minor = 0, registration.spendable_minor()
+    for ticket in registration.tickets():
+        if ticket.price_minor <= left_minor:
+            left_minor -= ticket.price_minor
+        else:
+            unpaid += 1
+    return unpaid
+
+
+def is_releasable(registration: Registration) -> bool:
+    """Whether it has unpaid tickets, nobody was admitted, and no money has arrived or may be on its way."""
+    payment = registration.payment
+    if payment is UNSET or payment.paid_minor or payment.questions or payment.opened is not UNSET:
+        return False
+    return unpaid_tickets(registration) > 0 and not registration.checked_in()
+
+
+def paid_capacity(spec: EventSpec) -> int:
+    """About how many tickets with a price the event can sell. A ticket may need several pools, such as the
+    hall and its early price, so both its smallest and its largest one bound the sum."""
+    capacities = {pool.key: pool.capacity for pool in spec.pools}
+    needs = [
+        category.pools
+        for category in spec.categories
+        if category.addon_to is None and category.may_cost and category.pools
+    ]
+    return min(
+        sum(capacities[key] for key in {choose(pools, key=capacities.__getitem__) for pools in needs})
+        for choose in (min, max)
+    )
+
+
+def mailbox_allowance(spec: EventSpec, limit: UnpaidLimit) -> int:
+    return max(limit.mailbox_seats, spec.seats_per_registration)
+
+
+def network_allowance(spec: EventSpec, limit: UnpaidLimit, *, online: bool) -> int:
+    """Buyers who pay online get more: their holds are short, so room comes back within minutes, even after
+    others of a large network have used up the allowance with bank transfers."""
+    capacity, order = paid_capacity(spec), spec.seats_per_registration
+    allowance = max(order, -(-capacity * limit.network_percent // 100))
+    return allowance + max(order, capacity * limits.UNPAID_ONLINE_PERCENT // 100) if online else allowance

@@ -1,0 +1,50 @@
+"""Polls of a provider that visitors cause, such as by returning from a checkout.
+
+They share the account's requests with new checkouts, and reloading a page must not use those up. So a payment
+has one pending poll, whose result all its requests get, with a pause before the next. No poll is added while
+the provider is busy: then the webhook or the payment's next regular poll brings the result.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+
+from veltrix.domain import limits
+from veltrix.payments.online.records import PaymentRecord, Stage
+from veltrix.payments.online.throttle import ProviderThrottle
+from veltrix.ports.system import Clock
+from veltrix.records.store import Record
+
+_Step = Callable[[Record[PaymentRecord]], Awaitable[Record[PaymentRecord]]]
+
+
+class RequestedPolls:
+    def __init__(
+        self, clock: Clock, throttle_of: Callable[[str], ProviderThrottle], advance: _Step, reload: _Step
+    ) -> None:
+        self._clock = clock
+        self._throttle_of = throttle_of
+        self._advance = advance
+        self._reload = reload
+        self._pending: dict[str, dict[str, asyncio.Event]] = {}
+        """By organizer and payment. The event is set when the poll has ended."""
+
+    async def poll(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
+        organizer = record.document.organizer
+        pending, throttle = self._pending.setdefault(organizer, {}), self._throttle_of(organizer)
+        if (ended := pending.get(record.id)) is not None:
+            await ended.wait()
+            return await self._reload(record)
+        if max(throttle.wait_s, len(pending) / throttle.per_s) > limits.REQUESTED_POLLS_QUEUE_S:
+            return record
+        ended = pending[record.id] = asyncio.Event()
+        try:
+            pause_s = limits.REQUESTED_POLL_PAUSE_S - (self._clock.now_ms() - record.value.looked_ms) / 1000
+            if record.value.stage is Stage.OPEN and pause_s > 0:
+                await asyncio.sleep(min(pause_s, limits.REQUESTED_POLL_PAUSE_S))
+                record = await self._reload(record)
+            return await self._advance(record)
+        finally:
+            del pending[record.id]
+            ended.set()

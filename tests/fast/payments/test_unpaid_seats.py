@@ -1,0 +1,213 @@
+"""One visitor cannot hold a sale's seats without paying, and the organizer can release suspicious ones."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from dataclasses import replace
+
+import httpx
+import pytest
+from msgspec import UNSET
+
+from tests.support.console.browsing import a_console
+from tests.support.console.jobs import finished
+from tests.support.house import EVENT, QUICK, a_house, person, strong_key
+from tests.support.payments.shop import a_shop, begun, bought
+from tests.support.series.date_changes import a_course
+from tests.support.site.ticket_form import blank_form
+from veltrix.domain import limits
+
+ACCOUNT = {"account_holder": "Club", "iban": "DE89370400440532013000", "days": 14}
+FREE = {"key": "free", "title": "Free", "price": {"amount_minor": 0, "currency": "EUR"}}
+SALE = {
+    "pools": [{"key": "main", "capacity": 200}],
+    "categories": [*EVENT["categories"], FREE],
+    "seats_per_registration": 4,
+    "payment": {"at_door": True, "transfer": ACCOUNT},
+    "unpaid_limit": {},
+}
+SMALL = SALE | {"pools": [{"key": "main", "capacity": 12}]}
+HOME = "192.0.2.1"
+
+
+async def post(house, path, body, address=HOME, **headers):
+    transport = httpx.ASGITransport(house.service.app, client=(address, 1))
+    async with httpx.AsyncClient(transport=transport, base_url="http://house", headers=headers) as client:
+        return await client.post(path, json=body, headers={"idempotency-key": strong_key()})
+
+
+async def order(house, event, name, address=HOME, seats=4, **more):
+    return await post(house, f"/v1/events/{event}/registrations", person(name, seats, **more), address)
+
+
+def result(response):
+    return (
+        "accepted" if response.is_success else response.json()["type"].rpartition("/")[2].rpartition(":")[2]
+    )
+
+
+async def pay(house, response):
+    path = f"/v1/registrations/{response.json()['registration']['id']}/payments"
+    assert (await house.organizer.post(path, json={"amount_minor": 10_000})).is_success
+
+
+@pytest.mark.parametrize(
+    ("method", "addresses", "accepted", "refusal"),
+    [
+        ("transfer", "192.0.2.{}", 15, "pay_online"),
+        ("at_door", "2001:db8:1:{}::1", 15, "pay_online"),
+        ("online", HOME, 20, "network_unpaid"),
+    ],
+)
+async def test_one_network_cannot_hold_most_seats(method, addresses, accepted, refusal):
+    """Fifty orders race for 200 seats. Others still buy."""
+    async with a_shop(**SALE | {"payment": SALE["payment"] | {"online": {}}}) as (house, _, event):
+        orders = [order(house, event, f"G{n}", addresses.format(n + 1), payment=method) for n in range(50)]
+        results = Counter(map(result, await asyncio.gather(*orders)))
+        assert results == {"accepted": accepted, refusal: 50 - accepted}
+        assert (await order(house, event, "Ada", "198.51.100.1", payment=method)).is_success
+
+
+async def test_a_mailbox_counts_with_its_variants_and_networks():
+    """Also after a restart. Paying makes room."""
+    async with a_house() as house:
+        event = await house.open_event(**SALE)
+        first = await order(house, event, "g+1")
+        await order(house, event, "g+2", "198.51.100.1")
+        await house.pause()
+        await house.decide()
+        assert result(await order(house, event, "g+3", "203.0.113.1")) == "mailbox_unpaid"
+        await pay(house, first)
+        assert (await order(house, event, "g+4", "203.0.113.1")).is_success
+
+
+async def test_a_campus_gets_all_seats_if_it_pays():
+    """Free tickets and the organizer's own additions neither count nor are refused."""
+    async with a_house() as house:
+        event = await house.open_event(**SMALL)
+        await pay(house, await order(house, event, "Ada"))
+        assert (await order(house, event, "Bo")).is_success
+        assert result(await order(house, event, "Cy", seats=1)) == "network_unpaid"
+        free = await order(house, event, "Cy", seats=1, category="free", payment="at_door")
+        assert (await house.ledger.registration(free.json()["registration"]["id"])).origin is UNSET
+        move = {"seat": free.json()["registration"]["seats"][0]["number"], "category": "std"}
+        assert (
+            result(await post(house, f"/v1/registrations/{free.json()['link']}/move", move))
+            == "network_unpaid"
+        )
+        assert (
+            await house.organizer.post(f"/v1/events/{event}/registrations", json=person("Di", 3))
+        ).is_success
+
+
+async def test_the_network_is_the_one_that_a_trusted_proxy_names_and_differs_by_event():
+    """Anybody else's header is ignored."""
+    async with a_house(replace(QUICK, trusted_proxies=("10.0.0.1",))) as house:
+        events = [await house.open_event(slug=slug, **SMALL) for slug in ("one", "two")]
+        ids = [(await order(house, event, "Ada")).json()["registration"]["id"] for event in events]
+        origins = [(await house.ledger.registration(made)).origin for made in ids]
+        assert origins[0].network != origins[1].network
+        assert origins[0].mailbox != origins[1].mailbox
+        path, header = f"/v1/events/{events[0]}/registrations", {"x-forwarded-for": "198.51.100.1"}
+        assert result(await post(house, path, person("Bo", 4), **header)) == "network_unpaid"
+        assert result(await post(house, path, person("Bo", 4), "10.0.0.1", **header)) == "accepted"
+
+
+async def test_the_form_keeps_what_was_typed():
+    """It says what helps."""
+    async with a_house() as house:
+        event = await house.open_event(**SMALL)
+        await house.register(event, person("Bo", 4))
+        form = await blank_form(house, event) | {"name": "Cy Young", "email": "cy@example.org"}
+        page = await house.public.post(f"/e/{event}", data=form | {"payment": "transfer"})
+        assert page.status_code == 409
+        assert all(words in page.text for words in ("mobile data", "Cy Young", "cy@example.org"))
+
+
+async def test_bookings_and_rebooking_count_at_each_date():
+    """Unpaid tickets cannot be collected at one date from the others."""
+    async with a_house() as house:
+        _, events = await a_course(house, **SMALL)
+        dates = [{"event": event, "seats": [{"category": "std"}] * 4} for event in events[:2]]
+        for name, expected in (("Ada", "accepted"), ("Bo", "network_unpaid")):
+            body = {"contact": person(name)["contact"], "dates": dates, "payment": "at_door"}
+            assert result(await post(house, "/v1/bookings", body)) == expected
+        link = (await order(house, events[2], "Cy", payment="at_door")).json()["link"]
+        path = f"/v1/registrations/{link}/other-dates"
+        assert result(await post(house, path, {"event": events[0]})) == "network_unpaid"
+        assert result(await post(house, path, {"event": events[3]})) == "accepted"
+        assert result(await order(house, events[3], "Di")) == "network_unpaid"
+
+
+@pytest.mark.parametrize(("limit", "names", "orders"), [({}, "G{}", 12), (None, "g+{}", 4)])
+async def test_suspicious_holds_are_released_unless_paid_meanwhile(limit, names, orders):
+    """Those of one network; without a limit, those of one mailbox."""
+    async with a_console() as (house, _, browser):
+        event, member = await house.open_event(**SALE | {"unpaid_limit": limit}), await browser()
+        honest = await order(house, event, "Ada", "198.51.100.1")
+        assert "suspicious" not in await member.open(f"/console/events/{event}")
+        held = [await order(house, event, names.format(n)) for n in range(orders)]
+        assert f"{orders * 4} unpaid tickets look suspicious" in await member.open(f"/console/events/{event}")
+        people = f"/console/events/{event}/people?suspicious=true"
+        assert "ada@example.org" not in await member.open(people)
+        assert f"{orders * 4} tickets are cancelled" in await member.send({"action": "release"}, people)
+        await pay(house, held[0])
+        await member.send({"action": "begin"})
+        await finished(member)
+        stored = [
+            await house.ledger.registration(made.json()["registration"]["id"]) for made in (honest, *held)
+        ]
+        assert [registration.status for registration in stored] == [
+            "held",
+            "confirmed",
+            *["cancelled"] * (orders - 1),
+        ]
+
+
+@pytest.mark.parametrize("rules", [limits.NEWEST_RULES, 10])
+async def test_the_console_creates_events_with_the_limit(rules, monkeypatch):
+    """Settings change it. Under pinned rules, events are made without it."""
+    async with a_console(rules_version=rules) as (house, _, browser):
+        await house.adopted()
+        monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
+        member = await browser()
+        await member.open("/console/events/new")
+        fields = {
+            "title": "Talk",
+            "begins": "2031-06-10T09:00",
+            "time_zone": "UTC",
+            "price": "9",
+            "at_door": "1",
+        }
+        await member.send(fields | {"kind": "other"})
+        event = member.page.url.path.rpartition("/")[2]
+        advanced = await member.open(f"/console/events/{event}/settings/advanced")
+        assert ("No limit" if rules == 10 else "At most 10 per e-mail address, and 30") in advanced
+        if rules != 10:
+            await member.open(f"/console/events/{event}/settings/unpaid")
+            await member.send({"limits_unpaid": "1", "network_percent": "80", "mailbox_seats": "20"})
+            stored = (await house.organizer.get(f"/v1/events/{event}")).json()
+            assert stored["unpaid_limit"] == {"network_percent": 80, "mailbox_seats": 20}
+
+
+async def test_reloading_the_return_page_asks_the_provider_once(monkeypatch):
+    """The requests share one poll, and a payment after it is still seen on return."""
+    async with a_shop() as (house, provider, event):
+        _, link = await bought(house, event)
+        payment, polls, look = (await begun(house, link))["id"], [], provider.look
+        answer = asyncio.Event()
+
+        async def slow_look(*arguments):
+            polls.append(arguments)
+            await answer.wait()
+            return await look(*arguments)
+
+        monkeypatch.setattr(provider, "look", slow_look)
+        reloads = asyncio.gather(*(house.public.get(f"/r/{link}/paid") for _ in range(50)))
+        assert (await begun(house, (await bought(house, event, "Bo"))[1]))["url"]
+        answer.set()
+        await reloads
+        assert len(polls) == 1
+        provider.pay(payment)
+        assert "done=paid" in (await house.public.get(f"/r/{link}/paid")).headers["location"]
