@@ -12,6 +12,7 @@ def nothing_is_cached(monkeypatch):
     """Pages may show what was true a second ago, and these tests do not wait for that."""
     monkeypatch.setattr(limits, "BRANDING_FRESH_S", 0.0)
     monkeypatch.setattr(series_page, "_CACHE_TTL_S", 0.0)
+    monkeypatch.setattr(limits, "SERIES_PAGE_FRESH_S", 0.0)
 
 
 @pytest.fixture

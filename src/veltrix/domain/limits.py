@@ -95,6 +95,12 @@ TIME_BACK_MIN_MS: Final = 10_000
 EVENTS_CACHED: Final = 1_000
 LEDGER_KEYS_REMEMBERED: Final = 50_000_000  # six bytes each; with more, more of them are looked up
 PAGES_CACHED: Final = 200
+PAGE_CACHE_MAX_BYTES: Final = 32 * 1024 * 1024
+PAGE_SHARED_S: Final = 3
+"""How long proxies may keep a public page. An organizer behind one sees a change this much later."""
+EVENT_PAGE_FRESH_S: Final = 10.0
+"""After how long the page of an unchanged event is rendered again, for its deadlines."""
+SERIES_PAGE_FRESH_S: Final = 1.0
 CHECKOUT_VIEW_FRESH_S: Final = 1.0
 """How old the free seats may be that the second step of the checkout is rendered with."""
 FEW_TICKETS_LEFT: Final = 20

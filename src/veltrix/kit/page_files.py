@@ -11,6 +11,7 @@ from importlib.resources.abc import Traversable
 from pathlib import PurePath
 from types import CodeType
 from typing import Any, Final
+from urllib.parse import quote
 
 from jinja2 import BytecodeCache, ChoiceLoader, Environment, PackageLoader, StrictUndefined
 from jinja2.bccache import Bucket
@@ -19,7 +20,7 @@ from veltrix.kit.markup import ICONS, attributes, initials
 from veltrix.texts import texts
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, HttpResponse
-from veltrix.web.url_repair import lenient_query
+from veltrix.web.shared_content import BROTLI_SMALLEST, SharedContent
 
 _SCRIPT_COMMENTS_AND_INDENTS: Final = re.compile(rb"^\s*//.*\n|^\s+", re.MULTILINE)
 _STYLE_COMMENTS_AND_INDENTS: Final = re.compile(rb"/\*.*?\*/\s*|(?<=[{};])\s+", re.DOTALL)
@@ -91,6 +92,12 @@ def _kit_assets() -> Mapping[str, bytes]:
     }
 
 
+@cache
+def _shared_asset(name: str, content: bytes) -> SharedContent:
+    headers = [(b"x-content-type-options", b"nosniff"), (b"vary", b"Accept-Encoding")]
+    return SharedContent(content, _MEDIA_TYPES[PurePath(name).suffix], headers, BROTLI_SMALLEST)
+
+
 class PageFiles:
     """The `templates` and `assets` folders of a package's subpackages. Files are found by name alone, so a
     name must be unique in the package and the kit.
@@ -110,12 +117,14 @@ class PageFiles:
         self._content_hashes = {
             name: hashlib.sha256(content).hexdigest()[:12] for name, content in self._assets.items()
         }
+        self._current_queries = {name: f"v={tag}".encode() for name, tag in self._content_hashes.items()}
         self.environment = template_environment(*_subpackages_with(package, "templates"), _KIT)
         self.environment.filters["initials"] = initials
         self.environment.globals.update(
             asset=lambda name: f"{path}/{name}?v={self._content_hashes[name]}",
             attributes=attributes,
             icons=ICONS,
+            inline_icon="data:image/svg+xml," + quote(self._assets["icon.svg"].strip(), safe="/:="),
         )
 
     def render(self, template: str, language: str, values: Mapping[str, Any]) -> bytes:
@@ -134,9 +143,6 @@ class PageFiles:
         name = request.params["name"]
         if name not in self._assets:
             raise Problem("not_found")
-        is_current = lenient_query(request.scope).get("v") == self._content_hashes[name]
+        is_current = request.scope["query_string"] == self._current_queries[name]
         cache_control = b"public, max-age=31536000, immutable" if is_current else b"no-cache"
-        headers = [(b"cache-control", cache_control), (b"x-content-type-options", b"nosniff")]
-        return HttpResponse(
-            200, self._assets[name], headers, _MEDIA_TYPES[PurePath(name).suffix], private=False
-        )
+        return _shared_asset(name, self._assets[name]).respond(request, cache_control)

@@ -90,7 +90,7 @@ class App:
                     ):
                         await middleware.identify(call, operation)
                 response = await operation.handler(call)
-                if type(response) is not HttpResponse:  # a stream or download
+                if not isinstance(response, HttpResponse):  # a stream or download
                     middleware.end_on_revocation(response, call, operation)
             except ClientDisconnected:
                 return
@@ -102,7 +102,7 @@ class App:
                 self._meters.answered(endpoint.path, method, response.status, now() - began_s)
                 await response.send(call, send)
                 return
-            if self._public_path.path and isinstance(response, HttpResponse):
+            if self._public_path.path and type(response) is HttpResponse:
                 response = self._public_path.add_prefix(response)
             if DIALOG_HEADER in call.headers and isinstance(response, HttpResponse):
                 response = expose_redirect(response)

@@ -13,6 +13,7 @@ from urllib.parse import parse_qsl, unquote
 
 from starlette.types import Scope
 
+from veltrix.domain.languages import TAG_MAX_CHARS, tag_of
 from veltrix.formatting.sanitizing import code_spellings
 
 API: Final = "/v1/"
@@ -59,6 +60,12 @@ def _parse_query(query: bytes) -> dict[str, str]:
 
 
 _short_query = lru_cache(maxsize=256)(_parse_query)
+
+
+def url_language(scope: Scope) -> str:
+    """The language tag in the URL (`lang`); empty if it is missing or invalid."""
+    raw_tag = lenient_query(scope).get("lang", "")[:TAG_MAX_CHARS]
+    return raw_tag and (tag_of(re.sub("[^A-Za-z0-9]+$", "", raw_tag)) or "")
 
 
 def _split_query(path: str) -> tuple[str, str]:

@@ -65,8 +65,9 @@ async def test_pages_give_nothing_away():
     async with a_house() as house:
         for path in await every_page(house):
             answer = await house.public.get(path)
-            public = path.startswith("/e/") and answer.status_code == 200
-            assert answer.headers["cache-control"] == ("private, no-cache" if public else "no-store")
+            kept = "private, no-cache" if "step=details" in path else "public, max-age=0, s-maxage=3"
+            public = (path == "/" or path.startswith("/e/")) and answer.status_code == 200
+            assert answer.headers["cache-control"] == (kept if public else "no-store")
             assert answer.headers["referrer-policy"] == "no-referrer"
             assert answer.headers["x-content-type-options"] == "nosniff"
             policy = answer.headers["content-security-policy"]

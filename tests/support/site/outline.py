@@ -24,6 +24,8 @@ class Outline(HTMLParser):
         given = dict(attrs)
         if given.get("rel") in ("canonical", "alternate") or given.get("type") == "application/ld+json":
             return  # for search engines: browsers neither load nor run it
+        if given.get("rel") == "icon" and given["href"].startswith("data:"):
+            return  # it refers to nothing
         self.addresses += [given[name] for name in ("href", "src", "action") if given.get(name)]
         if given.get("id"):
             self.ids.append(given["id"])

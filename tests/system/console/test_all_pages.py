@@ -77,6 +77,7 @@ NOT_LINKED = {
     "/r/worker.js": "browsers load it to keep tickets",
     "/readyz": "for operators",
     "/r/{link}/apple-wallet/{seat}": "needs a certificate of Apple's",
+    "/seats/{event}": "the script of the event's page loads it",
     "/reserved/{event}": "the script of the event's page loads it",
     "/r/{link}/checkout": "the order form leads there",
     "/r/{link}/paid": "the payment provider leads there",

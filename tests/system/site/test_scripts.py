@@ -53,7 +53,8 @@ class Site:
         self.asked[what] += 1
         async with self._news:
             self._news.notify_all()
-        refusals = self.refusals if path.endswith("/stream") else int(path.startswith("/v1/decisions/"))
+        is_live = path.endswith("/stream") or path.startswith("/seats/")
+        refusals = self.refusals if is_live else int(path.startswith("/v1/decisions/"))
         if self.asked[what] <= refusals:
             await send({"type": "http.response.start", "status": 502, "headers": []})
             await send({"type": "http.response.body", "body": b"Bad gateway"})
@@ -62,7 +63,8 @@ class Site:
             and path.endswith(".js")
             and not any(name in path for name in ("address", "kit"))
         ):
-            await self.house.service.app(scope, receive, self._with_script(send))
+            plain = [header for header in scope["headers"] if header[0] != b"accept-encoding"]
+            await self.house.service.app(scope | {"headers": plain}, receive, self._with_script(send))
         else:
             await self.house.service.app(scope, receive, send)
 
@@ -140,7 +142,7 @@ async def test_a_form_sent_again_after_going_back_counts_once(tmp_path):
     async with a_house() as house:
         event = await house.open_event()
         site = Site(house, refusals=0, script=GOES_BACK)
-        async with visited(site, f"/e/{event}?lang=en&step=details", tmp_path):
+        async with visited(site, f"/e/{event}?lang=en&step=details&js=1", tmp_path):
             await site.sees(f"POST /line/{event}")
             await site.sees(f"POST /e/{event}", times=2)  # the browser knows that it registered here
             await site.sees("GET /r/", times=3)
@@ -149,12 +151,12 @@ async def test_a_form_sent_again_after_going_back_counts_once(tmp_path):
 
 
 async def test_seats_left_are_watched_after_a_refusal(tmp_path):
-    """A page whose stream was refused shows what is left all the same, some seconds later."""
+    """A page whose look at the free seats was refused shows what is left all the same, some seconds later."""
     async with a_house() as house:
         event = await house.open_event()
         site = Site(house, refusals=1, script=TELLS)
         async with visited(site, f"/e/{event}?lang=en", tmp_path):
-            await site.sees(f"GET /v1/events/{event}/seats/stream")
+            await site.sees(f"GET /seats/{event}")
             await house.register(event)
             await site.sees("GET /told 2%20left")
 

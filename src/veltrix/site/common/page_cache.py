@@ -1,80 +1,131 @@
-"""Caches rendered event pages, for the crowd that opens the same page when a sale begins.
+"""Caches the pages that are the same for everybody, and lets proxies do so too.
 
-A page is rendered at most once a second, and again when its event changes or a ticket becomes available or
-sells out. Values that differ per request, such as the form's key, are placeholders that are filled in on
-every hit.
+A page is rendered again when its sources change, when a sale on it opens or closes, and after some seconds,
+for what depends on the time. It must have nothing personal or secret in it, not even a form's key.
 """
 
 from __future__ import annotations
 
-import re
+import asyncio
 from collections import OrderedDict
-from collections.abc import Callable, Hashable
+from collections.abc import Awaitable, Callable, Iterable
+from dataclasses import dataclass
+from functools import lru_cache
 from typing import Final, NamedTuple
 
 from veltrix.domain import limits
 from veltrix.domain.event import EventSpec
-from veltrix.ports.queries import EventView
-from veltrix.web.requests import Headers, HttpResponse
+from veltrix.ports.system import Clock
+from veltrix.web.headers import parse_accept_language
+from veltrix.web.public_path import PublicPath
+from veltrix.web.requests import HttpRequest, HttpResponse
+from veltrix.web.shared_content import BROTLI_QUICK, SharedContent
+from veltrix.web.url_repair import url_language
 
-_TTL_MS: Final = 1_000
-_PLACEHOLDER: Final = re.compile(b"\0([^\0]+)\0")
+_VARY: Final = (b"vary", b"Accept-Language, Accept-Encoding")
+_ENTRY_BYTES: Final = 2_000
+"""About what an entry takes besides its body and key."""
+_Key = tuple[str, str, str, bytes]
 
 
-def placeholder(name: str) -> str:
-    """A placeholder in a cached page. It is delimited by NUL, which user input never contains."""
-    return f"\0{name}\0"
+class RenderedPage(NamedTuple):
+    """A page, and the events whose sales it shows."""
+
+    response: HttpResponse
+    events: Iterable[EventSpec] = ()
 
 
-class _CachedPage(NamedTuple):
-    """A cached page. `parts` alternates between literal text and placeholder names."""
+@dataclass(slots=True)
+class _Entry:
+    """`sale_changes_ms`: when a sale on the page next opens or closes."""
 
-    parts: list[bytes]
-    headers: Headers
-    content_type: bytes
-    until_ms: int
+    content: SharedContent
+    sources: object
+    rendered_ms: int
+    sale_changes_ms: float
+    size: int
 
 
 class PageCache:
-    """The most recently rendered pages, keyed by everything that their content depends on."""
+    """The most recently used public pages, up to `max_bytes`."""
 
-    def __init__(self) -> None:
-        self._pages: OrderedDict[Hashable, _CachedPage] = OrderedDict()
+    def __init__(self, clock: Clock, public_url: str, max_bytes: int = limits.PAGE_CACHE_MAX_BYTES) -> None:
+        self._clock = clock
+        self._public_path = PublicPath(public_url)
+        self._max_bytes = max_bytes
+        self._entries: OrderedDict[_Key, _Entry] = OrderedDict()
+        self._rendering: dict[_Key, asyncio.Event] = {}
+        self.size = 0
 
-    def find(self, key: Hashable, now_ms: int, fill: Callable[[str], str]) -> HttpResponse | None:
-        """The cached page with its placeholders replaced by `fill`; None if it is missing or expired."""
-        page = self._pages.get(key)
-        if page is None or now_ms >= page.until_ms:
-            return None
-        parts = list(page.parts)
-        for index in range(1, len(parts), 2):
-            parts[index] = fill(parts[index].decode()).encode()
-        return HttpResponse(200, b"".join(parts), list(page.headers), page.content_type, private=False)
+    async def respond(
+        self,
+        request: HttpRequest,
+        render: Callable[[], Awaitable[RenderedPage]],
+        *,
+        fresh_s: float,
+        sources: object = None,
+        query: str = "",
+    ) -> HttpResponse:
+        """The page at the request's path. `query` has the parameters besides `lang` that `render` reads. The
+        page is reused for `fresh_s`, as long as `sources` are equal. Concurrent requests render once."""
+        languages = _normalized_languages(request.headers.get(b"accept-language", b""))
+        request.headers[b"accept-language"] = languages  # the page must depend on nothing but its key
+        key = (request.scope["path"], query, url_language(request.scope), languages)
+        if key in self._rendering:
+            await self._rendering[key].wait()
+        entry, now_ms = self._entries.get(key), self._clock.now_ms()
+        if (
+            entry is not None
+            and entry.rendered_ms <= now_ms < min(entry.rendered_ms + fresh_s * 1000, entry.sale_changes_ms)
+            and entry.sources == sources
+        ):
+            entry.sources = sources  # identical objects compare faster than equal ones
+            self._entries.move_to_end(key)
+        else:
+            entry = await self._render(key, render, sources, now_ms)
+        # Proxies count whole seconds, and keep a page up to one more. Browsers always ask.
+        shared_s = max(0, min(limits.PAGE_SHARED_S, (entry.sale_changes_ms - now_ms) / 1000 - 1))
+        return entry.content.respond(request, b"public, max-age=0, s-maxage=%d" % shared_s)
 
-    def keep(self, key: Hashable, spec: EventSpec, now_ms: int, response: HttpResponse) -> None:
-        """Cache a page for a second, but not beyond the start or end of a sales window."""
-        expiry_times = [now_ms + _TTL_MS]
-        for window in (*spec.windows, *(category.window for category in spec.categories)):
-            if window is not None:
-                expiry_times += [
-                    edge for edge in (window.opens_ms, window.closes_ms) if edge and edge > now_ms
-                ]
-        parts = _PLACEHOLDER.split(response.body)
-        self._pages[key] = _CachedPage(
-            parts, list(response.headers), response.content_type, min(expiry_times)
-        )
-        self._pages.move_to_end(key)
-        if len(self._pages) > limits.PAGES_CACHED:
-            self._pages.popitem(last=False)
+    async def _render(
+        self, key: _Key, render: Callable[[], Awaitable[RenderedPage]], sources: object, now_ms: int
+    ) -> _Entry:
+        done = self._rendering[key] = asyncio.Event()
+        try:
+            page = await render()
+        finally:
+            self._rendering.pop(key, None)
+            done.set()
+        response = self._public_path.add_prefix(page.response)
+        headers = [header for header in response.headers if header[0] != b"vary"]
+        content = SharedContent(response.body, response.content_type, [*headers, _VARY], BROTLI_QUICK)
+        if (previous := self._entries.pop(key, None)) is not None:
+            self.size -= previous.size
+            content = previous.content if previous.content.is_same_as(content) else content
+        size = 2 * len(content.body) + sum(map(len, key)) + _ENTRY_BYTES  # with both compressed copies
+        sale_changes_ms = _next_sale_change_ms(page.events, now_ms)
+        entry = self._entries[key] = _Entry(content, sources, now_ms, sale_changes_ms, size)
+        self.size += size
+        while self.size > self._max_bytes:
+            self.size -= self._entries.popitem(last=False)[1].size
+        return entry
 
 
-def event_cache_key(view: EventView) -> Hashable:
-    """The part of the cache key that depends on the event: everything except the placeholder values."""
-    waitlist = view.event.spec.waitlist
-    return (
-        view.event.id,
-        view.event.version,
-        tuple(min(pool.free, limits.SEATS_PER_REGISTRATION_MAX) for pool in view.pools),
-        view.waiting > 0,
-        waitlist is not None and view.waiting >= waitlist.size,
+def _next_sale_change_ms(events: Iterable[EventSpec], now_ms: int) -> float:
+    edges = (
+        edge
+        for spec in events
+        for window in (*spec.windows, *(category.window for category in spec.categories))
+        if window is not None
+        for edge in (window.opens_ms, window.closes_ms)
     )
+    return min((edge for edge in edges if edge and edge > now_ms), default=float("inf"))
+
+
+@lru_cache(maxsize=512)
+def _normalized_languages(accept_language: bytes) -> bytes:
+    """The best tag of each language, without weights: browsers say the same in many ways."""
+    tags: dict[str, str] = {}
+    for tag in parse_accept_language(accept_language):
+        tags.setdefault(tag.partition("-")[0].lower(), tag)
+    return ",".join(tags.values()).encode()

@@ -22,7 +22,7 @@ from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, finger
 from veltrix.domain.commands import Actor, Cancel, ChooseAddOn, Command
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
-from veltrix.domain.languages import TAG_MAX_CHARS, best_tag, tag_of
+from veltrix.domain.languages import best_tag
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import PaymentMethod, Registration, RegistrationStatus
 from veltrix.formatting.formats import language_of
@@ -36,6 +36,7 @@ from veltrix.registrations.actions import RegistrationAccess, RegistrationOperat
 from veltrix.schemas.countries import country_options
 from veltrix.schemas.email_typos import DOMAINS
 from veltrix.site.common.forms import faults_by_field, read_form
+from veltrix.site.common.page_cache import PageCache
 from veltrix.site.common.shared_renderings import Placeholders, SharedRenderings
 from veltrix.texts import LANGUAGES, language_names, texts
 from veltrix.web.authorization import Audience
@@ -44,7 +45,7 @@ from veltrix.web.operations import Operation, html_page
 from veltrix.web.problem_responses import problem_response
 from veltrix.web.problems import Problem
 from veltrix.web.requests import Headers, HttpRequest, HttpResponse, require_media_type
-from veltrix.web.url_repair import lenient_query
+from veltrix.web.url_repair import lenient_query, url_language
 
 _HTML: Final = b"text/html; charset=utf-8"
 FORM_MEDIA_TYPES: Final = ("application/x-www-form-urlencoded",)
@@ -52,12 +53,20 @@ RERENDER_FIELD: Final = "redraw"
 """The name of the buttons that only render a form again: in another language, or with more seats."""
 _BUNDLES: Final = {
     "event.js": ("checkout_base.js", "reservation.js", "ticket_card.js"),
-    "checkout.js": ("checkout_base.js", "reservation.js", "line.js", "typed_details.js", "order_form.js"),
+    "checkout.js": (
+        "checkout_base.js",
+        "reservation.js",
+        "line.js",
+        "typed_details.js",
+        "order_form.js",
+        "address.js",
+    ),
+    "address.js": ("address.js",),
     "form.js": ("checkout_base.js", "typed_details.js", "plain_form.js"),
 }
 """Assets that are concatenated from several source files."""
 _CSP_PREFIX: Final = (
-    b"default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; "
+    b"default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self' data:; connect-src 'self'; "
     b"form-action 'self'; base-uri 'none'; frame-ancestors "
 )
 # A link gives access to its registration, so no other site may learn the URL of a page.
@@ -97,6 +106,7 @@ class Pages:
         self._brandings = brandings
         self._decisions = decisions
         self._registrations = registrations
+        self.cache = PageCache(clock, settings.current.base_url)
         self._files = PageFiles("veltrix.site", "/assets", _BUNDLES)
         self._renderings = SharedRenderings()
         self._environment = self._files.environment
@@ -106,10 +116,11 @@ class Pages:
         self._environment.globals["sends_mail"] = sends_mail
 
     @Operation(
-        "GET", "/assets/{name}", "asset", "A file of the pages", documented=False, open_to=Audience.EVERYBODY
-    )
+        "GET", "/assets/{name}", "asset", "A file of the pages", documented=False,
+        open_to=Audience.EVERYBODY, always=True,
+    )  # fmt: skip
     async def asset(self, request: HttpRequest) -> HttpResponse:
-        """A static file. Its URL changes with its content."""
+        """A static file. Its URL changes with its content. Refusing it would cost more than sending it."""
         return self._files.asset(request)
 
     def file(self, name: str) -> HttpResponse:
@@ -286,7 +297,7 @@ class Pages:
 
     def language(self, request: HttpRequest) -> str:
         """The page's language: from the URL, else the browser's preference, else the event's."""
-        preferred = (url_language(request), *_accepted_languages(request), request.event_language)
+        preferred = (url_language(request.scope), *_accepted_languages(request), request.event_language)
         return _best_language(preferred, request.languages)
 
     def preferred_languages(self, request: HttpRequest) -> tuple[str, ...]:
@@ -295,7 +306,7 @@ class Pages:
         Links between pages contain the page's language. If the browser's preference leads to the same one, it
         comes first: a French text stays French on a page that is English because there is no French one.
         """
-        from_url, accepted = url_language(request), _accepted_languages(request)
+        from_url, accepted = url_language(request.scope), _accepted_languages(request)
         if not from_url:
             return accepted
         if from_url == language_of(*accepted, request.event_language):
@@ -361,12 +372,6 @@ def security_headers(request: HttpRequest) -> Headers:
 
 
 _FRAMING_HEADERS: Final = (b"content-security-policy", b"x-frame-options")
-
-
-def url_language(request: HttpRequest) -> str:
-    """The language tag in the URL (`lang`); empty if it is missing or invalid."""
-    raw_tag = lenient_query(request.scope).get("lang", "")[:TAG_MAX_CHARS]
-    return tag_of(re.sub("[^A-Za-z0-9]+$", "", raw_tag)) or ""
 
 
 def _accepted_languages(request: HttpRequest) -> tuple[str, ...]:

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Sequence
 from datetime import timedelta
+from functools import partial
 from typing import Final, NamedTuple
 
 import icalendar
@@ -31,6 +32,7 @@ from veltrix.series.slugs import series_path
 from veltrix.site.common.cover_images import cover_svg
 from veltrix.site.common.event_summary import event_venue
 from veltrix.site.common.event_view import event_view
+from veltrix.site.common.page_cache import RenderedPage
 from veltrix.site.common.pages import Pages
 from veltrix.site.event.series_page import SeriesPages
 from veltrix.texts import texts
@@ -100,11 +102,20 @@ class PublicEventListPages:
 
     async def page(self, request: HttpRequest, organizer: str) -> HttpResponse:
         """List the organizer's series and the events that have not ended, the earliest first."""
+        loaded = await self._loaded_events(organizer, single=True)
+        await self._pages.load_branding(request, organizer)
+        return await self._pages.cache.respond(
+            request,
+            partial(self._render_list, request, organizer),
+            fresh_s=limits.EVENT_LIST_FRESH_S,
+            sources=(loaded.until_s, await self._websites.find(organizer), request.branding),
+        )
+
+    async def _render_list(self, request: HttpRequest, organizer: str) -> RenderedPage:
         views = await self._listed_events(organizer, single=True)
         series = await self._series_rows(request, organizer)
         if not views and not series:
             await self._listed_events(organizer)  # raises if the organizer has no public event
-        await self._pages.load_branding(request, organizer)
         upcoming = [view for view in views if view.event.spec.ends_ms() > self._clock.now_ms()]
         rows = [self._series_card(request, series_row) for series_row in series]
         for index, view in enumerate(upcoming):
@@ -121,9 +132,7 @@ class PublicEventListPages:
             feed=feed,
             subscribe=f"webcal://{feed.partition('://')[2]}",
         )
-        response.private = False
-        response.headers.append((b"cache-control", b"no-cache"))
-        return response
+        return RenderedPage(response, [view.event.spec for view in upcoming])
 
     def _event_card(self, request: HttpRequest, view: EventView, branding: Branding) -> ListedEvent:
         event, fmt = self._pages.translated(request, view.event), self._pages.formatter(request)
@@ -156,11 +165,19 @@ class PublicEventListPages:
     @html_page("GET", "/", "startPage", Audience.EVERYBODY)
     async def start(self, request: HttpRequest) -> HttpResponse:
         """List the organizers with upcoming events, or redirect to the configured `start_page`."""
-        settings, now_ms = self._settings.current, self._clock.now_ms()
+        settings = self._settings.current
         if settings.start_page:
             return HttpResponse(302, headers=[(b"location", settings.start_page.encode())], private=False)
+        candidates = await self._queries.organizers(limits.ORGANIZERS_ON_START_PAGE)
+        render = partial(self._render_start, request, candidates)
+        return await self._pages.cache.respond(
+            request, render, fresh_s=limits.EVENT_LIST_FRESH_S, sources=candidates
+        )
+
+    async def _render_start(self, request: HttpRequest, candidates: Sequence[str]) -> RenderedPage:
+        version, now_ms = self._settings.current.version, self._clock.now_ms()
         organizers = []
-        for organizer in await self._queries.organizers(limits.ORGANIZERS_ON_START_PAGE):
+        for organizer in candidates:
             try:
                 has_upcoming = bool(await self._series_rows(request, organizer)) or any(
                     view.event.spec.ends_ms() > now_ms
@@ -171,7 +188,7 @@ class PublicEventListPages:
             if has_upcoming:
                 name = (await self._brandings.find(organizer, "")).name
                 organizers.append((organizer, name or organizer))
-        return self._pages.page(request, "start.html", version=settings.version, organizers=organizers)
+        return RenderedPage(self._pages.page(request, "start.html", version=version, organizers=organizers))
 
     @html_page("GET", "/e/{organizer}/calendar.ics", "eventCalendar", Audience.EVERYBODY)
     async def calendar(self, request: HttpRequest) -> HttpResponse:
@@ -260,6 +277,13 @@ class PublicEventListPages:
         """The listed public events, the earliest first, from a short-lived cache. Raises `Problem`
         unknown_event if the organizer has no public event. With `single`, only events outside any series, and
         an empty result is no error."""
+        loaded = await self._loaded_events(organizer, single=single)
+        if not loaded.events and not single:
+            raise Problem("unknown_event")
+        unlisted = set((await self._websites.find(organizer)).unlisted)
+        return [view for view in loaded.events if view.event.id not in unlisted]
+
+    async def _loaded_events(self, organizer: str, *, single: bool) -> _CachedEventList:
         now_s, key = self._clock.monotonic_s(), (organizer, single)
         cached = self._cache.get(key)
         if cached is None or cached.until_s <= now_s:
@@ -271,11 +295,7 @@ class PublicEventListPages:
             self._cache.move_to_end(key)
             if len(self._cache) > limits.PAGES_CACHED:
                 self._cache.popitem(last=False)
-        unlisted = set((await self._websites.find(organizer)).unlisted)
-        listed = [view for view in cached.events if view.event.id not in unlisted]
-        if not cached.events and not single:
-            raise Problem("unknown_event")
-        return listed
+        return cached
 
     async def _load_standalone_events(self, organizer: str) -> Sequence[EventView]:
         queries, occurrence_ids = self._queries, await self.series.store.series_ids_by_event(organizer)

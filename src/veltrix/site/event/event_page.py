@@ -2,8 +2,11 @@
 
 Both steps have the event's address; the second is `?step=details`. They work without JavaScript: whenever
 more input is needed, a step is rendered again with the submitted values. A hidden Idempotency-Key in the
-details makes resubmitting safe. Blank pages are served from `PageCache`. A buyer with an unpaid
-order gets pages of their own: see `reservations`.
+details makes resubmitting safe.
+
+Pages that are the same for everybody come from `PageCache`, and have no key: their script makes one. So the
+details are cached only if the script asks for them, with `js=1`. A buyer with a code or an unpaid order gets
+pages of their own: see `reservations`.
 """
 
 from __future__ import annotations
@@ -36,6 +39,7 @@ from veltrix.payments.online.accounts import NOT_SET_UP
 from veltrix.ports.queries import EventView
 from veltrix.ports.registration import Ports
 from veltrix.registrations.register import RegisterHandler
+from veltrix.schemas.events import seats_out
 from veltrix.site.common.cover_images import cover_svg
 from veltrix.site.common.event_summary import event_venue, programme
 from veltrix.site.common.event_view import (
@@ -58,7 +62,7 @@ from veltrix.site.common.forms import (
     seat_questions,
     whole_number,
 )
-from veltrix.site.common.page_cache import PageCache, event_cache_key, placeholder
+from veltrix.site.common.page_cache import RenderedPage
 from veltrix.site.common.pages import (
     EMBED_PATH_PREFIX,
     FORM_MEDIA_TYPES,
@@ -74,7 +78,7 @@ from veltrix.site.common.ticket_types import (
 )
 from veltrix.site.event.checkout_view import Checkout, has_too_low_price, quote_form
 from veltrix.site.event.event_list import PublicEventListPages
-from veltrix.site.event.event_views import EventViews, event_address
+from veltrix.site.event.event_views import EventViews
 from veltrix.site.event.page_metadata import event_head
 from veltrix.site.event.recent_registrations import RecentRegistrationCookie
 from veltrix.site.event.reservations import (
@@ -91,18 +95,19 @@ from veltrix.texts import texts
 from veltrix.web.authorization import Audience
 from veltrix.web.headers import is_strong_key
 from veltrix.web.links import Links
-from veltrix.web.operations import html_page
+from veltrix.web.operations import Operation, html_page
 from veltrix.web.problem_codes import STATUS, problem_text
 from veltrix.web.problems import Problem
-from veltrix.web.requests import HttpRequest, HttpResponse, require_media_type
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response, require_media_type
 from veltrix.web.url_repair import lenient_query
 
 _CODE_MAX_CHARS: Final = 200
-_OPENS_PLACEHOLDER: Final = "opens "
 _DETAILS: Final = "details"
 _TICKETS: Final = "tickets"
 _SELECTION_FIELDS: Final = ("step", "seats", "s0.category", "code", "new_code", "payment", "replaces")
 """With the quantities, what a URL may say."""
+_PERSONAL_FIELDS: Final = frozenset({"code", "new_code", "replaces"})
+"""A page whose URL has one of these is never cached."""
 _ATTENDEE_FIELD: Final = re.compile(r"s[0-9]+\.(attendee|email)")
 _PREVIEW_NOTICE: Final = "preview"
 """The `notice` of a page that previews a draft."""
@@ -149,8 +154,6 @@ class EventPages:
         self._views = views
         self._reservations = reservations
         self._recent_cookie = RecentRegistrationCookie(links.signer)
-        self._blank_pages = PageCache()
-        self._selection_pages = PageCache()  # apart, so that many selections displace no event page
 
     @html_page("GET", "/e/{event}", "eventPage", Audience.EVERYBODY)
     @html_page("GET", "/e/{organizer}/{slug}", "eventPageBySlug", Audience.EVERYBODY)
@@ -164,18 +167,19 @@ class EventPages:
         return await self.event(request)
 
     async def event(self, request: HttpRequest) -> HttpResponse:
+        query = lenient_query(request.scope)
         values = {
             name: value
-            for name, value in lenient_query(request.scope).items()
+            for name, value in query.items()
             if value and (name in _SELECTION_FIELDS or name.startswith(QUANTITY_PREFIX))
         }
         step = _DETAILS if values.get("step") == _DETAILS else _TICKETS
+        if _PERSONAL_FIELDS.isdisjoint(values) and (step == _TICKETS or query.get("js") == "1"):
+            return await self._public_page(request, values, step)
         view = await (
             self._view(request, values, recent=True) if "step" in values else self._views.view(request)
         )
         values.pop("replaces", None)
-        if request.last_order is None and not values.keys() & {"code", "new_code"}:
-            return self._cached_page(request, view, values, step)
         apply_quantities(values, view.event.spec)
         code = await self._check_access_code(request, view, values)
         return self._render(request, view, values, code=code, step=step)
@@ -200,6 +204,21 @@ class EventPages:
             return HttpResponse(204, b"")
         path = f"/e/{event.organizer}/{event.spec.slug}"
         return self._pages.page(request, "reservation.html", reservation=notice, path=path)
+
+    @Operation(
+        "GET", "/seats/{event}", "freeSeats", "The free seats, for open pages", documented=False,
+        open_to=Audience.EVERYBODY,
+    )  # fmt: skip
+    async def free_seats(self, request: HttpRequest) -> HttpResponse:
+        """Unlike the API's, these may be some seconds old, so that a proxy answers for all open tabs."""
+
+        async def render() -> RenderedPage:
+            return RenderedPage(json_response(seats_out(view)))
+
+        view = await self._views.public_event(request)
+        return await self._pages.cache.respond(
+            request, render, fresh_s=limits.EVENT_PAGE_FRESH_S, sources=view.next_offset
+        )
 
     def preview(self, request: HttpRequest, view: EventView) -> HttpResponse:
         """Render the page of an event that is not public, with registration disabled."""
@@ -233,6 +252,8 @@ class EventPages:
         tickets = [values.get(f"s{seat}.category", "") for seat in seats]
         if has_too_low_price(values, tickets, view.event.spec, self._pages.language(request)):
             return self._render(request, view, values, status=422, code=code)
+        if not values.get("key"):  # a cached form, without its script
+            return self._render(request, view, values, notice="check_order", code=code)
         return await self._order(request, view, values, code, tickets)
 
     async def _order(
@@ -284,40 +305,39 @@ class EventPages:
             )
         return redirect
 
-    def _cached_page(
-        self, request: HttpRequest, view: EventView, selection: dict[str, str], step: str
-    ) -> HttpResponse:
-        """A step without personal data, from the cache."""
-        pages, spec, now_ms = self._pages, view.event.spec, self._ports.clock.now_ms()
-        variant = (
+    async def _public_page(self, request: HttpRequest, selection: dict[str, str], step: str) -> HttpResponse:
+        """A step that is the same for everybody."""
+        view = await (self._views.recent(request) if "step" in selection else self._views.view(request))
+
+        async def render() -> RenderedPage:
+            apply_quantities(selection, view.event.spec)
+            response = self._render(request, view, selection, step=step, everybody=True)
+            return RenderedPage(response, [view.event.spec])
+
+        waitlist = view.event.spec.waitlist
+        shows_counts = view.waiting or _shows_seats_only(request)  # they may change with every order
+        sources = (
+            view.event.id,
+            view.event.version,
+            [min(pool.free, limits.SEATS_PER_REGISTRATION_MAX) for pool in view.pools],
+            view.waiting > 0,
+            waitlist is not None and view.waiting >= waitlist.size,
             request.branding,
+            request.mail_state,
             request.sites,
             request.caution,
             request.course,
             request.few_dates,
             request.series_path,
-            event_address(request),
-            is_framed(request),
-            forces_light_theme(request),
-            _shows_seats_only(request),
             request.invoices,
-            hash(frozenset(selection.items())),
         )
-        key = (event_cache_key(view), pages.language(request), pages.preferred_languages(request), variant)
-        cache = self._selection_pages if selection else self._blank_pages
-
-        def fill(name: str) -> str:
-            if name.startswith(_OPENS_PLACEHOLDER):
-                return str(max(0, int(name.removeprefix(_OPENS_PLACEHOLDER)) - now_ms))
-            return pages.new_idempotency_key()
-
-        response = cache.find(key, now_ms, fill)
-        if response is None:
-            apply_quantities(selection, spec)
-            cache.keep(key, spec, now_ms, self._render(request, view, selection, step=step, everybody=True))
-            response = cache.find(key, now_ms, fill)
-        assert response is not None, "it was kept for now"
-        return response
+        return await self._pages.cache.respond(
+            request,
+            render,
+            fresh_s=limits.CHECKOUT_VIEW_FRESH_S if shows_counts else limits.EVENT_PAGE_FRESH_S,
+            sources=sources,
+            query=repr((sorted(selection.items()), forces_light_theme(request))),
+        )
 
     async def _check_access_code(
         self, request: HttpRequest, view: EventView, values: dict[str, str]
@@ -485,7 +505,7 @@ class EventPages:
         everybody: bool = False,
     ) -> HttpResponse:  # fmt: skip
         """Render a step with `values` in its form; the tickets instead of the details if those cannot be
-        ordered. `everybody`: render for the cache, with placeholders for what differs per request."""
+        ordered. `everybody`: render for the cache, without a key."""
         event, fmt = self._pages.translated(request, view.event), self._pages.formatter(request)
         may_wait = event.spec.waitlist is not None and view.waiting < event.spec.waitlist.size
         page_view = event_view(
@@ -508,8 +528,8 @@ class EventPages:
             **self._event_context(request, event, page_view, is_preview=notice == _PREVIEW_NOTICE),
             terms=terms_fingerprint(view.event.spec),
             locale=self._pages.mail_locale(request, view.event),
-            key=placeholder("key") if everybody else self._idempotency_key(values),
-            opens=_opens_placeholder(page_view, fmt.now_ms) if everybody else page_view.opens_in_ms,
+            key="" if everybody else self._idempotency_key(values),
+            opens=page_view.opens_in_ms and fmt.now_ms + page_view.opens_in_ms,
             reservation=self._reservations.notice(request.last_order, event, values.get("code", "")),
             offers_change=is_details,
             waiting=view.waiting,
@@ -526,9 +546,9 @@ class EventPages:
             problem=None if problem is None else problem.body(fmt.language, request.trace_id),
         )
         response.status = status if problem is None else problem.status
-        # Cached by the browser, so that the back button shows the form as it was submitted.
-        response.private = False
-        response.headers.append((b"cache-control", b"private, no-cache"))
+        if not everybody:  # the browser keeps it, so that the back button shows the form as it was submitted
+            response.private = False
+            response.headers.append((b"cache-control", b"private, no-cache"))
         return response
 
     def _event_context(
@@ -546,6 +566,7 @@ class EventPages:
             "path": request.scope["path"] if is_preview else public_path,
             "is_preview": is_preview,
             "seats_only": _shows_seats_only(request),
+            "reserves": event.spec.payment is not None and event.spec.payment.online is not None,
             "few_left": limits.FEW_TICKETS_LEFT,
             "caution": ""
             if page_view.closed or (request.caution == NOT_SET_UP and page_view.ways_to_pay)
@@ -666,13 +687,6 @@ def _new_seats_need_input(values: dict[str, str], added: Sequence[int], spec: Ev
     return spec.attendee_names or any(
         question.required for category in categories for question in seat_questions(spec.form, (category,))
     )
-
-
-def _opens_placeholder(page_view: EventPageView, now_ms: int) -> str:
-    """What a cached page holds instead of the milliseconds until registration opens."""
-    if not page_view.opens_in_ms:
-        return str(page_view.opens_in_ms)
-    return placeholder(f"{_OPENS_PLACEHOLDER}{now_ms + page_view.opens_in_ms}")
 
 
 def _field_errors(problem: Problem | None, code: AccessCodeCheck, language: str) -> dict[str, str]:

@@ -51,7 +51,7 @@ class EventViews:
         self._details = details
         self._accounts = accounts
 
-    async def view(self, request: HttpRequest) -> EventView:
+    async def public_event(self, request: HttpRequest) -> EventView:
         """The event in the path, by id or by slug. Raises `Problem` unknown_event, also for drafts."""
         queries = self._queries
         if "slug" in request.params:
@@ -61,6 +61,11 @@ class EventViews:
             view = await queries.event(event) if is_id(EVENT, event) else None
         if view is None or view.event.status is EventStatus.DRAFT:
             raise Problem("unknown_event")
+        return view
+
+    async def view(self, request: HttpRequest) -> EventView:
+        """Like `public_event`, and prepares the request for the event's page."""
+        view = await self.public_event(request)
         first = await self._series_reader.first_of_course(view.event)
         course = None if first is None else Course.beginning_with(first.spec)
         self._remember(event_address(request), view, course)

@@ -27,13 +27,13 @@ from veltrix.records.brandings import BrandingStore
 from veltrix.records.store import RecordStore
 from veltrix.site.common.cover_images import cover_svg
 from veltrix.site.common.event_summary import event_venue
-from veltrix.site.common.pages import url_language
 from veltrix.web.authorization import Audience
 from veltrix.web.disconnects import cancel_on_disconnect
 from veltrix.web.links import Links
 from veltrix.web.operations import WEBSITE, BodySchema, Operation, QueryParam, html_page
 from veltrix.web.problems import Problem, invalid_query
 from veltrix.web.requests import HttpRequest, HttpResponse
+from veltrix.web.url_repair import url_language
 
 _MEDIA_TYPES: Final = {"svg": "image/svg+xml", "png": "image/png", "pdf": PDF}
 _RETRY_S: Final = 5
@@ -116,7 +116,7 @@ class PosterOperations:
         view = await self._ports.queries.event(event_id) if is_id(EVENT, event_id) else None
         if view is None or view.event.status is EventStatus.DRAFT:
             raise Problem("unknown_event")
-        event, language = view.event, language_of(url_language(request), view.event.spec.title.default)
+        event, language = view.event, language_of(url_language(request.scope), view.event.spec.title.default)
         data = poster_data(event, await self._brandings.find(event.organizer, event.id), language)
         content_hash = hashlib.sha256(msgspec.json.encode(data)).hexdigest()
         record_id = f"{event.id}.{language}"

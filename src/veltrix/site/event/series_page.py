@@ -11,6 +11,7 @@ from calendar import monthrange
 from collections import OrderedDict
 from collections.abc import Sequence
 from datetime import UTC, date, datetime, timedelta
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 from markupsafe import Markup
@@ -33,6 +34,7 @@ from veltrix.series.recurrence_text import describe_recurrence, shift_recurrence
 from veltrix.series.slugs import series_path
 from veltrix.site.common.cover_images import cover_svg
 from veltrix.site.common.event_view import EventPageView, event_view
+from veltrix.site.common.page_cache import RenderedPage
 from veltrix.site.common.pages import Pages
 from veltrix.site.common.ticket_types import free_by_pool
 from veltrix.site.event.page_metadata import EventHead, series_head
@@ -93,6 +95,18 @@ class SeriesPages:
     async def page(self, request: HttpRequest, organizer: str, series_id: str) -> HttpResponse:
         """Raises `Problem` unknown_event."""
         series = await self.find(organizer, series_id)
+        await self._pages.load_branding(request, organizer)
+        return await self._pages.cache.respond(
+            request,
+            partial(self._render, request, organizer, series_id, series),
+            fresh_s=limits.SERIES_PAGE_FRESH_S,
+            sources=(series, request.branding),
+            query=_month_or_default(lenient_query(request.scope).get("month", ""), ""),
+        )
+
+    async def _render(
+        self, request: HttpRequest, organizer: str, series_id: str, series: Series
+    ) -> RenderedPage:
         now_ms = self._clock.now_ms()
         upcoming = public_occurrences(series, now_ms)
         next_free = await self._next_occurrences(upcoming, only_free=not series.only_together)
@@ -139,9 +153,8 @@ class SeriesPages:
             feed=feed_url,
             subscribe=f"webcal://{feed_url.partition('://')[2]}",
         )
-        response.private = False
-        response.headers.append((b"cache-control", b"no-cache"))
-        return response
+        sale = await self._pass_sale_event(series)
+        return RenderedPage(response, [view.event.spec for view in (*candidates, sale) if view is not None])
 
     async def _pass_context(self, request: HttpRequest, series: Series, now_ms: int) -> dict[str, Any]:
         """Template variables for the passes on sale."""

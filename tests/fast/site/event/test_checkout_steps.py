@@ -113,7 +113,7 @@ async def test_a_free_event_is_name_address_and_one_button():
             ["name", "email", "n.free"],
             "Register for free",
         )
-        sent = Outline(page).values | ADA | {"n.free": "2"}
+        sent = Outline(page).values | ADA | {"n.free": "2", "key": strong_key()}
         by_script = await house.public.post(
             f"/line/{event}?gets=seat&total=0",
             data=sent | {"language": "en", "locale": "en"},

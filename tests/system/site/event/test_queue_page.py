@@ -23,11 +23,11 @@ LONGEST = f"{'w' * 64}@{'.'.join(['w' * 60] * 3)}.org"
 
 
 async def shown(tab, script, text):
-    """Wait until the page shows this."""
+    """Wait until the page shows this. It looks at the free seats whenever somebody comes back to it."""
     found, until_s = "", time.monotonic() + 30
     while text not in found:
         assert time.monotonic() < until_s, found
-        found = await tab.run(script)
+        found = await tab.run(f"document.dispatchEvent(new Event('visibilitychange')), {script}")
         await asyncio.sleep(0.05)
     return found
 

@@ -27,7 +27,7 @@ function meant(email, typing) {
   return found ? `${email.trim().slice(0, at)}@${found}` : "";
 }
 
-function offer(input, typing) {
+function suggest(input, typing) {
   const better = meant(input.value, typing);
   let place = input.parentElement.querySelector(".meant");
   if (!place) {
@@ -57,7 +57,7 @@ function offer(input, typing) {
 
 for (const kind of ["input", "change"]) {
   document.addEventListener(kind, (event) => {
-    if (event.target.type === "email") offer(event.target, kind === "input");
+    if (event.target.type === "email") suggest(event.target, kind === "input");
   });
 }
-for (const input of document.querySelectorAll("input[type=email]")) offer(input);
+for (const input of document.querySelectorAll("input[type=email]")) suggest(input);

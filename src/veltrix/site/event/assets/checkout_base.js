@@ -31,19 +31,31 @@ export function stored(name, value) {
 export const pause = (seconds, errors) =>
   1000 * Math.max(seconds || 0, Math.min(2 ** errors, 20)) * (1 + Math.random() / 2);
 
-// A browser reconnects after a lost connection, but never after a refusal. A page that it keeps for the
-// back button would keep its connection too, and there are only six.
-export function listen(url, onRefusal) {
-  const source = new EventSource(url);
-  source.onerror = () => source.readyState === EventSource.CLOSED && onRefusal();
-  addEventListener("pagehide", () => source.close());
-  return source;
-}
+export const RARELY = 20;
 
+// Asks for the free seats now and then, while somebody looks. A proxy can answer that for all open tabs.
+// Returns a function that sets the seconds between two looks.
 export function watchSeats(show) {
-  const connect = () =>
-    listen(`${root}v1/events/${settings.event}/seats/stream`, () => setTimeout(connect, pause(10, 0)))
-      .addEventListener("seats", (event) => show(JSON.parse(event.data)));
-  addEventListener("pageshow", (event) => event.persisted && connect());
-  connect();
+  let [seconds, timer, newest] = [RARELY, 0, 0];
+  function wait() {
+    clearTimeout(timer);
+    timer = setTimeout(look, pause(seconds, 0));
+  }
+  async function look() {
+    if (document.hidden) return;
+    wait();
+    const latest = await fetch(`${root}seats/${settings.event}`).then((answer) => answer.json())
+      .catch(() => null);
+    if (!(latest?.as_of?.offset >= newest)) return;
+    newest = latest.as_of.offset;
+    show(latest);
+  }
+  document.addEventListener("visibilitychange", look);
+  if (navigationType === "back_forward") look();
+  else wait();
+  return (wanted) => {
+    if (wanted === seconds) return;
+    seconds = wanted;
+    wait();
+  };
 }

@@ -1,5 +1,6 @@
 // Sends the order and waits in line for its decision. Whatever needs explaining is left to the server's page.
 const RETRIES = 8;
+const OFTEN = 3; // seconds between looks at the free seats, for whoever waits in line
 const language = document.documentElement.lang;
 const [said, orderButton] = [byId("said"), byId("order")];
 let seats = null; // the latest numbers of free seats
@@ -61,23 +62,16 @@ function updateOutlook() {
 }
 
 function takeSeats(latest) {
-  if (hasReservation()) return; // the stream counts the buyer's own seats as taken
+  if (hasReservation()) return; // the buyer's own seats count as taken
   seats = latest;
   nameButton();
   updateOutlook();
   // Whoever got nothing is told as soon as there is something again.
-  if (!turnedAwayAt || seats.as_of.next_offset <= turnedAwayAt || !["seat", "waitlist"].includes(offer())) {
+  if (!turnedAwayAt || seats.as_of.offset <= turnedAwayAt || !["seat", "waitlist"].includes(offer())) {
     return;
   }
   turnedAwayAt = 0;
   say("good", settings.texts[offer()]);
-}
-
-// The stream tells only changes: what was taken and given back at once may have passed unseen.
-async function lookAgain() {
-  if (!turnedAwayAt || seats?.as_of.next_offset > turnedAwayAt) return;
-  const answer = await fetch(`${root}v1/events/${settings.event}/seats`);
-  if (answer.ok) takeSeats(await answer.json());
 }
 
 // Decisions
@@ -92,6 +86,7 @@ function setSending(isSending) {
 
 function leaveLine() {
   lastPlace = null;
+  lookEvery(RARELY);
   stored("sent", null);
   hideLine();
 }
@@ -119,7 +114,6 @@ function refused(problem) {
   if (isFull && settings.stepPools.some((pool) => pool in ownSeats())) return submitAsPage();
   if (isFull) {
     turnedAwayAt = problem.decision.offset;
-    setTimeout(lookAgain, pause(3, 0));
   }
   setSending(false);
   say("bad", `${problem.title}. ${problem.detail}`);
@@ -160,6 +154,7 @@ function decided(decision, retryAfter = 0) {
 
 function tell(place) {
   lastPlace = place;
+  lookEvery(OFTEN);
   showPlace(place);
   updateOutlook();
   if (place.location) stored("sent", { location: place.location, writes_to: place.writes_to }); // for a reload
@@ -186,6 +181,15 @@ async function pollDecision(known) {
     }
     await new Promise((resolve) => setTimeout(resolve, pause(seconds, errors)));
   }
+}
+
+// A browser reconnects after a lost connection, but never after a refusal. A page that it keeps for the
+// back button would keep its connection too, and there are only six.
+function listen(url, onRefusal) {
+  const source = new EventSource(url);
+  source.onerror = () => source.readyState === EventSource.CLOSED && onRefusal();
+  addEventListener("pagehide", () => source.close());
+  return source;
 }
 
 // After a minute in line, a reload or a lost connection: by the address of the decision.
@@ -293,14 +297,20 @@ function waitForOpening(until) {
   else byId("opens")?.remove();
 }
 
-// Counted from the response, which the back button may bring up again much later.
-if (form.dataset.opens !== "0") {
-  const opensAt = (navigationType === "back_forward" && stored("opens")) ||
-    Date.now() + Number(form.dataset.opens);
-  stored("opens", opensAt);
-  waitForOpening(opensAt);
+// How far the server's clock is ahead. The page cannot say, as it may come from a cache. `Date` has whole
+// seconds: a clock that agrees with it is taken to be right.
+async function clockOffset() {
+  const askedAt = Date.now();
+  const answer = await fetch(`${root}seats/${settings.event}`, { cache: "no-store" }).catch(() => null);
+  const serverAt = Date.parse(answer?.headers.get("Date"));
+  return Date.now() < serverAt || askedAt >= serverAt + 1000 ? serverAt - Date.now() : 0;
 }
-watchSeats(takeSeats);
+
+if (form.dataset.opens !== "0") {
+  orderButton.disabled = true;
+  clockOffset().then((offset) => waitForOpening(Number(form.dataset.opens) - offset));
+}
+const lookEvery = watchSeats(takeSeats);
 if (navigationType === "reload" && stored("sent")) {
   setSending(true);
   standInLine(stored("sent"));

@@ -34,5 +34,5 @@ async function showReservation() {
 
 addEventListener("pageshow", ({ persisted }) => {
   const isCurrent = (settings.posted || !isForEverybody) && !persisted && navigationType !== "back_forward";
-  if (hasOrdered() && !isCurrent) showReservation().catch(() => {});
+  if (settings.reserves && hasOrdered() && !isCurrent) showReservation().catch(() => {});
 });

@@ -46,6 +46,11 @@ form.addEventListener("input", ({ target }) => {
   stored("tickets", Object.fromEntries(rows.map((row) => [row.key, countOf(row)])));
 });
 
+// The details of a browser that makes its own key are the same for everybody, and can be cached.
+if (form.method === "get") {
+  form.append(Object.assign(document.createElement("input"), { type: "hidden", name: "js", value: "1" }));
+}
+
 const before = isRevisited && stored("tickets");
 for (const { key, field } of before ? rows.filter(({ key }) => key in before) : []) {
   if (field.type === "number") field.value = before[key];
@@ -56,7 +61,7 @@ update();
 addEventListener("pageshow", update);
 
 function showSeats({ pools, waiting }) {
-  if (hasReservation()) return; // the stream counts the buyer's own seats as taken
+  if (hasReservation()) return; // the buyer's own seats count as taken
   const { few, strict, texts, waitlist } = settings;
   const freeIn = Object.fromEntries(pools.map(({ key, free }) => [key, strict && waiting ? 0 : free]));
   let isOpen = waiting < waitlist;

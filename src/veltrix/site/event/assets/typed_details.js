@@ -80,5 +80,13 @@ form.addEventListener("input", ({ target }) => {
   summaryTimer = setTimeout(updateSummary, isTicked(target) ? 0 : 300);
 });
 
+// A cached form has no key. This one stays with the page in the history, so going back orders only once.
+if (field("key")?.value === "") {
+  const bytes = [...crypto.getRandomValues(new Uint8Array(16))];
+  const key = (isRevisited && history.state?.key) ||
+    bytes.map((byte) => (256 + byte).toString(16).slice(1)).join("");
+  history.replaceState({ key }, "");
+  field("key").value = key;
+}
 if (settings.posted && !isRevisited) keepDetails();
 else restoreDetails();

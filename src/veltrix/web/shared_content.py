@@ -1,0 +1,75 @@
+"""Content that is the same for everybody: compressed once, and revalidated by its ETag."""
+
+from __future__ import annotations
+
+import gzip
+import hashlib
+import re
+from functools import lru_cache
+from typing import Final
+
+import brotli
+
+from veltrix.domain import limits
+from veltrix.web.requests import Headers, HttpRequest, HttpResponse
+
+_CODINGS: Final = (b"br", b"gzip")
+"""In the order of preference."""
+_WEIGHT: Final = re.compile(rb";q=([01](?:\.[0-9]{0,3})?)$")
+BROTLI_QUICK: Final = 5
+BROTLI_SMALLEST: Final = 11
+
+
+class SharedResponse(HttpResponse):
+    """A finished response: its links have the public path already, and its body may be compressed."""
+
+    __slots__ = ()
+
+
+class SharedContent:
+    """A body, compressed when a client first asks for a coding. `headers` must include `Vary`."""
+
+    __slots__ = ("_bodies", "_content_type", "_etag", "_headers", "_quality", "body")
+
+    def __init__(self, body: bytes, content_type: bytes, headers: Headers, quality: int) -> None:
+        self.body = body
+        self._bodies: dict[bytes, bytes] = {}
+        self._content_type = content_type
+        self._quality = quality
+        # A 304 cannot remove a header, so the headers count too. The tag is weak, as all codings share it.
+        self._etag = b'"%b"' % hashlib.sha256(body + repr(headers).encode()).hexdigest()[:16].encode()
+        self._headers = [*headers, (b"etag", b"W/" + self._etag)]
+
+    def is_same_as(self, other: SharedContent) -> bool:
+        return self._etag == other._etag
+
+    def respond(self, request: HttpRequest, cache_control: bytes) -> SharedResponse:
+        headers = [*self._headers, (b"cache-control", cache_control)]
+        known = request.headers.get(b"if-none-match", b"")
+        if self._etag in known or known == b"*":
+            return SharedResponse(304, b"", headers, self._content_type, private=False)
+        body = self.body
+        if coding := best_coding(request.headers.get(b"accept-encoding", b"")):
+            body = self._bodies.get(coding) or self._compress(coding)
+            headers.append((b"content-encoding", coding))
+        return SharedResponse(200, body, headers, self._content_type, private=False)
+
+    def _compress(self, coding: bytes) -> bytes:
+        self._bodies[coding] = (
+            brotli.compress(self.body, quality=self._quality)
+            if coding == b"br"
+            else gzip.compress(self.body, mtime=0)
+        )
+        return self._bodies[coding]
+
+
+@lru_cache(maxsize=64)
+def best_coding(accept_encoding: bytes) -> bytes:
+    """The coding that the client weights highest (RFC 9110, 12.5.3); empty for none."""
+    weights = {}
+    for part in accept_encoding[: limits.HEADER_VALUE_MAX_CHARS].lower().replace(b" ", b"").split(b","):
+        weight = _WEIGHT.search(part)
+        weights[part.partition(b";")[0]] = 1.0 if weight is None else float(weight[1])
+    offered = {coding: weights.get(coding, weights.get(b"*", 0.0)) for coding in _CODINGS}
+    best = max(offered, key=offered.__getitem__)
+    return best if offered[best] and offered[best] >= weights.get(b"identity", 0.0) else b""
