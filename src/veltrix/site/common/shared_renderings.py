@@ -7,7 +7,6 @@ be stale or reach another reader: a value that was overlooked only prevents the 
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
-from types import FunctionType
 from typing import Any, Final, Generic, TypeVar
 
 import msgspec
@@ -96,6 +95,4 @@ class SharedRenderings:
 def _identify(value: object) -> object:
     if isinstance(value, Markup):
         return msgspec.msgpack.Ext(0, value.encode())
-    if isinstance(value, FunctionType) and value.__closure__ is None:
-        return msgspec.msgpack.Ext(1, b"%d" % id(value.__code__))
     raise TypeError(f"{type(value)} cannot be compared")

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from functools import cache, partial
 
 import msgspec
 from msgspec import UNSET, UnsetType
@@ -191,11 +190,17 @@ class QueuedRegistrationOperations:
         if not is_id(EVENT, request.params["event"]):
             raise Problem("unknown_event")
         body, standing = await self._read_order(request), QueueEntry()  # a stream discards an unread body
-        begin = cache(partial(self._start_registration, request, body, standing))
+        promised, task = request.query("gets", "total"), None
+
+        def begin() -> asyncio.Task[HttpResponse]:
+            nonlocal task
+            task = task or self._start_registration(request, body, standing, promised.get("total", ""))
+            return task
+
         if self._held is not None:  # start the earlier registration first, and ignore its seat check
             self._held()
             self._held = None
-        elif request.query("gets", "total").get("gets") == "seat" and not self._has_queue(
+        elif promised.get("gets") == "seat" and not self._has_queue(
             request.params["event"]
         ):
             self._held = begin
@@ -236,10 +241,9 @@ class QueuedRegistrationOperations:
         return register_body_from_form(values, spec, language, values.get("locale", language))
 
     def _start_registration(
-        self, request: HttpRequest, body: RegisterBody, standing: QueueEntry
+        self, request: HttpRequest, body: RegisterBody, standing: QueueEntry, shown_total: str
     ) -> asyncio.Task[HttpResponse]:
-        shown_minor = whole_number(request.query("gets", "total").get("total", ""))
-        deciding = self._register.submit_registration(request, body, standing, shown_minor)
+        deciding = self._register.submit_registration(request, body, standing, whole_number(shown_total))
         task = asyncio.create_task(deciding, name="registration/from a page")
         self._tasks.add(task)
         task.add_done_callback(self._discard_task)

@@ -19,6 +19,7 @@ from veltrix.records.store import Record
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.site.common.forms import is_decided, read_form
 from veltrix.site.common.pages import FORM_MEDIA_TYPES, SECURITY_HEADERS, Pages
+from veltrix.site.common.shared_renderings import Placeholders
 from veltrix.site.registration.registration_page import RegistrationRenderer
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import html_page
@@ -127,12 +128,14 @@ class PayPages:
         if record is None or record.value.stage not in (Stage.WAITING, Stage.OPEN):
             unopened = record is None or record.value.problem
             return self._pages.redirect(request, return_path, "&done=unopened" if unopened else "")
-        wait_s = self._payments.wait_s(record)
+        wait_s, placeholders = self._payments.wait_s(record), Placeholders({})
         return self._pages.page(
             request,
             "pay.html",
-            here=return_path,
-            url=record.value.url,
+            placeholders,
+            here=placeholders.insert(return_path),
+            returns_to_order=return_path.startswith("/r/"),
+            url=placeholders.insert(record.value.url),
             wait_s=round(wait_s),
             again_s=ask_again_s(wait_s),
         )

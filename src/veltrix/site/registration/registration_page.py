@@ -215,6 +215,7 @@ class RegistrationRenderer:
         if not template and subject.former_holder is None:
             template, placeholders = "registration.html", Placeholders(PERSONAL_FIELDS)
             values = values | {name: placeholders.insert(values[name]) for name in _PERSONAL_VALUES}
+            values["invoices"] = _invoice_summary(values["invoices"])
         response = self._pages.page(
             request,
             template or "former_holder.html",
@@ -455,6 +456,13 @@ class RegistrationPages:
         category = self._pages.translated(request, subject.entry.event).spec.category(seat.category)
         title = category.title.best(self._pages.language(request)) if category else seat.category
         return text["done_addon"].format(addon=title)
+
+
+def _invoice_summary(part: Mapping[str, Any] | None) -> dict[str, Any] | None:
+    """What the order's page says about invoices. The documents themselves are in its dialog."""
+    if not part:
+        return None
+    return {"t": part["t"], "receipt": part["receipt"], "incomplete": part["incomplete"] is not None}
 
 
 def parse_seat_number(values: dict[str, str]) -> int | None:

@@ -8,6 +8,7 @@ from unittest.mock import patch
 import pytest
 
 from tests.support.house import a_house, person
+from tests.support.invoices.business import SELLER
 from tests.support.site.conference import ACCOUNT
 from tests.support.site.ticket_form import CONFERENCE
 from veltrix.kit.page_files import PageFiles
@@ -45,6 +46,7 @@ def long_second():
 async def test_each_reader_gets_the_page_that_would_be_rendered_for_them(event_fields, order_fields):
     """To the last byte, although the template runs only once."""
     async with a_house() as house:
+        await house.organizer.put("/v1/invoice-details", json=SELLER)
         event = await house.open_event(**event_fields)
         await house.register(event, person("Eve") | order_fields)
         paths = []
