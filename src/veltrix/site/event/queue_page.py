@@ -190,7 +190,8 @@ class QueuedRegistrationOperations:
         if not is_id(EVENT, request.params["event"]):
             raise Problem("unknown_event")
         body, standing = await self._read_order(request), QueueEntry()  # a stream discards an unread body
-        promised, task = request.query("gets", "total"), None
+        promised = request.query("gets", "total")
+        task: asyncio.Task[HttpResponse] | None = None
 
         def begin() -> asyncio.Task[HttpResponse]:
             nonlocal task
@@ -200,9 +201,7 @@ class QueuedRegistrationOperations:
         if self._held is not None:  # start the earlier registration first, and ignore its seat check
             self._held()
             self._held = None
-        elif promised.get("gets") == "seat" and not self._has_queue(
-            request.params["event"]
-        ):
+        elif promised.get("gets") == "seat" and not self._has_queue(request.params["event"]):
             self._held = begin
             try:
                 seats = await self._free_seats_if_waitlisted(request, body)

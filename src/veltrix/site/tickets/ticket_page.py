@@ -103,7 +103,9 @@ class TicketPage:
     )
     async def worker(self, request: HttpRequest) -> HttpResponse:
         """The service worker that caches the page for offline use. Its path determines its scope."""
-        return self._pages.file("ticket_worker.js")
+        response = self._pages.file("ticket_worker.js")
+        response.headers.append((b"cache-control", b"public, max-age=60"))  # for a proxy
+        return response
 
 
 def should_show_tickets_first(subject: RegistrationAccess, now_ms: int) -> bool:

@@ -92,3 +92,12 @@ def test_a_rendering_lasts_a_second_and_needs_comparable_inputs():
     ]
     unknown = object()
     assert [page(unknown, 2_000), page(unknown, 2_000)] == [b"3", b"4"]
+
+
+async def test_a_proxy_may_keep_the_service_worker_but_no_order():
+    """Nor is an order compressed: its size would betray its link."""
+    async with a_house() as house:
+        link = (await house.register(await house.open_event())).json()["link"]
+        page = await house.public.get(f"/r/{link}", headers={"Accept-Encoding": "br, gzip"})
+        assert (page.headers["cache-control"], page.headers.get("content-encoding")) == ("no-store", None)
+        assert (await house.public.get("/r/worker.js")).headers["cache-control"] == "public, max-age=60"
