@@ -98,6 +98,8 @@ PAGES_CACHED: Final = 200
 PAGE_CACHE_MAX_BYTES: Final = 32 * 1024 * 1024
 PAGE_SHARED_S: Final = 3
 """How long proxies may keep a public page. An organizer behind one sees a change this much later."""
+PAGE_RETRY_MAX_S: Final = 60
+"""A page that is refused for at most so long waits and reloads."""
 EVENT_PAGE_FRESH_S: Final = 10.0
 """After how long the page of an unchanged event is rendered again, for its deadlines."""
 SERIES_PAGE_FRESH_S: Final = 1.0

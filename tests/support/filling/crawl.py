@@ -62,6 +62,8 @@ class Seen:
     routes: set[str] = field(default_factory=set)
     pages: dict[str, Page] = field(default_factory=dict)
     broken: list[str] = field(default_factory=list)
+    public: list[str] = field(default_factory=list)
+    """The addresses whose answers proxies may share."""
 
 
 @dataclass
@@ -90,6 +92,8 @@ class Crawler:
                 continue
             known.add(shape)
             answer = await client.get(path)
+            if "public" in answer.headers.get("cache-control", ""):
+                seen.public.append(path)
             if answer.is_redirect:
                 waiting += _inside([answer.headers["location"]], path)
             elif answer.status_code == NO_PAGE:

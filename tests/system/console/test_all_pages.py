@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from email import policy
 from email.parser import Parser
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import httpx
 import pytest
@@ -21,6 +22,7 @@ from tests.support.filling.crawl import Crawler, Page, Seen, nonsense
 from tests.support.filling.fill import fill
 from tests.support.filling.platform import Platform
 from tests.support.filling.served import URL, to_fill
+from veltrix.domain import limits
 from veltrix.texts import DEFAULT, LANGUAGES, texts
 
 pytestmark = pytest.mark.timeout(300)  # so that this long file begins early
@@ -120,8 +122,26 @@ async def _seen(full: bool) -> tuple[Pages, set[str]]:
                 found[who or "guest", language] = await crawler.crawl(client, begin)
             for language in LANGUAGES:
                 found["lost", language] = await _lost(platform.connect(**{"accept-language": language}))
+            await _compare_visitors(platform, found)
             routes = {each.path for each in router.endpoints if "GET" in each.operations}
             return found, {route for route in routes if not _is_api(route)}
+
+
+async def _compare_visitors(platform: Platform, pages: Pages) -> None:
+    """What is public must be the same for a member and a stranger, each rendered anew, and set no cookie."""
+    visitors = [platform.connect(**next(iter(platform.users.values()))), platform.connect(cookie="a=b")]
+    paths = {path for it in pages.values() for path in it.public}
+    questions = {question.path for question in platform.questions}
+    compared = pages["visitors", DEFAULT] = Seen()
+    with pytest.MonkeyPatch.context() as patch:
+        for name in ("EVENT_PAGE", "CHECKOUT_VIEW", "SERIES_PAGE", "EVENT_LIST"):
+            patch.setattr(limits, f"{name}_FRESH_S", 0.0)
+        for path in sorted(paths | set(filter(_is_api, questions))):
+            answers = [await visitor.get(path) for visitor in visitors]
+            if any("public" in answer.headers.get("cache-control", "") for answer in answers):
+                compared.public.append(path)
+                if answers[0].content != answers[1].content or any(answer.cookies for answer in answers):
+                    compared.broken.append(f"{path} is public, but not the same for everybody")
 
 
 async def _lost(client: httpx.AsyncClient) -> Seen:
@@ -157,6 +177,16 @@ def test_every_link_leads_to_a_page(seen):
     """For members of every kind, guests and strangers."""
     broken = [f"{who} ({language}): {each}" for (who, language), it in seen[0].items() for each in it.broken]
     assert broken == []
+
+
+def test_what_is_public_is_the_same_for_everybody(seen):
+    """A proxy may hand it to the next visitor. No address of an order, a preview or the console is."""
+    compared = seen[0]["visitors", DEFAULT]
+    assert compared.broken == []
+    kinds = {urlsplit(path).path.split("/")[1] for path in compared.public}
+    assert {"", "e", "series", "assets"} <= kinds
+    assert kinds.isdisjoint({"d", "door", "o", "pay", "preview", "r", "t", "u", "v1"})
+    assert all(path.startswith("/console/assets/") for path in compared.public if path.startswith("/console"))
 
 
 def test_every_text_is_there(seen):

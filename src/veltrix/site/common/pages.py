@@ -19,6 +19,7 @@ from veltrix.commands.decisions import DecisionOperations
 from veltrix.commands.gateway import DecidedCommand, QueuedCommand
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, fingerprint_content
+from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Cancel, ChooseAddOn, Command
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
@@ -51,6 +52,8 @@ _HTML: Final = b"text/html; charset=utf-8"
 FORM_MEDIA_TYPES: Final = ("application/x-www-form-urlencoded",)
 RERENDER_FIELD: Final = "redraw"
 """The name of the buttons that only render a form again: in another language, or with more seats."""
+_BUSY: Final = ("overloaded", "stopping", "too_many_requests")
+"""Problems that pass, so that the page asks again."""
 _BUNDLES: Final = {
     "event.js": ("checkout_base.js", "reservation.js", "ticket_card.js"),
     "checkout.js": (
@@ -143,8 +146,14 @@ class Pages:
         """Render a problem as a page, or as JSON for clients that accept only JSON."""
         if wants_json(request):
             return problem_response(problem, request)
-        body = problem.body(self.language(request), request.trace_id)
-        response = self.page(request, "problem.html", problem=body, trace_id=request.trace_id)
+        wait_s = int(dict(problem.headers).get(b"retry-after", 0))
+        if request.method == "GET" and problem.code in _BUSY and 0 < wait_s <= limits.PAGE_RETRY_MAX_S:
+            response = self.page(request, "busy.html")
+            spread_s = self._submitter.random_bytes.token(1)[0] % (wait_s + 2)  # not all at once
+            response.headers.append((b"refresh", b"%d" % (wait_s + spread_s)))
+        else:
+            body = problem.body(self.language(request), request.trace_id)
+            response = self.page(request, "problem.html", problem=body, trace_id=request.trace_id)
         response.status = problem.status
         response.headers.extend(problem.headers)
         return response

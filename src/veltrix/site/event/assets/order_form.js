@@ -146,8 +146,9 @@ function arrived({ link, registration }) {
 
 function decided(decision, retryAfter = 0) {
   if (decision.registration) arrived(decision);
-  else if (decision.status === 429 || decision.status >= 500) sendAgain(retryAfter);
-  else refused(decision);
+  else if (decision.status === 429 || decision.status >= 500) {
+    sendAgain(retryAfter, [429, 503].includes(decision.status));
+  } else refused(decision);
 }
 
 // The line
@@ -220,15 +221,16 @@ async function watchLine(answer) {
   }
 }
 
-// With the same key: whatever became of the first attempt, it counts once.
-function sendAgain(seconds) {
+// With the same key: whatever became of the first attempt, it counts once. A server that is only busy is
+// never given up on.
+function sendAgain(seconds, isBusy = false) {
   leaveLine();
   retries += 1;
-  if (retries > RETRIES) {
+  if (retries > RETRIES && !isBusy) {
     setSending(false);
     return say("bad", settings.texts.gaveUp);
   }
-  say("plain", settings.texts.retrying);
+  say("plain", settings.texts[isBusy ? "busy" : "retrying"]);
   setTimeout(send, pause(seconds, retries));
 }
 

@@ -1,0 +1,128 @@
+"""Pages that are the same for everybody, and what proxies may do with them."""
+
+from __future__ import annotations
+
+import asyncio
+from datetime import UTC, datetime
+
+import pytest
+
+from tests.support.house import a_house, quick
+from tests.support.site.outline import Outline
+from tests.support.site.ticket_form import ADA, registrations
+from veltrix.adapters.system import SystemClock
+from veltrix.site.common.page_cache import PageCache, RenderedPage
+from veltrix.site.common.pages import Pages
+from veltrix.texts import texts
+from veltrix.web.requests import HttpRequest, HttpResponse
+from veltrix.web.shared_content import best_coding
+
+MEETUP = {"categories": [{"key": "free", "title": "Admission"}]}
+
+
+def _request(path):
+    return HttpRequest({"method": "GET", "path": path, "query_string": b"", "headers": []}, None, {})
+
+
+async def test_a_page_is_rendered_once_for_each_change(monkeypatch):
+    """Tracking, cookies, forged hosts and other spellings of the languages change nothing."""
+    rendered, render = [], Pages.page
+    monkeypatch.setattr(Pages, "page", lambda *args, **more: rendered.append(1) or render(*args, **more))
+    async with a_house() as house:
+        event = await house.open_event()
+        house.freeze_clock()
+        forged = {"host": "evil.example", "x-forwarded-host": "evil.example", "cookie": "a=b"}
+        first = await house.public.get(
+            f"/e/{event}?utm_source=a", headers=forged | {"accept-language": "de-DE,de;q=0.9,en;q=0.8"}
+        )
+        assert "evil" not in first.text and "utm_" not in first.text
+        known = {"accept-language": "de-DE,en;q=0.5", "if-none-match": first.headers["etag"]}
+        again = await house.public.get(f"/e/{event}?fbclid=b", headers=known)
+        assert (again.status_code, again.content, len(rendered)) == (304, b"", 1)
+        await house.organizer.patch(f"/v1/events/{event}", json={"title": "Gala"})
+        assert "Gala" in (await house.public.get(f"/e/{event}", headers=known)).text
+
+
+@pytest.mark.parametrize("edge", ["opens_at", "closes_at"])
+async def test_no_page_is_kept_past_the_opening_or_closing_of_a_sale(edge):
+    """Neither here nor by a proxy, which rounds up by a second."""
+    async with a_house() as house:
+        at_s = house.clock.now_ms() // 1000 + 3600
+        event = await house.open_event(windows=[{edge: f"{datetime.fromtimestamp(at_s, UTC):%FT%TZ}"}])
+        for path in (f"/e/{event}", "/e/acme"):
+            pages = []
+            for before_ms in (60_000, 2_500, 900, 0):
+                house.clock.now_ms = lambda before_ms=before_ms: at_s * 1000 - before_ms
+                pages.append(await house.public.get(path))
+            assert [page.headers["cache-control"].rpartition("=")[2] for page in pages] == list("3103")
+            assert pages[2].text != pages[3].text
+
+
+async def test_a_form_without_a_key_orders_nothing():
+    """The cached form has none. Sent without its script, it comes back with one, and then orders once."""
+    async with a_house() as house:
+        event = await house.open_event(**MEETUP)
+        sent = ADA | Outline((await house.public.get(f"/e/{event}")).text).hidden
+        assert sent["key"] == ""
+        page = await house.public.post(f"/e/{event}", data=sent)
+        assert texts("en", "pages")["check_order"] in page.text
+        assert page.headers["cache-control"].startswith("private")
+        assert await registrations(house, event) == []
+        for _ in range(2):
+            assert (await house.public.post(f"/e/{event}", data=Outline(page.text).values)).status_code == 303
+        assert len(await registrations(house, event)) == 1
+
+
+@pytest.mark.parametrize("query", ["code=x", "new_code=x", "replaces=x", "step=details", "js=1&code=x"])
+async def test_personal_pages_are_private(query):
+    """Also if what they were given is wrong."""
+    async with a_house() as house:
+        page = await house.public.get(f"/e/{await house.open_event()}?{query}")
+        assert page.headers["cache-control"] == "private, no-cache"
+
+
+async def test_the_cache_is_bounded_and_a_crowd_renders_once():
+    """The page that is in demand stays."""
+    cache, rendered = PageCache(SystemClock(), "http://house", max_bytes=100_000), []
+
+    async def get(path):
+        async def render():
+            rendered.append(path)
+            await asyncio.sleep(0)
+            return RenderedPage(HttpResponse(200, b"x" * 10_000))
+
+        await cache.respond(_request(path), render, fresh_s=600)
+
+    for number in range(20):
+        await asyncio.gather(get("/popular"), get("/popular"), get(f"/{number}"))
+        assert cache.size <= 100_000
+    await get("/0")
+    assert (rendered.count("/popular"), rendered.count("/0")) == (1, 2)
+
+
+@pytest.mark.parametrize(
+    ("accepted", "coding"),
+    [
+        (b"", b""),
+        (b"gzip, deflate, br, zstd", b"br"),
+        (b"GZIP", b"gzip"),
+        (b"br;q=0, *", b"gzip"),
+        (b"br; q=0.5, gzip;q=0.8", b"gzip"),
+        (b"identity, gzip;q=0.1", b""),
+        (b"brotli, ;q=x", b""),
+    ],
+)
+def test_the_coding_is_negotiated(accepted, coding):
+    """By the client's weights, and else the smallest."""
+    assert best_coding(accepted) == coding
+
+
+async def test_a_page_that_is_turned_away_waits_and_reloads():
+    """Its files are never turned away."""
+    async with a_house(quick(rate_per_address_per_s=0.1, rate_burst_per_address=1)) as house:
+        await house.public.get("/")
+        page = await house.public.get("/")
+        assert (page.status_code, 'role="alert"' in page.text) == (429, False)
+        assert int(page.headers["refresh"]) >= int(page.headers["retry-after"])
+        style = await house.public.get("/assets/kit.css", headers={"accept-encoding": "gzip"})
+        assert (style.headers["content-encoding"], style.headers["vary"]) == ("gzip", "Accept-Encoding")

@@ -1,0 +1,109 @@
+"""Behind nginx with its example, only orders and personal pages reach Veltrix."""
+
+import asyncio
+from contextlib import asynccontextmanager
+
+import httpx
+
+from tests.support.browser import browser
+from tests.support.deploy.nginx import nginx
+from tests.support.engines import free_port, running
+from tests.support.house import a_house, quick
+from tests.support.serving import served_app
+from tests.support.site.outline import Outline
+from tests.support.site.ticket_form import registrations
+from veltrix.domain import limits
+from veltrix.texts import LANGUAGES
+
+
+@asynccontextmanager
+async def behind_nginx(directory, monkeypatch):
+    """A house, a client of its proxy, and the requests that got through."""
+    monkeypatch.setattr(limits, "PAGE_SHARED_S", 600)
+    port, reached = free_port(), []
+
+    async def app(scope, receive, send):
+        reached.append(f"{scope['method']} {scope['path']}?{scope['query_string'].decode()}")
+        await house.service.app(scope, receive, send)
+
+    url = f"http://127.0.0.1:{port}"
+    async with a_house(quick(base_url=url)) as house, served_app(app) as backend:
+        with running(nginx(directory, port, backend.removeprefix("http://")), directory / "log") as proxy:
+            async with httpx.AsyncClient(base_url=url, trust_env=False, timeout=60) as client:
+                await asyncio.to_thread(proxy.wait_until, lambda: _answers(url), "nginx")
+                reached.clear()
+                yield house, client, reached
+
+
+def _answers(url):
+    try:
+        return httpx.get(f"{url}/livez", trust_env=False).status_code == 200
+    except httpx.TransportError:
+        return False
+
+
+async def test_a_crowd_costs_one_request_for_each_page(tmp_path, monkeypatch):
+    """Whatever their cookies and tracking parameters, and however their browsers put the same languages."""
+    async with behind_nginx(tmp_path, monkeypatch) as (house, client, reached):
+        event = await house.open_event()
+        paths = ["/?", "/e/acme?", f"/e/{event}?", f"/e/{event}?step=details&js=1&", f"/seats/{event}?"]
+        paths += [f"/embed/{event}?"]
+        visits = [
+            client.get(
+                f"{path}utm_source={number}&fbclid={number}",
+                headers={"cookie": f"seen={number}", "accept-language": f"de-DE,de;q=0.9,en;q=0.{number}"},
+            )
+            for path in paths
+            for number in range(1, 9)
+        ]
+        assert {answer.status_code for answer in await asyncio.gather(*visits)} == {200}
+        assert len(reached) == len(paths), reached
+
+
+async def test_languages_and_codings_are_cached_apart(tmp_path, monkeypatch):
+    """A language hidden in a tracking parameter does not reach the next visitor."""
+    async with behind_nginx(tmp_path, monkeypatch) as (house, client, _):
+        path = f"/e/{await house.open_event()}"
+        await client.get(f"{path}?utm_source=x?lang=de", headers={"accept-language": "en"})
+        for language in 2 * LANGUAGES:
+            for accepted in (language, f"pl-DE,uk;q=0.9,ru;q=0.8,{language};q=0.5"):
+                page = await client.get(path, headers={"accept-language": accepted})
+                assert page.headers["content-language"] == language, accepted
+        assert (await client.get(f"{path}?lang=fr&gclid=1")).headers["content-language"] == "fr"
+        for accepted, coding in (("gzip, br", "br"), ("gzip, br;q=0", "gzip"), ("identity", None)):
+            page = await client.get(path, headers={"accept-encoding": accepted})
+            assert page.headers.get("content-encoding") == coding
+
+
+async def test_personal_pages_are_never_cached(tmp_path, monkeypatch):
+    """Those with a code, a preview or a key."""
+    async with behind_nginx(tmp_path, monkeypatch) as (house, client, reached):
+        event = await house.open_event(access_codes=[{"code": "HALF", "discount": {"percent": 50}}])
+        draft = (await house.organizer.post(f"/v1/events/{event}/copy", json={"slug": "draft"})).json()["id"]
+        preview = (await house.organizer.post(f"/v1/events/{draft}/preview")).json()["url"]
+        paths = [f"/e/{event}?code=half", f"/e/{event}?%63ode=half", preview, f"/e/{event}?step=details"]
+        pages = [await client.get(path) for path in paths for _ in range(2)]
+        assert ({page.status_code for page in pages}, len(reached)) == ({200}, len(pages))
+        assert len({Outline(page.text).hidden["key"] for page in pages[-2:]}) == 2
+
+
+async def test_buyers_of_one_cached_form_get_their_own_orders(tmp_path, monkeypatch):
+    """Two with JavaScript, and one without. The second buyer sends Veltrix nothing before the order."""
+    async with behind_nginx(tmp_path, monkeypatch) as (house, client, reached):
+        event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
+        before_order = {}
+        for name, scripts in (("Ada", True), ("Bob", True), ("Eve", False)):
+            reached.clear()
+            with browser(tmp_path) as tab:
+                await tab.look(width=390, dark=False, language="en")
+                await tab.allow_scripts(scripts)
+                await tab.open(f"{client.base_url}/e/{event}")
+                await tab.follow("Continue")
+                await tab.fill({"Name": name, "E-mail": f"{name.lower()}@example.org"})
+                before_order[name] = list(reached)
+                await tab.follow("Buy now")
+                assert name in await tab.run("document.body.textContent")
+        assert before_order["Bob"] == []
+        assert ["step=details" in request for request in before_order["Eve"]] == [True]
+        names = [order["contact"]["name"] for order in await registrations(house, event)]
+        assert sorted(names) == ["Ada", "Bob", "Eve"]
