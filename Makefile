@@ -66,7 +66,7 @@ package: $(RUNTIME) ## build only the package that servers install (the wheel) i
 release: release-tools ## build wheel, source, Helm chart, SBOM and checksums into dist/
 	@"$$(sh scripts/release-tools.sh --where)/bin/python" scripts/release.py
 
-demo: $(RUNTIME) ## start the platform, register 10,000 people at once and check every answer and mail
+demo: $(RUNTIME) ## start the platform, let 10,000 browsers order at once, and check every answer and mail
 	@if [ -t 1 ]; then $(BIN)/veltrix demo --keep; else $(BIN)/veltrix demo; fi
 
 run: $(RUNTIME) ## start the platform with its default settings

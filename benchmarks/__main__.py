@@ -17,17 +17,23 @@ from benchmarks import (
     doors,
     growth,
     invoices,
+    journey,
     machine,
     observed,
+    onsale,
     processes,
     servers,
     streams,
     throughput,
 )
 from veltrix.app.process import raise_file_limit, run_on_fast_loop
+from veltrix.lab.browsers.browser import ErrorPage
+from veltrix.lab.browsers.connection import ConnectionLost
 from veltrix.lab.load.client import ClientError
 
 PARTS = (
+    "journey",
+    "onsale",
     "throughput",
     "crowd",
     "processing",
@@ -43,6 +49,10 @@ PARTS = (
 QUICK = {
     "rounds": 1,
     "crowd": 60,
+    "visitors": 30,
+    "listed": 5,
+    "fans": 200,
+    "within": 3.0,
     "connections": 10,
     "people": 100,
     "rate": 100.0,
@@ -80,6 +90,7 @@ def arguments() -> argparse.Namespace:
     )
     parser.add_argument("--rounds", type=int, default=5, help="turns of each server (default: 5)")
     parser.add_argument("--crowd", type=int, default=10_000, help="people at once (default: 10,000)")
+    _add_browser_sizes(parser)
     parser.add_argument("--connections", type=int, default=200, help="the few connections (default: 200)")
     parser.add_argument("--people", type=int, default=20_000, help="people over them (default: 20,000)")
     parser.add_argument("--rate", type=float, default=1_000, help="open loop, people a second")
@@ -115,7 +126,7 @@ def arguments() -> argparse.Namespace:
         action="append",
         default=[],
         metavar="VARIABLE=VALUE",
-        help="a setting of the servers in throughput, crowd and processing; may be repeated",
+        help="a setting of the servers in journey, onsale, throughput, crowd and processing; may be repeated",
     )
     parser.add_argument(
         "--data", type=Path, help="directory for the data (default: the system's temporary one)"
@@ -130,9 +141,28 @@ def arguments() -> argparse.Namespace:
     return chosen
 
 
+def _add_browser_sizes(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--visitors", type=int, default=1_500, help="browsers of a turn (default: 1,500)")
+    parser.add_argument("--listed", type=int, default=300, help="events of the list page (default: 300)")
+    parser.add_argument(
+        "--fans", type=int, default=100_000, help="browsers of the on-sale (default: 100,000)"
+    )
+    parser.add_argument("--within", type=float, default=60, help="seconds in which they arrive (default: 60)")
+    parser.add_argument("--typing", type=float, default=0, help="seconds that they need for the form")
+
+
 def measure(chosen: argparse.Namespace, say: Callable[[str], None]) -> Iterator[tuple[str, Sized]]:
     """Yield the selected parts, each with a way to run it. Parts that share servers come together."""
     parts = chosen.parts or PARTS
+    settings = dict(setting.split("=", 1) for setting in chosen.set)
+    if "journey" in parts:
+        with servers.veltrix(chosen.data, settings=settings) as fresh:
+            yield (
+                "journey",
+                journey.measure(fresh, chosen.visitors, chosen.listed, chosen.crowd, chosen.rounds, say),
+            )
+    if "onsale" in parts:
+        yield "onsale", onsale.measure(chosen.data, settings, chosen.fans, chosen.within, chosen.typing)
     if "observed" in parts:
         yield "observed", observed.compare(chosen.data, chosen.connections, chosen.people, chosen.rounds, say)
     by_turns = chosen.connections, chosen.people, chosen.rounds, say
@@ -141,7 +171,7 @@ def measure(chosen: argparse.Namespace, say: Callable[[str], None]) -> Iterator[
     if "growth" in parts:
         yield "growth", growth.compare(chosen.data, chosen.full_data, chosen.full, *by_turns)
     if {"throughput", "crowd", "processing"} & set(parts):
-        yield from _beside_the_ceiling(chosen, parts, say)
+        yield from _beside_the_ceiling(chosen, parts, settings, say)
     if "streams" in parts:
         # A platform of its own: what earlier runs left in memory is no client's.
         with servers.veltrix(chosen.data, settings=streams.settings_for(chosen.clients)) as fresh:
@@ -164,11 +194,10 @@ def measure(chosen: argparse.Namespace, say: Callable[[str], None]) -> Iterator[
 
 
 def _beside_the_ceiling(
-    chosen: argparse.Namespace, parts: Sequence[str], say: Callable[[str], None]
+    chosen: argparse.Namespace, parts: Sequence[str], settings: dict[str, str], say: Callable[[str], None]
 ) -> Iterator[tuple[str, Sized]]:
     """Yield the parts in which this version takes turns with the ceiling and other versions."""
     sizes = {"throughput": (chosen.connections, chosen.people), "crowd": (chosen.crowd, chosen.crowd)}
-    settings = dict(setting.split("=", 1) for setting in chosen.set)
     with ExitStack() as stack:
         veltrix = stack.enter_context(servers.veltrix(chosen.data, settings=settings))
         ceiling = stack.enter_context(servers.ceiling())
@@ -192,7 +221,7 @@ def rows_of(part: str, coroutine: Sized, say: Callable[[str], None]) -> list[Row
     say(f"{part} …")
     try:
         return run_on_fast_loop(coroutine).rows()
-    except (ClientError, TimeoutError, AssertionError) as error:
+    except (ClientError, ConnectionLost, ErrorPage, TimeoutError, AssertionError) as error:
         return [(part, "failed", f"{type(error).__name__}: {error}")]
 
 

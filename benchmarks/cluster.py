@@ -28,13 +28,15 @@ from benchmarks.metrics import Histogram, Page
 from veltrix.adapters.postgres.connections import connect, find_primary
 from veltrix.adapters.postgres.settings import PostgresSettings
 from veltrix.app.process import raise_file_limit, run_on_fast_loop
+from veltrix.lab.browsers.command import execute as browse
+from veltrix.lab.browsers.options import BrowserOptions
 from veltrix.lab.cluster.local import ClusterError, LocalCluster
 from veltrix.lab.cluster.plan import SERVICES, Kind, Profile
 from veltrix.lab.cluster.postgres import SUPERUSER
 from veltrix.lab.cluster.tools import Tools
 from veltrix.lab.load.client import ClientError
 from veltrix.lab.load.command import execute
-from veltrix.lab.load.options import SINGLES_ONLY, LoadOptions
+from veltrix.lab.load.options import SINGLES_ONLY, LoadOptions, Payment
 from veltrix.lab.load.report import LoadReport
 from veltrix.lab.rehearsal.rehearse import new_key
 
@@ -161,11 +163,11 @@ def steps_ms(before: Look, after: Look) -> dict[str, float]:
     return {step: found[step] for step in STEPS}
 
 
-def cpu_text(before: Look, after: Look, requests: int) -> str:
+def cpu_text(before: Look, after: Look, requests: int, unit: str = "request") -> str:
     """Return the CPU time for each request by kind of process, the highest first."""
     used = {kind: (after.cpu_s[kind] - before.cpu_s[kind]) / max(1, requests) * 1e6 for kind in Kind}
     shown = sorted(used.items(), key=lambda item: -item[1])
-    return "CPU µs a request: " + ", ".join(f"{kind} {value:,.0f}" for kind, value in shown if value >= 1)
+    return f"CPU µs a {unit}: " + ", ".join(f"{kind} {value:,.0f}" for kind, value in shown if value >= 1)
 
 
 async def closed(
@@ -237,6 +239,19 @@ async def crowd(bench: Bench, people: int) -> None:
     what = f"{people:,} at once, all answered after"
     bench.rows.append((what, f"{report.figures.registering_s:.1f} s", f"{spread}{report.verdict}"))
     bench.rows.append(("", "", cpu_text(before, after, people)))
+
+
+async def browsers(bench: Bench, people: int) -> None:
+    """Measure everybody at once on the pages, with tickets for a fifth of them."""
+    await bench.settle()
+    before = bench.look()
+    load = bench.options(people, capacity=people // 5, timeout_s=300.0)
+    report = await browse(BrowserOptions(load=load, payment=Payment.DOOR))
+    after = bench.look()
+    what = f"{people:,} browsers at once for {load.capacity:,} tickets, all see their result after"
+    remark = f"half after {report.seen_after_s(0.5):.1f} s; {report.verdict}"
+    bench.rows.append((what, f"{report.seen_after_s(1.0):.1f} s", remark))
+    bench.rows.append(("", "", cpu_text(before, after, people, "person")))
 
 
 async def pair(bench: Bench, sizes: Sizes) -> None:
@@ -316,6 +331,8 @@ async def measure(part: str, bench: Bench, sizes: Sizes) -> None:
         for rate, goal in zip(sizes.ha_rates, ("10 ms", "25 ms"), strict=False):
             await latency(bench, rate, sizes.duration_s, f"goal: mean at most {goal}")
         await crowd(bench, sizes.crowd)
+    if part != "pair":
+        await browsers(bench, sizes.crowd)
     await connections(bench)
 
 

@@ -57,7 +57,7 @@ async def measure(veltrix: Server, stored: int, people: int, connections: int, r
     await filling.close()
     headers = {"authorization": f"Bearer {veltrix.key}"}
     async with httpx.AsyncClient(base_url=veltrix.url, headers=headers, timeout=_TIMEOUT_S) as organizer:
-        async with _signed_in(veltrix) as member:
+        async with signed_in(veltrix) as member:
             await _open_pages(console, member, path)
         for number in range(rounds):
             console.alone_per_s.append(await _register(veltrix, people, connections, 2 * number))
@@ -69,7 +69,7 @@ async def measure(veltrix: Server, stored: int, people: int, connections: int, r
 
 
 @asynccontextmanager
-async def _signed_in(veltrix: Server) -> AsyncIterator[httpx.AsyncClient]:
+async def signed_in(veltrix: Server) -> AsyncIterator[httpx.AsyncClient]:
     """An owner's browser."""
     link = veltrix.sign_in()
     path = link[link.index("/console/") :]

@@ -106,7 +106,7 @@ async def measure(
     exported = await organizer.ask("GET", f"{path}/export?by=seat")
     tickets = [json.loads(line)["ticket"] for line in exported.body.splitlines()]
     link = (await asked(organizer, "POST", f"{path}/doors"))["url"]
-    staff = [await _phone(doors, veltrix, event, link[link.index("/door/") :]) for _ in range(phones)]
+    staff = [await open_phone(doors, veltrix, event, link[link.index("/door/") :]) for _ in range(phones)]
     await asyncio.gather(*(phone.load() for phone in staff))
     await asyncio.sleep(_SETTLED_S)
     options = LoadOptions(
@@ -128,7 +128,7 @@ async def measure(
     return doors
 
 
-async def _phone(doors: Doors, veltrix: Server, event: str, path: str) -> Phone:
+async def open_phone(doors: Doors, veltrix: Server, event: str, path: str) -> Phone:
     """A phone that has opened the link."""
     clients = [HttpClient(Target.of(veltrix.url), None, _TIMEOUT_S) for _ in range(2)]
     joined = await clients[0].ask("POST", path, b"name=Tom", _FORM)

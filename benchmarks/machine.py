@@ -104,9 +104,10 @@ class Core:
 
     def posts_per_s(self) -> float:
         """Return POSTs for each second of the server's CPU time, measured over about a second."""
-        return run_on_fast_loop(self._ask())
+        return run_on_fast_loop(self.measure())
 
-    async def _ask(self) -> float:
+    async def measure(self) -> float:
+        """Do the same on the current loop."""
         loop = asyncio.get_running_loop()
         clients = [
             (await loop.create_connection(_Client, "127.0.0.1", self._port))[1] for _ in range(CONNECTIONS)

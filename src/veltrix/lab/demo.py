@@ -1,6 +1,6 @@
-"""`veltrix demo`: starts the platform, lets thousands of people register at once, and checks everything.
+"""`veltrix demo`: starts the platform, lets thousands of browsers order at once, and checks everything.
 
-Answers are compared with each other and with the ledger, the ledger with the log, and the mail with both.
+What people saw is compared with the ledger, the ledger with the log, and the mail with both.
 """
 
 from __future__ import annotations
@@ -27,30 +27,32 @@ from rich.console import Console
 from rich.text import Text
 
 from veltrix.app.process import raise_file_limit, run_on_fast_loop
-from veltrix.lab.invariants.history import Attempt, Kind
+from veltrix.lab.browsers.command import execute
+from veltrix.lab.browsers.options import BrowserOptions
+from veltrix.lab.browsers.pages import ORDERS, Result
+from veltrix.lab.browsers.report import BrowserReport, as_json, print_tables
+from veltrix.lab.browsers.visit import Visit
+from veltrix.lab.invariants.history import Attempt
 from veltrix.lab.load.client import ClientError, HttpClient, Target
-from veltrix.lab.load.command import execute
 from veltrix.lab.load.mailbox import (
     Spooled,
     expected_mails,
     mails_of,
-    promoted_attempts,
     wait_for_notices,
     wrong_mail_counts,
 )
 from veltrix.lab.load.options import LoadOptions
-from veltrix.lab.load.plan import Request
 from veltrix.lab.load.platform import LocalPlatform, PlatformError
 from veltrix.lab.load.progress import NoProgress, ProgressBars, ProgressListener
-from veltrix.lab.load.report import EXIT_UNUSABLE, LoadReport, Verdict, as_json, print_table, print_verdict
+from veltrix.lab.load.report import EXIT_UNUSABLE, LoadReport, Verdict, print_verdict
 
 SEATS: Final = 5_000
 WAITLIST: Final = 4_000
 PEOPLE: Final = 10_000
 _NOTICES_TIMEOUT_S: Final = 300.0
 _RUNS_KEPT: Final = 3
-_PATIENCE_S: Final = 900.0
-"""Slow and busy machines answer many people with a 202 first, and decide later."""
+_TIMEOUT_S: Final = 300.0
+"""Browsers wait as long for a slow or busy machine."""
 _ORGANIZER: Final = "demo"
 _MARK: Final = "veltrix-demo"
 _EXIT_INTERRUPTED: Final = 130
@@ -58,7 +60,7 @@ _EXIT_INTERRUPTED: Final = 130
 
 @dataclass(slots=True)
 class DemoResult:
-    """The results of the demo besides the load itself."""
+    """The results of the demo. `load` is the whole report of the load, for programs."""
 
     report: LoadReport
     notices: dict[str, int]
@@ -66,7 +68,7 @@ class DemoResult:
     last_mail_s: float
     mail_problems: list[str]
     audit: dict[str, Any]
-    seconds: dict[str, float] = field(default_factory=dict)
+    load: dict[str, Any] = field(default_factory=dict)
 
     @property
     def verdict(self) -> Verdict:
@@ -134,22 +136,23 @@ def _show(platform: LocalPlatform, people: int, console: Console) -> DemoResult:
         capacity=SEATS * people // PEOPLE,
         waitlist=WAITLIST * people // PEOPLE,
         pools=1,
-        patience_s=_PATIENCE_S,
+        timeout_s=_TIMEOUT_S,
+        telling_s=_NOTICES_TIMEOUT_S,
         title="Midsummer Night at the Harbour",
     )
     _say(
         console,
         "Opening",
         f"an event with {options.capacity:,} seats and a waitlist of {options.waitlist:,}; "
-        f"{people:,} people register at once, each over a connection of their own",
+        f"{people:,} people open its page at once, each in a simulated browser",
     )
     with nullcontext(NoProgress()) if console.quiet else ProgressBars(console) as progress:
-        report = run_on_fast_loop(execute(options, progress))
+        browsers = run_on_fast_loop(execute(BrowserOptions(load=options), progress, platform))
+        report = browsers.orders
         notices = run_on_fast_loop(_notices(platform, key, report, progress))
-    spool = platform.data / "spool"
-    spooled = Spooled.read(spool)
+    spooled = Spooled.read(platform.spool)
     last_mail_s = max(0.0, spooled.last_unix_s - report.began_unix_s)
-    print_table(report, console)
+    print_tables(browsers, console)
     _say(
         console,
         "Told",
@@ -165,7 +168,7 @@ def _show(platform: LocalPlatform, people: int, console: Console) -> DemoResult:
         f"the ledger is what they lead to: {audit.get('verdict', 'no verdict')}",
     )
     console.print()
-    tell_story(report, spool, console)
+    tell_story(browsers, platform.spool, console)
     return DemoResult(
         report=report,
         notices=notices,
@@ -173,6 +176,7 @@ def _show(platform: LocalPlatform, people: int, console: Console) -> DemoResult:
         last_mail_s=last_mail_s,
         mail_problems=list(wrong_mail_counts(report.history, spooled)),
         audit=audit,
+        load=as_json(browsers),
     )
 
 
@@ -210,7 +214,7 @@ def _print_end(
         _say(console, "Look at", f"{platform.url}/e/{event}, {platform.url}/docs, {platform.url}/metrics")
         _say(console, "Stop", "with Ctrl-C")
     else:
-        _say(console, "Look at", f"the mail in {platform.data / 'spool'}, the log in {platform.log}")
+        _say(console, "Look at", f"the mail in {platform.spool}, the log in {platform.log}")
         _say(console, "Serve it", f"veltrix serve --data {platform.data}   then /e/{event}")
         _say(console, "Organize", f"veltrix member invite --organizer {_ORGANIZER} --data {platform.data}")
         _say(console, "Your own", "veltrix serve   and open the link that it prints")
@@ -237,7 +241,7 @@ def _as_json(result: DemoResult, home: Path) -> dict[str, Any]:
         "last_mail_s": round(result.last_mail_s, 3),
         "untold": result.mail_problems[:10],
         "audit": result.audit,
-        "load": as_json(result.report),
+        "load": result.load,
     }
 
 
@@ -302,58 +306,40 @@ _MAIL_LINES: Final = 12
 _LABEL_WIDTH: Final = 9
 
 
-def tell_story(report: LoadReport, spool: Path, console: Console) -> None:
-    """Print one person's registration from request to mail; if possible, of somebody promoted from the
-    waitlist."""
-    attempt = chosen(report)
-    if attempt is None:
+def tell_story(report: BrowserReport, spool: Path, console: Console) -> None:
+    """Print one person's visit from the first request to the mail; if possible, of a party with tickets and
+    a name that many can read."""
+    attempts = {attempt.person: attempt for attempt in report.orders.history.attempts}
+    visit = max(
+        (visit for visit in report.visits if visit.log and visit.decision and visit.result in ORDERS),
+        key=lambda visit: (visit.result is Result.TICKET, attempts[visit.number].name.isascii(), visit.seats),
+        default=None,
+    )
+    if visit is None:
         return
-    request = next(each for script in report.scripts for each in script.requests() if each.key == attempt.key)
+    attempt = attempts[visit.number]
     console.print(Text.assemble("One person's way: ", (attempt.name, "bold"), f" <{attempt.email}>"))
-    for label, line in (*_asking(request), *_answer(request, attempt, report), *_mails(spool, attempt)):
+    for label, line in (*_requests(visit), *_answer(visit, attempt), *_mails(spool, attempt)):
         console.print(Text.assemble((f"  {label:<{_LABEL_WIDTH}}", "dim"), line), soft_wrap=True)
 
 
-def chosen(report: LoadReport) -> Attempt | None:
-    """Choose an interesting person: promoted, in a party, with a name that many can read."""
-    seated = [
-        each
-        for each in report.history.attempts
-        if each.kind is Kind.REGISTER and each.answer is not None and each.answer.status == "confirmed"
-    ]
-    candidates = promoted_attempts(report.history) or seated
-    return max(candidates, key=lambda each: (each.name.isascii(), len(each.categories)), default=None)
+def _requests(visit: Visit) -> Iterator[tuple[str, str]]:
+    for number, (_, method, address, status) in enumerate(visit.log or ()):
+        yield "" if number else "asks", f"{method} {address.partition('?')[0]}  {status}"
 
 
-def _asking(request: Request) -> Iterator[tuple[str, str]]:
-    head, _, body = request.payload.partition(b"\r\n\r\n")
-    first, *fields = head.decode("latin-1").split("\r\n")
-    yield "asks", first.removesuffix(" HTTP/1.1")
-    for header in fields:
-        if header.lower().startswith(("idempotency-key", "prefer", "accept-language")):
-            yield "", header
-    yield "", json.dumps(json.loads(body), ensure_ascii=False)
-
-
-def _answer(request: Request, attempt: Attempt, report: LoadReport) -> Iterator[tuple[str, str]]:
-    answer = attempt.answer
+def _answer(visit: Visit, attempt: Attempt) -> Iterator[tuple[str, str]]:
+    answer, body = attempt.answer, json.loads(visit.decision)
     assert answer is not None
-    body = json.loads(request.decided_body or request.body)
-    latency_ms = ((attempt.received_ns or 0) - attempt.sent_ns) / 1e6
-    yield "is told", f"{attempt.status_code} after {latency_ms:,.0f} ms: {answer.status}"
+    yield "is told", f"{visit.result}, {(visit.seen_ns - visit.arrived_ns) / 1e6:,.0f} ms after arriving"
     seats = ", ".join(f"{seat.number} ({seat.category})" for seat in answer.seats)
     yield "", f"registration {answer.registration}, seats {seats}"
-    if "waitlist_ahead" in body["registration"] and body["registration"]["waitlist_ahead"] is not None:
-        yield "", f"{body['registration']['waitlist_ahead']:,} parties wait ahead"
     yield (
         "decided",
         f"at offset {answer.offset:,} of partition {answer.partition}: arrival {answer.arrival}, "
         f"rules version {body['decision'].get('rules_version', '?')}",
     )
     yield "link", str(body.get("url") or body.get("link"))
-    if answer.status == "waitlisted":
-        now = next(row for row in report.history.ledger or () if row.id == answer.registration)
-        yield "later", f"somebody gave seats back, and the registration was promoted: {now.status}"
 
 
 def _mails(spool: Path, attempt: Attempt) -> Iterator[tuple[str, str]]:

@@ -15,10 +15,11 @@ if TYPE_CHECKING:
     from veltrix.lab.load.options import LoadOptions, Mix
 
 Urls = Annotated[
-    list[str],
+    list[str] | None,
     typer.Argument(
         metavar="URL...",
-        help="URL of the platform or of an event; for a cluster, of all registration processes.",
+        help="URL of the platform or of an event; for a cluster, of all registration processes. "
+        "Without one, --browsers starts a platform and measures it too.",
         show_default=False,
     ),
 ]
@@ -77,9 +78,36 @@ _PATIENCE_S = 90.0
 Keep = Annotated[bool, Option("--keep", help="Keep the platform running afterwards, until Ctrl-C.")]
 Tolerate = Annotated[bool, Option("--tolerate-unanswered", help="Ignore unanswered requests in the verdict.")]
 
+Browsers = Annotated[
+    bool, Option("--browsers", help="People use the pages, with all the requests that a browser makes.")
+]
+PaymentOf = Annotated[
+    str | None,
+    Option(
+        "--payment",
+        metavar="HOW",
+        help="Browsers: tickets of the new event are free, or paid at the door, by transfer, or online in "
+        "test mode.  [default: free]",
+    ),
+]
+Events = Annotated[
+    int | None, Option(metavar="N", min=1, help="Browsers: number of new events.  [default: 1]")
+]
+Over = Annotated[
+    float | None,
+    Option(metavar="S", min=0, help="Browsers: people arrive within this time.  [default: at once]"),
+]
+Typing = Annotated[
+    float | None, Option(metavar="S", min=0, help="Browsers: time for the form.  [default: 0]")
+]
+Reloads = Annotated[
+    float | None, Option(metavar="SHARE", min=0, max=1, help="Browsers: people who reload.  [default: 0.2]")
+]
+Proxy = Annotated[str | None, Option(metavar="URL", help="Browsers: the proxy in front of the platform.")]
+
 
 def load(  # noqa: PLR0913 - an argument an option
-    urls: Urls,
+    urls: Urls = None,
     *,
     api_key: ApiKey = None,
     api_key_file: ApiKeyFile = None,
@@ -100,6 +128,13 @@ def load(  # noqa: PLR0913 - an argument an option
     mix: MixOf = None,
     singles_only: SinglesOnly = False,
     tolerate_unanswered: Tolerate = False,
+    browsers: Browsers = False,
+    payment: PaymentOf = None,
+    events: Events = None,
+    over: Over = None,
+    typing: Typing = None,
+    reloads: Reloads = None,
+    proxy: Proxy = None,
     as_json: Json = False,
 ) -> None:
     """Send many registrations at once, and check all responses against each other and the ledger.
@@ -107,12 +142,10 @@ def load(  # noqa: PLR0913 - an argument an option
     The default is a closed loop: everyone at once, or --concurrency at a time. With --rate, people register
     on a fixed schedule, and latency counts from the scheduled time.
     """
-    if api_key is not None and api_key_file is not None:
-        raise typer.BadParameter("give --api-key or --api-key-file, not both")
     options = _options(
-        url=urls[0],
-        also=tuple(urls[1:]),
-        api_key=_key(api_key_file) if api_key_file else api_key,
+        url=urls[0] if urls else "",
+        also=tuple(urls[1:] if urls else ()),
+        api_key=_key(api_key, api_key_file),
         registrants=registrants,
         concurrency=concurrency,
         connections=connections,
@@ -121,7 +154,7 @@ def load(  # noqa: PLR0913 - an argument an option
         seed=seed,
         timeout_s=timeout,
         wait_s=wait,
-        patience_s=(_PATIENCE_S if len(urls) > 1 else 0.0) if patience is None else patience,
+        patience_s=(_PATIENCE_S if len(urls or ()) > 1 else 0.0) if patience is None else patience,
         spools=tuple(spool or ()),
         capacity=capacity,
         waitlist=waitlist or None,
@@ -131,10 +164,43 @@ def load(  # noqa: PLR0913 - an argument an option
         tolerate_unanswered=tolerate_unanswered,
         json=as_json,
     )
+    given = _given(payment=payment, events=events, over_s=over, typing_s=typing, reloads=reloads, proxy=proxy)
+    raise typer.Exit(_run_browsers(options, given, mix or []) if browsers else _run_api(options, given))
+
+
+def _given(**values: Any) -> dict[str, Any]:
+    return {name: value for name, value in values.items() if value is not None}
+
+
+def _run_api(options: LoadOptions, for_browsers: dict[str, Any]) -> int:
     from veltrix.cli.common.output import console
     from veltrix.lab.load.command import run_load
 
-    raise typer.Exit(run_load(options, console()))
+    if for_browsers:
+        raise typer.BadParameter(f"--{next(iter(for_browsers)).removesuffix('_s')} needs --browsers")
+    if not options.url:
+        raise typer.BadParameter("give the URL of the platform or of an event")
+    return run_load(options, console())
+
+
+def _run_browsers(options: LoadOptions, given: dict[str, Any], mix: list[str]) -> int:
+    from veltrix.cli.common.output import console
+    from veltrix.lab.browsers.command import run_browsers
+    from veltrix.lab.browsers.options import BrowserOptions
+    from veltrix.lab.load.options import Payment
+
+    if any(not item.startswith("party_weights=") for item in mix):
+        raise typer.BadParameter("with --browsers, --mix takes only party_weights")
+    if not options.url and (options.api_key or options.spools or "proxy" in given):
+        raise typer.BadParameter("--api-key, --spool and --proxy need the URL of a platform")
+    payment = given.pop("payment", Payment.FREE)
+    if payment not in list(Payment):
+        raise typer.BadParameter(f"--payment has no {payment!r}; use one of {', '.join(Payment)}")
+    try:
+        browser_options = BrowserOptions(load=options, payment=Payment(payment), **given)
+    except ValueError as error:
+        raise typer.BadParameter(str(error)) from None
+    return run_browsers(browser_options, console())
 
 
 def _options(**values: Any) -> LoadOptions:
@@ -146,7 +212,11 @@ def _options(**values: Any) -> LoadOptions:
         raise typer.BadParameter(str(error)) from None
 
 
-def _key(path: Path) -> str:
+def _key(key: str | None, path: Path | None) -> str | None:
+    if path is None:
+        return key
+    if key is not None:
+        raise typer.BadParameter("give --api-key or --api-key-file, not both")
     try:
         return path.read_text(encoding="utf-8").strip()
     except (OSError, UnicodeDecodeError) as error:
@@ -187,10 +257,10 @@ Directory = Annotated[
 def demo(
     people: People = 10_000, keep: Keep = False, directory: Directory = None, as_json: Json = False
 ) -> None:
-    """Show the platform under load: 10,000 people register at once, and everyone is notified.
+    """Show the platform under load: 10,000 browsers order at once, and everyone is notified.
 
-    Starts `veltrix serve` with a free port and a new directory, sends registrations, waits for all mails, and
-    checks the results.
+    Starts `veltrix serve` with a free port and a new directory, simulates the browsers, waits for all mails,
+    and checks the results.
     """
     from veltrix.cli.common.output import console
     from veltrix.lab.demo import run_demo

@@ -321,7 +321,7 @@ async def open_connections(
 
     Returns fewer when this machine reaches a limit. Raises `ClientError` if a server cannot be reached.
     """
-    resolved = [await _resolve(target) for target in targets]
+    resolved = [await resolve(target) for target in targets]
     opened = OpenConnections([], resolved)
     failures: list[ClientError] = []
     left = iter(range(count))
@@ -356,7 +356,7 @@ def close_connections(opened: OpenConnections) -> None:
         connection.abort()
 
 
-async def _resolve(target: Target) -> Target:
+async def resolve(target: Target) -> Target:
     """Look a name up once instead of ten thousand times. TLS needs the name itself."""
     if target.scheme == "https":
         return target

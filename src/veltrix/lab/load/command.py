@@ -25,9 +25,16 @@ from veltrix.lab.load.client import (
     connections_allowed,
     open_connections,
 )
-from veltrix.lab.load.event import LoadEvent, event_in, find_event, publish_event, read_ledger, read_pools
+from veltrix.lab.load.event import (
+    LoadEvent,
+    event_in,
+    find_event,
+    publish_event,
+    read_ledger,
+    read_settled_pools,
+)
 from veltrix.lab.load.mailbox import wait_for_mails
-from veltrix.lab.load.options import LoadOptions
+from veltrix.lab.load.options import LoadOptions, Payment
 from veltrix.lab.load.plan import Planner, Script, draw_schedule
 from veltrix.lab.load.progress import REFRESH_S, NoProgress, ProgressBars, ProgressListener
 from veltrix.lab.load.report import EXIT_UNUSABLE, LoadReport, as_json, figures_of, print_report
@@ -35,7 +42,6 @@ from veltrix.lab.load.run import RetryPolicy, Runner, attempts_of, location_in, 
 
 _TAG_BYTES: Final = 3
 _ASKING_AGAIN: Final = 50
-_SETTLE_TRIES: Final = 50
 _SETTLE_PAUSE_S: Final = 0.1
 _WAIT_S: Final = 20
 
@@ -46,16 +52,21 @@ def run_load(options: LoadOptions, console: Console) -> int:
         with nullcontext(NoProgress()) if options.json else ProgressBars(console) as progress:
             report = run_on_fast_loop(execute(options, progress))
     except ClientError as error:
-        if options.json:
-            console.print_json(json.dumps({"error": str(error), "exit_code": EXIT_UNUSABLE}))
-        else:
-            console.print(f"[bold red]The load could not be run:[/] {error}", highlight=False)
-        return EXIT_UNUSABLE
+        return print_unusable(error, options, console)
     if options.json:
         console.print_json(json.dumps(as_json(report)))
     else:
         print_report(report, console)
     return report.verdict.exit_code
+
+
+def print_unusable(error: Exception, options: LoadOptions, console: Console) -> int:
+    """Say why the load could not be run, and return the exit code."""
+    if options.json:
+        console.print_json(json.dumps({"error": str(error), "exit_code": EXIT_UNUSABLE}))
+    else:
+        console.print(f"[bold red]The load could not be run:[/] {error}", highlight=False)
+    return EXIT_UNUSABLE
 
 
 async def execute(options: LoadOptions, progress: ProgressListener | None = None) -> LoadReport:
@@ -66,7 +77,7 @@ async def execute(options: LoadOptions, progress: ProgressListener | None = None
     tag = options.run_tag or secrets.token_hex(_TAG_BYTES)
     http = HttpClient(target, options.api_key, options.timeout_s, tuple(targets[1:]), options.patience_s)
     try:
-        load_event = await _load_event(options, target, http, tag)
+        load_event = await load_event_of(options, target, http, tag)
         run = await _run(options, targets, load_event, tag, progress)
         ledger, pools, unread = None, None, list[str]()
         try:
@@ -106,7 +117,10 @@ async def execute(options: LoadOptions, progress: ProgressListener | None = None
     )
 
 
-async def _load_event(options: LoadOptions, target: Target, http: HttpClient, tag: str) -> LoadEvent:
+async def load_event_of(
+    options: LoadOptions, target: Target, http: HttpClient, tag: str, payment: Payment | None = None
+) -> LoadEvent:
+    """Return the event that the URL names, or else publish one."""
     event = event_in(target.path)
     if event is not None:
         return await find_event(http, event)
@@ -115,7 +129,7 @@ async def _load_event(options: LoadOptions, target: Target, http: HttpClient, ta
             "publishing an event needs an API key; make one with `veltrix key create`, "
             "or give the URL of an event (…/v1/events/evt_…)"
         )
-    return await publish_event(http, options, tag)
+    return await publish_event(http, options, tag, payment)
 
 
 class _Run:
@@ -220,14 +234,7 @@ async def _read_back(
     if options.api_key is None:
         return None, None
     event = load_event.rules.event
-    ledger = await read_ledger(http, event)
-    last = max((each.answer.offset for each in attempts_of(scripts) if each.answer), default=-1)
-    for _ in range(_SETTLE_TRIES):
-        pools, as_of = await read_pools(http, event)
-        if as_of < 0 or as_of >= last:
-            return ledger, pools
-        await asyncio.sleep(_SETTLE_PAUSE_S)
-    return ledger, None
+    return await read_ledger(http, event), await read_settled_pools(http, event, attempts_of(scripts))
 
 
 async def _ask_again(options: LoadOptions, target: Target, scripts: list[Script]) -> None:

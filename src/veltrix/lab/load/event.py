@@ -2,26 +2,35 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import re
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
-from urllib.parse import quote
+from urllib.parse import quote, urlsplit
 
 import msgspec
 
-from veltrix.lab.invariants.history import EventRules, PoolRow, Row, Seat
+from veltrix.lab.invariants.history import Attempt, EventRules, PoolRow, Row, Seat
 from veltrix.lab.load.client import ClientError, HttpClient, Response
-from veltrix.lab.load.options import LoadOptions
+from veltrix.lab.load.options import LoadOptions, Payment
 
 _EVENT_PATH: Final = re.compile(r"(?:/v1/events|/e)/([^/?#]+)(?:/.*)?")
 _DAYS_AHEAD: Final = 60
+_SETTLE_TRIES: Final = 50
+_SETTLE_PAUSE_S: Final = 0.1
+_PAYMENTS: Final = {
+    Payment.DOOR: {"at_door": True},
+    Payment.TRANSFER: {"transfer": {"account_holder": "A load test", "iban": "DE89370400440532013000"}},
+    Payment.ONLINE: {"online": {}},
+}
 
 
 @dataclass(frozen=True, slots=True)
 class LoadEvent:
-    """The event's rules, and what its form requires besides name and address."""
+    """The event's rules, and what its form requires besides name and address. `url` is its page's."""
 
     rules: EventRules
     title: str
@@ -29,6 +38,12 @@ class LoadEvent:
     form_version: int = 1
     answers: tuple[tuple[str, object], ...] = ()
     seat_answers: tuple[tuple[str, object], ...] = ()
+    url: str = ""
+
+    @property
+    def path(self) -> str:
+        """Return the path of its page."""
+        return urlsplit(self.url).path
 
 
 def event_in(path: str) -> str | None:
@@ -37,9 +52,26 @@ def event_in(path: str) -> str | None:
     return found[1] if found else None
 
 
-async def publish_event(http: HttpClient, options: LoadOptions, tag: str) -> LoadEvent:
-    """Create and open an event for this run. Needs a key with the scope "write"."""
-    body = json.dumps(_event_body(options, tag)).encode()
+async def start_test_mode(http: HttpClient) -> None:
+    """Let an organizer take online payments without money, and close the client. Needs the scope "admin"."""
+    try:
+        _decoded(await http.ask("PUT", "/v1/payment-account", b'{"provider": "practice"}'))
+    finally:
+        await http.close()
+
+
+async def publish_event(
+    http: HttpClient, options: LoadOptions, tag: str, payment: Payment | None
+) -> LoadEvent:
+    """Create and open an event for this run. Needs a key with the scope "write".
+
+    Without `payment`, tickets have a price that nobody is asked for.
+    """
+    if payment is Payment.ONLINE:
+        account = await http.ask("GET", "/v1/payment-account")
+        if account.status != 200 or _decoded(account).get("provider") != "practice":
+            raise ClientError("online payments need an organizer in test mode (Organization → Payment)")
+    body = json.dumps(_event_body(options, tag, payment)).encode()
     made = _decoded(
         await http.ask("POST", "/v1/events", body, {"Idempotency-Key": f"load-event-{tag}-create"})
     )
@@ -65,6 +97,19 @@ async def read_ledger(http: HttpClient, event: str) -> tuple[Row, ...]:
     return tuple(_row(msgspec.json.decode(line)) for line in answer.body.splitlines() if line.strip())
 
 
+async def read_settled_pools(
+    http: HttpClient, event: str, attempts: Iterable[Attempt]
+) -> tuple[PoolRow, ...] | None:
+    """Return the pools' numbers once they count all these attempts; None if that takes too long."""
+    last = max((attempt.answer.offset for attempt in attempts if attempt.answer), default=-1)
+    for _ in range(_SETTLE_TRIES):
+        pools, as_of = await read_pools(http, event)
+        if as_of < 0 or as_of >= last:
+            return pools
+        await asyncio.sleep(_SETTLE_PAUSE_S)
+    return None
+
+
 async def read_pools(http: HttpClient, event: str) -> tuple[tuple[PoolRow, ...], int]:
     """Return the pools' numbers, and the log offset up to which they count."""
     seats = _decoded(await http.ask("GET", f"/v1/events/{event}/seats"))
@@ -74,7 +119,7 @@ async def read_pools(http: HttpClient, event: str) -> tuple[tuple[PoolRow, ...],
     return pools, int((seats.get("as_of") or {}).get("offset", -1))
 
 
-def _event_body(options: LoadOptions, tag: str) -> dict[str, Any]:
+def _event_body(options: LoadOptions, tag: str, payment: Payment | None) -> dict[str, Any]:
     """Return the body for a typical event. With two pools, students use the total and a part of it."""
     start = (datetime.now(UTC) + timedelta(days=_DAYS_AHEAD)).replace(hour=9, minute=0)
     pools = [{"key": "house", "capacity": options.capacity}]
@@ -82,6 +127,9 @@ def _event_body(options: LoadOptions, tag: str) -> dict[str, Any]:
     if options.pools == 2:
         pools.append({"key": "students", "capacity": max(1, options.capacity // 5)})
         categories.append(_category("student", "Student", ["house", "students"], 1_900))
+    if payment is Payment.FREE:
+        for category in categories:
+            del category["price"]
     waitlist = None if options.waitlist is None else {"size": options.waitlist, "mode": "strict"}
     return {
         "slug": f"load-{tag}",
@@ -95,6 +143,7 @@ def _event_body(options: LoadOptions, tag: str) -> dict[str, Any]:
         "seats_per_registration": len(options.mix.party_weights),
         "one_per_email": options.one_per_email,
         "waitlist": waitlist,
+        **({"payment": _PAYMENTS[payment]} if payment in _PAYMENTS else {}),
     }  # fmt: skip
 
 
@@ -128,6 +177,7 @@ def _load_event(event: dict[str, Any]) -> LoadEvent:
         form_version=int(form.get("version") or 1),
         answers=tuple((each["key"], _an_answer(each)) for each in questions if each not in of_seats),
         seat_answers=tuple((each["key"], _an_answer(each)) for each in of_seats),
+        url=str(event.get("url") or f"/e/{event['id']}"),
     )
 
 

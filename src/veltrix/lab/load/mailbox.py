@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from veltrix.formatting.email_addresses import canonical_email
-from veltrix.lab.invariants.history import Attempt, History, Kind
+from veltrix.lab.invariants.history import History, Kind
 from veltrix.lab.load.client import ClientError, HttpClient
 from veltrix.lab.load.progress import ProgressListener
 
@@ -162,16 +162,3 @@ def wrong_mail_counts(history: History, spooled: Spooled) -> Iterator[str]:
     if history.rules.exclusive:
         for email in sorted(spooled.by_address.keys() - debts.keys()):
             yield f"{email} was sent mail without a reason"
-
-
-def promoted_attempts(history: History) -> list[Attempt]:
-    """Return the registrations that were on the waitlist first and have their seats now."""
-    status = {row.id: row.status for row in history.ledger or ()}
-    return [
-        each
-        for each in history.attempts
-        if each.kind is Kind.REGISTER
-        and each.answer is not None
-        and each.answer.status == "waitlisted"
-        and status.get(each.answer.registration) in ("confirmed", "held")
-    ]

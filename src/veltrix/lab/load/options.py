@@ -14,6 +14,15 @@ class Gaps(StrEnum):
     UNIFORM = "uniform"
 
 
+class Payment(StrEnum):
+    """How the tickets of a new event are paid. `ONLINE` needs an organizer in test mode."""
+
+    FREE = "free"
+    DOOR = "door"
+    TRANSFER = "transfer"
+    ONLINE = "online"
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Mix:
     """What people do besides registering. Each value but `party_weights` is a share of all people.

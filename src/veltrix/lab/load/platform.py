@@ -72,9 +72,15 @@ class LocalPlatform:
         platform.started_s = time.monotonic() - began_s
         return platform
 
-    def new_key(self, organizer: str = "demo") -> str:
-        """Create an API key that may write."""
-        made = self.ask("key", "create", "--organizer", organizer, "--scope", "write", "--json")
+    @property
+    def spool(self) -> Path:
+        """Return the directory of its mails."""
+        return self.data / "spool"
+
+    def new_key(self, organizer: str = "demo", scopes: Sequence[str] = ("write",)) -> str:
+        """Create an API key."""
+        allowed = [f"--scope={scope}" for scope in scopes]
+        made = self.ask("key", "create", "--organizer", organizer, *allowed, "--json")
         return str(json.loads(made.stdout)["key"])
 
     def ask(self, *arguments: str, check: bool = True) -> subprocess.CompletedProcess[str]:

@@ -267,7 +267,8 @@ def _facts(report: LoadReport) -> Iterator[tuple[str, str]]:
     figures = report.figures
     yield "people", f"{report.people:,}"
     yield "connections", f"{report.connections:,}"
-    yield "connecting took", f"{report.connecting_s:.2f} s"
+    if report.connecting_s:
+        yield "connecting took", f"{report.connecting_s:.2f} s"
     yield "all registered after", f"{figures.registering_s:.2f} s"
     yield "registrations a second", f"{figures.registering_rate_per_s:,.0f}"
     yield "everything took", f"{figures.elapsed_s:.2f} s"

@@ -12,7 +12,6 @@ from veltrix.lab.load.mailbox import (
     address_of,
     expected_mails,
     mails_of,
-    promoted_attempts,
     wait_for_notices,
     wrong_mail_counts,
 )
@@ -69,7 +68,6 @@ def test_each_decision_is_owed_one_mail():
         "cleo@example.org": ExpectedMails(1, 1),
         "emil@example.org": ExpectedMails(2, 3),  # he may have been promoted before he cancelled
     }
-    assert [each.email for each in promoted_attempts(history)] == ["Bert@example.org"]
 
 
 @pytest.mark.parametrize(

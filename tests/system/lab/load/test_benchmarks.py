@@ -19,6 +19,11 @@ def test_a_quick_run_fills_the_table():
     assert done.returncode == 0, done.stdout + done.stderr
     for words in (
         "cores, memory",
+        "somebody gets a ticket and its mail",
+        "list of 5 events",
+        "60 browsers at once for 12 tickets",
+        "requests that reached Veltrix",
+        "meanwhile, a scan at the door",
         "ceiling at 10 connections",
         "registrations at 10 connections",
         "each registration: CPU",

@@ -1,0 +1,223 @@
+"""What every browser does, whatever the site: it follows redirects, loads a page's files once, keeps cookies,
+and asks whether a page has changed when it reloads it.
+
+It sends the requests for a page's files together over its one connection, as browsers do with HTTP/2.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import Final
+from urllib.parse import urljoin, urlsplit
+
+from veltrix.lab.browsers.connection import Connection, ConnectionLost, Network, Response, Tally
+from veltrix.lab.browsers.pages import Page, read_page, read_public_page
+from veltrix.lab.load.client import USER_AGENT
+
+_REDIRECTS_MAX: Final = 10
+_REDIRECTS: Final = frozenset({301, 302, 303, 307, 308})
+_FORM_AGAIN: Final = frozenset({409, 422})
+_NAVIGATION: Final = (
+    "Accept: text/html,application/xhtml+xml,application/xml;q=0.9,image/avif,image/webp,*/*;q=0.8\r\n"
+    "Sec-Fetch-Mode: navigate\r\nSec-Fetch-Dest: document\r\n"
+)
+_FORM: Final = "Content-Type: application/x-www-form-urlencoded\r\n"
+_ANYTHING: Final = "Accept: */*\r\n"
+_STREAM: Final = "Accept: text/event-stream\r\nCache-Control: no-cache\r\n"
+
+
+class Step(StrEnum):
+    """The kinds of requests, in the order of a visit."""
+
+    EVENT_PAGE = "event page"
+    FILES = "files"
+    SEATS = "free seats"
+    RELOAD = "reload"
+    DETAILS = "details page"
+    ORDER = "order"
+    FORM = "order as a page"
+    LINE = "place in line"
+    PAYMENT = "payment"
+    OWN_PAGE = "own page"
+    OWN_FILES = "own page's files"
+    OWN_STREAM = "own page's stream"
+
+
+class ErrorPage(Exception):
+    """A person would see an error, or a page without its files."""
+
+
+@dataclass(slots=True)
+class Site:
+    """What all browsers share. Addresses at `origins` are ours. `before_request` may delay a request."""
+
+    network: Network
+    host: str
+    origins: frozenset[str]
+    before_request: Callable[[Step], Awaitable[None]] | None = None
+    traffic: defaultdict[Step, Tally] = field(default_factory=lambda: defaultdict(Tally))
+
+
+class Browser:
+    """One tab, on its first visit. Methods raise `ConnectionLost` and `ErrorPage`.
+
+    `address` is that of the current page. A `log` gets the step, method, address and status of each request.
+    """
+
+    def __init__(
+        self, site: Site, person: int, languages: str, log: list[tuple[Step, str, str, int]] | None
+    ) -> None:
+        self.address = ""
+        self._site = site
+        self._person = person
+        self._languages = languages
+        self._log = log
+        self._headers = (
+            f"Host: {site.host}\r\nUser-Agent: {USER_AGENT}\r\nAccept-Encoding: gzip, deflate, br, zstd\r\n"
+        )
+        if site.network.is_forwarded:
+            self._headers += f"X-Forwarded-For: {site.network.address(person)}\r\n"
+        self._connection: Connection | None = None
+        self._connected = 0
+        self._cookies: dict[str, tuple[str, str]] = {}
+        self._files: set[str] = set()
+        self._validated: tuple[bytes, Page] | None = None
+
+    async def open(self, step: Step, address: str, form: str | None = None, headers: str = "") -> Page | None:
+        """Go to an address, or post a form to it. Returns None if that leads to another site."""
+        for _ in range(_REDIRECTS_MAX):
+            if not address.startswith("/"):
+                parts = urlsplit(urljoin(self.address, address))
+                if parts.netloc and parts.netloc not in self._site.origins:
+                    return None
+                address = parts._replace(scheme="", netloc="", fragment="").geturl()
+            response = await self.request(step, address, _NAVIGATION + headers, form)
+            if response.status not in _REDIRECTS:
+                self.address = address
+                return await self._show(step, response)
+            address, form, headers = response.headers[b"location"].decode(), None, ""
+            step = _step_of(address, step)
+        raise ErrorPage(f"{step}: too many redirects")
+
+    async def reload(self) -> Page | None:
+        """Reload the current page."""
+        condition = f"If-None-Match: {self._validated[0].decode()}\r\n" if self._validated else ""
+        return await self.open(Step.RELOAD, self.address, headers="Cache-Control: max-age=0\r\n" + condition)
+
+    async def fetch(
+        self, step: Step, address: str, headers: str = "", form: str | None = None, language: str = ""
+    ) -> Response:
+        """Make a script's request, which may name another `language` than the browser's."""
+        return await self.request(step, address, _ANYTHING + headers, form, language)
+
+    async def listen(self, step: Step, address: str) -> Response:
+        """Open an `EventSource`. It ends with the next request."""
+        return await self.request(step, address, _STREAM)
+
+    async def event(self) -> tuple[bytes, bytes]:
+        """Return name and data of the next event of the latest response."""
+        assert self._connection is not None
+        return await self._connection.event()
+
+    async def load_files(self, step: Step, addresses: Sequence[str]) -> None:
+        """Load those that are not in the cache."""
+        missing = [address for address in addresses if address not in self._files]
+        if missing:
+            for address, response in zip(
+                missing, await self._exchange(step, missing, _ANYTHING), strict=True
+            ):
+                if response.status != 200:
+                    raise ErrorPage(f"{address.partition('?')[0]}: {response.status}")
+                if b"max-age" in response.headers.get(b"cache-control", b""):
+                    self._files.add(address)
+
+    async def request(
+        self, step: Step, address: str, headers: str, form: str | None = None, language: str = ""
+    ) -> Response:
+        """Send one request; with a form, a POST."""
+        return (await self._exchange(step, (address,), headers, form, language))[0]
+
+    def close(self) -> None:
+        """Close its connection."""
+        if self._connection is not None:
+            self._site.network.close(self._connection)
+            self._connection = None
+
+    async def _show(self, step: Step, response: Response) -> Page:
+        headers = response.headers
+        if response.status == 304 and self._validated is not None:
+            return self._validated[1]
+        if response.status != 200 and response.status not in _FORM_AGAIN:
+            raise ErrorPage(f"{step}: {response.status}")
+        read = read_page if b"no-store" in headers.get(b"cache-control", b"") else read_public_page
+        page = read(response.body, headers.get(b"content-encoding", b""))
+        self._validated = (headers[b"etag"], page) if b"etag" in headers else None
+        await self.load_files(Step.OWN_FILES if step in _AFTER_ORDER else Step.FILES, page.files)
+        return page
+
+    async def _exchange(
+        self, step: Step, addresses: Sequence[str], headers: str, form: str | None = None, language: str = ""
+    ) -> list[Response]:
+        """As browsers do, send again if the server has closed a connection that was used before."""
+        site, method, end = self._site, "GET", "\r\n"
+        if site.before_request is not None:
+            await site.before_request(step)
+        if form is not None:
+            method = "POST"
+            end = f"{_FORM}Content-Length: {len(form)}\r\n\r\n{form}"
+        common = f"{self._headers}Accept-Language: {language or self._languages}\r\n{headers}"
+        responses: list[Response] = []
+        while len(responses) < len(addresses):
+            connection, answered = self._connection, len(responses)
+            is_new = connection is None or not connection.is_free
+            if connection is None or is_new:
+                self.close()
+                self._connected += 1
+                connection = self._connection = await site.network.connect(self._person, self._connected)
+            requests = [
+                f"{method} {address} HTTP/1.1\r\n{common}{self._cookie_header(address)}{end}"
+                for address in addresses[answered:]
+            ]
+            site.traffic[step].requests += len(requests)
+            connection.send("".join(requests).encode(), site.traffic[step])
+            try:
+                for address in addresses[answered:]:
+                    responses.append(response := await connection.response())
+                    self._note(step, method, address, response)
+            except ConnectionLost:
+                if connection.has_timed_out or (is_new and len(responses) == answered):
+                    raise
+        return responses
+
+    def _cookie_header(self, address: str) -> str:
+        if not self._cookies:
+            return ""
+        pairs = [pair for path, pair in self._cookies.values() if address.startswith(path)]
+        return f"Cookie: {'; '.join(pairs)}\r\n" if pairs else ""
+
+    def _note(self, step: Step, method: str, address: str, response: Response) -> None:
+        if self._log is not None:
+            self._log.append((step, method, address, response.status))
+        for cookie in response.cookies:
+            pair, *attributes = cookie.decode().split("; ")
+            path = next((item[len("Path=") :] for item in attributes if item.startswith("Path=")), "/")
+            if "Max-Age=0" in attributes:
+                self._cookies.pop(pair.partition("=")[0], None)
+            else:
+                self._cookies[pair.partition("=")[0]] = path, pair
+
+
+_AFTER_ORDER: Final = frozenset({Step.LINE, Step.PAYMENT, Step.OWN_PAGE})
+
+
+def _step_of(address: str, before: Step) -> Step:
+    """Return the step that a redirect leads to."""
+    folder = urlsplit(address).path.rpartition("/")[0]
+    if folder.endswith("/r"):
+        return Step.OWN_PAGE
+    if folder.endswith("/d"):
+        return Step.LINE
+    return Step.PAYMENT if "/r/" in folder else before

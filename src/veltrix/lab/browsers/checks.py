@@ -1,0 +1,97 @@
+"""Compares what people saw with the ledger. The usual checks get their orders as a history."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from veltrix.lab.browsers.pages import ORDERS, Result
+from veltrix.lab.browsers.visit import Visit
+from veltrix.lab.invariants.history import Answer, Attempt, History, Kind, Outcome, Row, read_answer
+from veltrix.lab.load.mailbox import person_of
+
+_STATUS: Final = {Result.TICKET: "confirmed", Result.UNPAID: "held", Result.WAITLIST: "waitlisted"}
+_SOLD_OUT: Final = frozenset({Result.SOLD_OUT, Result.TOO_LATE})
+
+
+def attempts_of(visits: Sequence[Visit], ledger: Sequence[Row] | None) -> tuple[Attempt, ...]:
+    """Return the orders whose decision is known or missing, in the order of sending.
+
+    A page tells no position in the log, so for an order that only a page has answered, it is the ledger's.
+    """
+    rows = _by_person(ledger)
+    attempts: list[Attempt] = []
+    for visit in sorted((visit for visit in visits if visit.ordered_ns), key=lambda visit: visit.ordered_ns):
+        assert visit.person is not None
+        row, person = rows.get(person_of(visit.person.email)), visit.person
+        outcome, answer, detail, status = Outcome.RESET, None, "", 0
+        if visit.decision:
+            status = 201 if b'"registration"' in visit.decision else 409
+            outcome, answer, detail = read_answer(status, visit.decision)
+        elif visit.result in ORDERS and row is not None:
+            partition, _, offset = row.arrival.partition(".")
+            answer = Answer(
+                int(partition), int(offset), row.id, _STATUS[visit.result], row.arrival, row.seats
+            )
+            outcome, status = Outcome.ACCEPTED, 200
+        elif visit.result in ORDERS or visit.result in _SOLD_OUT:
+            continue
+        attempts.append(
+            Attempt(
+                len(attempts), visit.number, Kind.REGISTER, visit.key, person.email, person.name,
+                visit.categories, visit.ordered_ns, outcome, visit.decided_ns or visit.seen_ns or None,
+                status_code=status, answer=answer, detail=detail,
+            )
+        )  # fmt: skip
+    return tuple(attempts)
+
+
+def failures(visits: Sequence[Visit], result: Result) -> Iterator[str]:
+    """Say what happened to each person with this result."""
+    return (visit.detail for visit in visits if visit.result is result)
+
+
+def untrue_results(visits: Sequence[Visit], history: History) -> Iterator[str]:
+    """Whoever saw a ticket, a request to pay or the waitlist has that order, and whoever saw "sold out" has
+    none."""
+    if history.ledger is None:
+        return
+    rows = _by_person(history.ledger)
+    for visit in visits:
+        if visit.person is None or (visit.result not in ORDERS and visit.result not in _SOLD_OUT):
+            continue
+        row = rows.get(person_of(visit.person.email))
+        status = row.status if row is not None else None
+        may_have_changed = not history.rules.exclusive and row is not None and visit.result in ORDERS
+        if status != _STATUS.get(visit.result) and not may_have_changed:
+            yield f"{visit.person.email} saw “{visit.result}”, but the ledger has {status or 'no order'}"
+
+
+def sold_out_too_early(visits: Sequence[Visit], history: History) -> Iterator[str]:
+    """Nobody is told "sold out" while there is room. Nothing is given back in a run, so there is none at its
+    end either, and no order was accepted that was sent after a page had said so."""
+    if history.ledger is None or history.pools is None or not history.rules.exclusive:
+        return
+    rules, free = history.rules, {pool.key: pool.free for pool in history.pools}
+    waiting = sum(row.status == "waitlisted" for row in history.ledger)
+    last_ns = max(
+        (attempt.sent_ns for attempt in history.attempts if attempt.outcome is Outcome.ACCEPTED), default=0
+    )
+
+    def has_room(categories: Sequence[str]) -> bool:
+        need = Counter(pool for category in categories for pool in rules.categories[category])
+        if all(seats <= free[pool] for pool, seats in need.items()) and not waiting:
+            return True
+        return waiting < (rules.waitlist or 0) and all(rules.capacities[pool] >= need[pool] for pool in need)
+
+    has_any_room = any(has_room([category]) for category in rules.categories)
+    for visit in visits:
+        if visit.result is Result.SOLD_OUT and (has_any_room or visit.seen_ns < last_ns):
+            yield "the page said “sold out” while there was room"
+        elif visit.result is Result.TOO_LATE and has_room(visit.categories):
+            yield "an order was answered with “sold out” while there was room"
+
+
+def _by_person(ledger: Sequence[Row] | None) -> dict[str, Row]:
+    return {person_of(row.email): row for row in ledger or () if row.status != "refused"}

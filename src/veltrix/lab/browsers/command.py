@@ -1,0 +1,206 @@
+"""`veltrix load --browsers`: publish events, let the crowd in, read the ledger, check, report."""
+
+from __future__ import annotations
+
+import json
+import secrets
+import signal
+import time
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import replace
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Final
+
+from rich.console import Console
+
+from veltrix.app.process import raise_file_limit, run_on_fast_loop
+from veltrix.lab.browsers import checks
+from veltrix.lab.browsers.costs import Lockstep, Meter, ProcessTree, can_measure, mails_due
+from veltrix.lab.browsers.crowd import Crowd
+from veltrix.lab.browsers.options import BrowserOptions
+from veltrix.lab.browsers.pages import Result
+from veltrix.lab.browsers.report import BrowserReport, ServerUse, as_json, print_tables
+from veltrix.lab.browsers.visit import Visit
+from veltrix.lab.invariants.answers import EXAMPLES_MAX, Finding, check
+from veltrix.lab.invariants.history import History
+from veltrix.lab.load.client import ClientError, HttpClient, Target, resolve
+from veltrix.lab.load.command import load_event_of, print_unusable
+from veltrix.lab.load.event import LoadEvent, event_in, read_ledger, read_settled_pools, start_test_mode
+from veltrix.lab.load.mailbox import wait_for_mails
+from veltrix.lab.load.options import LoadOptions, Payment
+from veltrix.lab.load.platform import LocalPlatform, PlatformError
+from veltrix.lab.load.progress import NoProgress, ProgressBars, ProgressListener
+from veltrix.lab.load.report import LoadReport, figures_of, print_verdict
+from veltrix.lab.load.run import quiet_collector
+
+_TAG_BYTES: Final = 3
+
+
+def run_browsers(options: BrowserOptions, console: Console) -> int:
+    """Run it, print the report, and return the exit code. Without a URL it starts a platform for the run."""
+    try:
+        with ExitStack() as stack:
+            platform = None
+            if not options.load.url:
+                platform = stack.enter_context(_own_platform())
+                options = replace(options, load=on_platform(options.load, platform, options.payment))
+            progress = NoProgress() if options.load.json else stack.enter_context(ProgressBars(console))
+            report = run_on_fast_loop(execute(options, progress, platform))
+    except (ClientError, PlatformError) as error:
+        return print_unusable(error, options.load, console)
+    if options.load.json:
+        console.print_json(json.dumps(as_json(report)))
+    else:
+        print_tables(report, console)
+        print_verdict(report.verdict, console)
+    return report.verdict.exit_code
+
+
+@contextmanager
+def _own_platform() -> Iterator[LocalPlatform]:
+    raise_file_limit()
+    with ExitStack() as stack:
+        # SIGTERM must stop the platform too.
+        stack.callback(
+            signal.signal, signal.SIGTERM, signal.signal(signal.SIGTERM, signal.default_int_handler)
+        )
+        platform = LocalPlatform.start(Path(stack.enter_context(TemporaryDirectory(prefix="veltrix-load-"))))
+        stack.callback(platform.stop)
+        yield platform
+
+
+def on_platform(load: LoadOptions, platform: LocalPlatform, payment: Payment = Payment.FREE) -> LoadOptions:
+    """Return the options for a run on this platform, with a new key and a check of its mails."""
+    key = platform.new_key("load", ("write", "admin"))
+    if payment is Payment.ONLINE:
+        run_on_fast_loop(start_test_mode(HttpClient(Target.of(platform.url), key)))
+    return replace(load, url=platform.url, api_key=key, spools=(platform.spool,))
+
+
+async def execute(
+    options: BrowserOptions,
+    progress: ProgressListener | None = None,
+    platform: LocalPlatform | None = None,
+    *,
+    in_lockstep: bool = False,
+) -> BrowserReport:
+    """Run it on the current loop. Raises `ClientError` if it cannot run at all.
+
+    The server is measured if it is this `platform`; `in_lockstep`, for each step. Times then mean nothing.
+    """
+    load, progress = options.load, progress or NoProgress()
+    targets = [Target.of(url) for url in (load.url, *load.also)]
+    tag = load.run_tag or secrets.token_hex(_TAG_BYTES)
+    http = HttpClient(targets[0], load.api_key, load.timeout_s, tuple(targets[1:]), load.patience_s)
+    try:
+        events = await _events(options, http, tag)
+        entrances = [
+            await resolve(target) for target in ([Target.of(options.proxy)] if options.proxy else targets)
+        ]
+        meter = None
+        if platform is not None and can_measure():
+            meter = Meter(ProcessTree(platform.process.pid), platform.spool, load.telling_s)
+        lockstep = Lockstep(meter) if meter is not None and in_lockstep else None
+        crowd = Crowd(options, events, entrances, tag, lockstep)
+        with quiet_collector():
+            began_unix_s, own_s = time.time(), time.process_time()
+            server_s = meter.processes.cpu_s() if meter else 0.0
+            await crowd.run(progress)
+            own_s = time.process_time() - own_s
+        server = None
+        if meter is not None:
+            server_s = await meter.cpu_s(mails_due(crowd.visits)) - server_s
+            server = ServerUse(
+                server_s, meter.processes.peak_memory_bytes(), lockstep.cpu_s if lockstep else {}
+            )
+        await http.close()  # the server may have closed it meanwhile
+        checked = [
+            await _check(load, http, event, crowd.visits[number :: len(events)], progress)
+            for number, event in enumerate(events)
+        ]
+    finally:
+        await http.close()
+    orders = _orders(load, crowd, checked, events[0].title, tag, own_s, began_unix_s)
+    return BrowserReport(orders, crowd.visits, crowd.traffic, own_s, server)
+
+
+async def _events(options: BrowserOptions, http: HttpClient, tag: str) -> list[LoadEvent]:
+    target = Target.of(options.load.url)
+    if event_in(target.path) is not None and (options.events > 1 or options.payment is not Payment.FREE):
+        raise ClientError("--events and --payment describe new events; give the URL of the platform")
+    tags = [tag] if options.events == 1 else [f"{tag}-{number + 1}" for number in range(options.events)]
+    return [await load_event_of(options.load, target, http, name, options.payment) for name in tags]
+
+
+async def _check(
+    load: LoadOptions, http: HttpClient, event: LoadEvent, visits: Sequence[Visit], progress: ProgressListener
+) -> tuple[History, list[Finding]]:
+    ledger, pools, unread = None, None, list[str]()
+    try:
+        ledger = await read_ledger(http, event.rules.event) if load.api_key else None
+        attempts = checks.attempts_of(visits, ledger)
+        pools = await read_settled_pools(http, event.rules.event, attempts) if load.api_key else None
+    except ClientError as error:  # what people saw is worth telling
+        attempts = checks.attempts_of(visits, ledger)
+        unread.append(f"the ledger could not be compared: {error}")
+    history = History(event.rules, attempts, ledger, pools)
+    findings = [finding for finding in check(history) if finding.check != "unanswered"]
+    findings += [
+        Finding.of("unanswered", checks.failures(visits, Result.UNANSWERED)),
+        Finding.of("error pages", checks.failures(visits, Result.ERROR)),
+        Finding.of(
+            "untrue", checks.untrue_results(visits, history), checks.sold_out_too_early(visits, history)
+        ),
+    ]
+    if unread:
+        findings.append(Finding.of("unread", unread))
+    if load.spools:
+        findings.append(
+            Finding.of("untold", await wait_for_mails(history, load.spools, progress, load.telling_s))
+        )
+    return history, findings
+
+
+def _orders(
+    load: LoadOptions,
+    crowd: Crowd,
+    checked: Sequence[tuple[History, list[Finding]]],
+    title: str,
+    tag: str,
+    cpu_s: float,
+    began_unix_s: float,
+) -> LoadReport:
+    attempts = tuple(attempt for history, _ in checked for attempt in history.attempts)
+    return LoadReport(
+        options=load,
+        base_url=Target.of(load.url).base,
+        title=title,
+        run_tag=tag,
+        people=len(crowd.visits),
+        connections=crowd.network.opened,
+        connecting_s=0.0,
+        reopened=0,
+        repeated=0,
+        followed=0,
+        cpu_us_per_request=cpu_s / max(1, sum(tally.requests for tally in crowd.traffic.values())) * 1e6,
+        reduced=crowd.reduced,
+        began_unix_s=began_unix_s,
+        scripts=(),
+        history=checked[0][0],
+        figures=figures_of(attempts, load.late_ms),
+        findings=_merged(finding for _, findings in checked for finding in findings),
+    )
+
+
+def _merged(findings: Iterable[Finding]) -> tuple[Finding, ...]:
+    """Add up the findings of all events."""
+    merged: dict[str, Finding] = {}
+    for finding in findings:
+        if earlier := merged.get(finding.check):
+            examples = earlier.examples + finding.examples[: max(0, EXAMPLES_MAX - len(earlier.examples))]
+            merged[finding.check] = Finding(finding.check, earlier.breaches + finding.breaches, examples)
+        else:
+            merged[finding.check] = finding
+    return tuple(merged.values())

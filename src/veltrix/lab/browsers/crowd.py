@@ -1,0 +1,169 @@
+"""Lets people arrive, as many at a time as the open-file limit allows."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import defaultdict
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+from random import Random
+from typing import Final
+from urllib.parse import urlsplit
+
+from veltrix.app.process import raise_file_limit
+from veltrix.lab.browsers.browser import Browser, Site, Step
+from veltrix.lab.browsers.connection import ConnectionLost, Network, Tally
+from veltrix.lab.browsers.costs import Lockstep
+from veltrix.lab.browsers.options import BrowserOptions
+from veltrix.lab.browsers.visit import Habits, Visit, Visitor
+from veltrix.lab.load.client import OPEN_FILE_LIMIT, ClientError, Target, connections_allowed
+from veltrix.lab.load.event import LoadEvent
+from veltrix.lab.load.plan import draw_schedule
+from veltrix.lab.load.progress import REFRESH_S, ProgressListener
+
+LOGGED: Final = 20
+"""So many of the first visits keep their requests."""
+_BACKGROUND_CONNECTIONS: Final = 64
+_SLICE: Final = 200  # people who start before responses are read again
+_LANGUAGES: Final = (
+    "en-US,en;q=0.9",
+    "en-GB,en-US;q=0.9,en;q=0.8",
+    "de-DE,de;q=0.9,en-US;q=0.8,en;q=0.7",
+    "de-CH,de;q=0.9",
+    "de,en-US;q=0.7,en;q=0.3",
+    "fr-FR,fr;q=0.9,en-US;q=0.8,en;q=0.7",
+    "es-ES,es;q=0.9,en;q=0.8",
+    "ja,en-US;q=0.9,en;q=0.8",
+)
+_OTHER_CATEGORY: Final = 0.25
+
+
+class Crowd:
+    """All people of a run. `visits` has their results, and `traffic` their requests.
+
+    Whoever finds no free connection waits for one, and that counts as time until their result. Requests that
+    scripts make in the background share a few connections.
+    """
+
+    def __init__(
+        self,
+        options: BrowserOptions,
+        events: Sequence[LoadEvent],
+        targets: list[Target],
+        tag: str,
+        lockstep: Lockstep | None,
+    ) -> None:
+        load = options.load
+        self._arrivals_ns = _arrivals_ns(options)
+        self.visits = _visits(options, events, len(self._arrivals_ns))
+        self.traffic: defaultdict[Step, Tally] = defaultdict(Tally)
+        self.network = Network(targets, load.timeout_s)
+        self._wanted = min(load.concurrency or len(self.visits), load.connections or len(self.visits))
+        allowed = connections_allowed(self._wanted + _BACKGROUND_CONNECTIONS, raise_file_limit())
+        self._most = max(1, allowed - _BACKGROUND_CONNECTIONS)
+        if lockstep is not None and self._most < len(self.visits):
+            raise ClientError(f"{len(self.visits):,} people in lockstep need as many connections")
+        self._has_waited = False
+        self._is_closed_loop = not (options.over_s or load.open_loop) and self._wanted < len(self.visits)
+        self._lockstep = lockstep
+        host = Target.of(options.proxy or load.url)
+        origins = {host.authority, host.host, *(urlsplit(event.url).netloc for event in events)}
+        before_request = lockstep.enter if lockstep is not None else None
+        self._site = Site(self.network, host.authority, frozenset(origins), before_request, self.traffic)
+        self._background: asyncio.Queue[tuple[Step, str]] = asyncio.Queue(max(1, self._most))
+        self._habits = Habits(
+            tag,
+            Random(f"{load.seed}/{tag}/browsers"),  # noqa: S311 - made-up people and their keys
+            options.typing_s,
+            load.access_code,
+            self._ask_in_background if lockstep is None else None,
+        )
+        self._done = 0
+
+    @property
+    def reduced(self) -> str:
+        """Say how many could be there at a time, if people had to wait because of this machine's limit."""
+        is_limited = self._has_waited and self._most < self._wanted
+        return f"{self._most:,} at a time, {OPEN_FILE_LIMIT}" if is_limited else ""
+
+    async def run(self, progress: ProgressListener) -> None:
+        """Return when everybody has left."""
+        progress.phase("browsing", len(self.visits))
+        work = [self.network.watch(), self._report(progress)]
+        work += [self._serve_background(number) for number in range(_BACKGROUND_CONNECTIONS)]
+        helpers = [asyncio.create_task(coroutine) for coroutine in work]
+        try:
+            async with asyncio.TaskGroup() as people:
+                if self._lockstep is not None:
+                    people.create_task(self._lockstep.conduct(self.visits))
+                await self._admit(people)
+        finally:
+            for helper in helpers:
+                helper.cancel()
+            await asyncio.gather(*helpers, return_exceptions=True)
+        progress.reached(self._done)
+
+    async def _admit(self, people: asyncio.TaskGroup) -> None:
+        room, start_ns = asyncio.Semaphore(self._most), time.monotonic_ns()
+        for visit, offset_ns in zip(self.visits, self._arrivals_ns, strict=True):
+            early_s = (start_ns + offset_ns - time.monotonic_ns()) / 1e9
+            if early_s > 0 or visit.number % _SLICE == 0:
+                await asyncio.sleep(max(early_s, 0.001))  # a loop's timer has 1 ms; a shorter one would spin
+            self._has_waited |= room.locked()
+            await room.acquire()
+            visit.arrived_ns = time.monotonic_ns() if self._is_closed_loop else start_ns + offset_ns
+            people.create_task(self._visit(visit, room))
+
+    async def _visit(self, visit: Visit, room: asyncio.Semaphore) -> None:
+        await Visitor(
+            visit, Browser(self._site, visit.number, visit.languages, visit.log), self._habits
+        ).run()
+        self._done += 1
+        room.release()
+        if self._lockstep is not None:
+            self._lockstep.leave()
+
+    def _ask_in_background(self, step: Step, address: str) -> None:
+        with suppress(asyncio.QueueFull):
+            self._background.put_nowait((step, address))
+
+    async def _serve_background(self, number: int) -> None:
+        """Nobody sees it when one of these requests fails."""
+        browser = Browser(replace(self._site, before_request=None), number, _LANGUAGES[0], None)
+        try:
+            while True:
+                with suppress(ConnectionLost):
+                    await browser.fetch(*await self._background.get())
+        finally:
+            browser.close()
+
+    async def _report(self, progress: ProgressListener) -> None:
+        while True:
+            await asyncio.sleep(REFRESH_S)
+            progress.reached(self._done)
+
+
+def _arrivals_ns(options: BrowserOptions) -> list[int]:
+    load = options.load
+    if load.rate_per_s is not None:
+        return draw_schedule(load.rate_per_s, load.duration_s, load.gaps, load.seed)
+    random = Random(f"{load.seed}/schedule")  # noqa: S311 - a schedule to be repeated, no secret
+    return sorted(round(random.random() * options.over_s * 1e9) for _ in range(load.registrants))
+
+
+def _visits(options: BrowserOptions, events: Sequence[LoadEvent], count: int) -> list[Visit]:
+    random = Random(f"{options.load.seed}/people")  # noqa: S311 - a mix to be repeated, no secret
+    weights = options.load.mix.party_weights
+    categories = [list(event.rules.categories) for event in events]
+    visits = []
+    for number, seats in enumerate(random.choices(range(1, len(weights) + 1), weights, k=count)):
+        event, offered = events[number % len(events)], categories[number % len(events)]
+        category = offered[-1] if random.random() < _OTHER_CATEGORY else offered[0]
+        visit = Visit(
+            number, event, random.choice(_LANGUAGES), seats, category, random.random() < options.reloads
+        )
+        visit.log = [] if number < LOGGED else None
+        visits.append(visit)
+    return visits

@@ -1,0 +1,42 @@
+"""The options of a load test with browsers."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from typing import Final
+
+from veltrix.lab.load.options import LoadOptions, Payment
+
+RELOADS: Final = 0.2
+_EVENTS_MAX: Final = 1_000
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BrowserOptions:
+    """The people of `load` arrive at once, at random times within `over_s`, or by its schedule. They are
+    spread evenly over `events` new events, and need `typing_s` for the form. The share `reloads` is
+    impatient. Browsers connect to `proxy` if there is one; events and ledger are always at `load.url`.
+
+    Of `load.mix` only the party sizes apply.
+    """
+
+    load: LoadOptions
+    payment: Payment = Payment.FREE
+    events: int = 1
+    over_s: float = 0.0
+    typing_s: float = 0.0
+    reloads: float = RELOADS
+    proxy: str | None = None
+
+    def __post_init__(self) -> None:
+        """Reject impossible numbers by name."""
+        if not 1 <= self.events <= _EVENTS_MAX:
+            raise ValueError(f"events is {self.events}; use 1 to {_EVENTS_MAX:,}")
+        if not 0.0 <= self.reloads <= 1.0:
+            raise ValueError(f"reloads is {self.reloads}; use a share from 0 to 1")
+        for name in ("over_s", "typing_s"):
+            if not 0.0 <= getattr(self, name) < math.inf:
+                raise ValueError(f"{name} is {getattr(self, name)}; use 0 or more seconds")
+        if self.over_s and self.load.open_loop:
+            raise ValueError("people arrive over a time or at a rate, not both")

@@ -1,0 +1,206 @@
+"""Finds in a page what a browser and a person need: its files, its form, and what it says.
+
+A few regular expressions do it, because the pages are ours. A page that many people get is read once.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import zlib
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
+from enum import StrEnum
+from functools import lru_cache
+from html import unescape
+from typing import Any, Final
+
+import brotli
+import zstandard
+
+from veltrix.texts import texts
+from veltrix.web.problem_codes import problem_text
+
+_PAGES_KEPT: Final = 512
+_DECODERS: Final[dict[bytes, Callable[[bytes], bytes]]] = {
+    b"": bytes,
+    b"gzip": lambda body: zlib.decompress(body, zlib.MAX_WBITS | 16),
+    b"deflate": zlib.decompress,
+    b"br": brotli.decompress,
+    b"zstd": lambda body: zstandard.ZstdDecompressor().decompressobj().decompress(body),
+}
+_ATTRIBUTE: Final = re.compile(r"""([\w-]+)(?:=(?:"([^"]*)"|'([^']*)'))?""")
+_LANGUAGE: Final = re.compile(r'<html[^>]* lang="([^"]+)"')
+_FILE: Final = re.compile(r"<(?:link|script|img)\s[^>]*>")
+_REFRESH: Final = re.compile(r'<meta http-equiv="refresh" content="(\d+)(?:;url=([^"]*))?"')
+_CONTROL: Final = re.compile(r"<(input|button|textarea|select)(\s[^>]*)>")
+_OPTION: Final = re.compile(r"<option(\s[^>]*)>")
+_HEADING: Final = re.compile(r"<h1[^>]*>(.*?)</h1>", re.DOTALL)
+_TAG: Final = re.compile(r"<[^>]*>")
+_LOADED_LINKS: Final = frozenset({"stylesheet", "icon", "modulepreload", "preload"})
+
+
+class Result(StrEnum):
+    """What a person sees in the end."""
+
+    TICKET = "ticket"
+    UNPAID = "asked to pay"
+    WAITLIST = "waitlist"
+    SOLD_OUT = "sold out, on the page"
+    TOO_LATE = "sold out, after the order"
+    ERROR = "error"
+    UNANSWERED = "no answer"
+
+
+ORDERS: Final = frozenset({Result.TICKET, Result.UNPAID, Result.WAITLIST})
+"""The results of people who have an order."""
+
+
+@dataclass(frozen=True, slots=True)
+class Form:
+    """The form of a step of the checkout.
+
+    `values` is what it sends untouched. `empty` are the fields that somebody has to type in, with their type.
+    `quantities` are the fields for the number of tickets, with their maximum. `orders`: it is the last step.
+    `submitter` is the name and value of its button. `data` has the attributes for its script.
+    """
+
+    method: str
+    action: str
+    values: Mapping[str, str]
+    empty: Mapping[str, str]
+    quantities: Mapping[str, int]
+    orders: bool
+    submitter: Mapping[str, str]
+    data: Mapping[str, str]
+    settings: Mapping[str, Any]
+
+
+@dataclass(frozen=True, slots=True)
+class Page:
+    """`form` is missing if nothing can be ordered. `refresh` is where the page leads after how many seconds;
+    without an address, to itself. `result` is set if the page tells one."""
+
+    html: str
+    language: str
+    files: tuple[str, ...]
+    form: Form | None
+    refresh: tuple[int, str] | None
+    result: Result | None
+
+    @property
+    def heading(self) -> str:
+        """Return the text of the main heading."""
+        heading = _HEADING.search(self.html)
+        return " ".join(unescape(_TAG.sub("", heading[1])).split()) if heading else ""
+
+    def element(self, marker: str) -> dict[str, str] | None:
+        """Return the attributes of the first tag that contains this text."""
+        return _element(self.html, marker)
+
+
+def decoded(body: bytes, encoding: bytes) -> bytes:
+    """Undo a `Content-Encoding`."""
+    return _DECODERS[encoding](body)
+
+
+def read_page(body: bytes, encoding: bytes) -> Page:
+    """Read a page as it was received."""
+    html = decoded(body, encoding).decode(errors="replace")
+    head, _, content = html.partition("</head>")
+    language = match[1] if (match := _LANGUAGE.search(head)) else ""
+    refresh = None if "<noscript>" in head else _REFRESH.search(head)
+    form = _form(content)
+    return Page(
+        html,
+        language,
+        _files_of_head(head) + _files(content),
+        form,
+        (int(refresh[1]), unescape(refresh[2] or "")) if refresh else None,
+        _result(content, language) if language and form is None else None,
+    )
+
+
+read_public_page: Final = lru_cache(_PAGES_KEPT)(read_page)
+
+
+def _attributes(tag: str) -> dict[str, str]:
+    return {name: unescape(double or single) for name, double, single in _ATTRIBUTE.findall(tag)}
+
+
+def _element(html: str, marker: str) -> dict[str, str] | None:
+    position = html.find(marker)
+    if position < 0:
+        return None
+    return _attributes(html[html.rfind("<", 0, position + 1) : html.find(">", position)])
+
+
+def _files(html: str) -> tuple[str, ...]:
+    tags = map(_attributes, _FILE.findall(html))
+    addresses = (tag.get("href") if tag.get("rel") in _LOADED_LINKS else tag.get("src") for tag in tags)
+    return tuple(dict.fromkeys(address for address in addresses if address and address.startswith("/")))
+
+
+_files_of_head: Final = lru_cache(_PAGES_KEPT)(_files)
+
+
+def _result(content: str, language: str) -> Result | None:
+    """What a person reads: their tickets, the heading of their order, or the notice on an event's page."""
+    text = texts(language, "pages")
+    heading = match[1] if (match := _HEADING.search(content)) else ""
+    if 'class="stubs"' in content:
+        return Result.TICKET
+    if unescape(heading) == text["status_waitlisted"]:
+        return Result.WAITLIST
+    if "data-page" in content and ('class="huge"' in heading or unescape(heading) == text["status_held"]):
+        return Result.UNPAID
+    if unescape(heading) in (problem_text(code, language).title for code in ("full", "waitlist_full")):
+        return Result.TOO_LATE
+    notice = unescape(content.partition('id="closed"')[2].partition("</div>")[0])
+    return Result.SOLD_OUT if text["full"] in notice or text["full_waitlist"] in notice else None
+
+
+def _form(content: str) -> Form | None:
+    start = content.find('<form id="form"')
+    if start < 0:
+        return None
+    tag, _, inner = content[start : content.find("</form>", start)].partition(">")
+    controls = list(_controls(inner))
+    buttons = [control for control in controls if control["type"] == "submit"]
+    orders = any(button.get("id") == "order" for button in buttons)
+    submitter = {button["name"]: button["value"] for button in buttons if button.get("name") == "step"}
+    if not (orders or submitter):
+        return None
+    values: dict[str, str] = {}
+    empty, quantities = {}, {}
+    for control in controls:
+        name, kind, value = control.get("name"), control["type"], control.get("value", "")
+        if name is None or "disabled" in control or kind in ("submit", "button"):
+            continue
+        if kind in ("radio", "checkbox"):
+            if "checked" in control or ("required" in control and name not in values):
+                values[name] = value or "on"
+            continue
+        values[name] = value
+        if name.startswith("n.") and "max" in control:
+            quantities[name] = int(control["max"])
+        elif "required" in control and not value:
+            empty[name] = kind
+    data = _attributes(tag)
+    settings = json.loads(data.get("data-settings", "{}"))
+    return Form(
+        data["method"].upper(), data["action"], values, empty, quantities, orders, submitter, data, settings
+    )
+
+
+def _controls(html: str) -> Iterator[dict[str, str]]:
+    """Yield the attributes of each control. A list that needs a choice gets its first one."""
+    for match in _CONTROL.finditer(html):
+        control = {"type": "submit" if match[1] == "button" else "text"} | _attributes(match[2])
+        if match[1] == "select":
+            end = html.find("</select>", match.end())
+            options = [_attributes(tag) for tag in _OPTION.findall(html, match.end(), end)]
+            chosen = [option for option in options if "selected" in option] or options
+            values = [option.get("value", "") for option in chosen + options]
+            control["value"] = next((value for value in values if value or "required" not in control), "")
+        yield control

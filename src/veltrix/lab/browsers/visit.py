@@ -1,0 +1,345 @@
+"""One person's visit: what they do, and what the pages' scripts do for them.
+
+This is all that the load generator knows about the scripts; a comment names each one.
+tests/system/lab/browsers/test_real_browser.py compares it with Chromium.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import re
+import time
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from random import Random
+from typing import Any, Final
+from urllib.parse import urlencode
+
+from veltrix.lab.browsers.browser import Browser, ErrorPage, Step
+from veltrix.lab.browsers.connection import ConnectionLost, Response
+from veltrix.lab.browsers.pages import ORDERS, Form, Page, Result, decoded
+from veltrix.lab.load.event import LoadEvent
+from veltrix.lab.load.plan import Person, draw_person
+
+_FORMS_MAX: Final = 12
+_WAITING_MAX_S: Final = 900.0
+_RETRIES: Final = 8
+_SEATS_RARELY_S: Final = 20.0
+_SEATS_OFTEN_S: Final = 3.0
+_SOLD_OUT: Final = frozenset({"full", "waitlist_full"})
+_SEAT_CATEGORY: Final = re.compile(r"s\d+\.category")
+_ANSWERS: Final = {"number": "1", "date": "2000-01-01", "tel": "+44 20 7946 0000"}
+
+
+@dataclass(slots=True)
+class Visit:
+    """What somebody wants, and what came of it. Times are nanoseconds of the monotonic clock.
+
+    `person`, `key` and `categories` are set once they order. `decision` is the JSON that the script received.
+    `detail` says what went wrong. Only a few visits keep a `log` of their requests.
+    """
+
+    number: int
+    event: LoadEvent
+    languages: str
+    seats: int
+    category: str
+    is_impatient: bool
+    arrived_ns: int = 0
+    person: Person | None = None
+    key: str = ""
+    categories: tuple[str, ...] = ()
+    ordered_ns: int = 0
+    decision: bytes = b""
+    decided_ns: int = 0
+    result: Result | None = None
+    seen_ns: int = 0
+    detail: str = ""
+    log: list[tuple[Step, str, str, int]] | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Habits:
+    """What all people of a run share. `in_background` makes a request beside those of a browser; without it,
+    pages do not ask for the free seats."""
+
+    tag: str
+    random: Random
+    typing_s: float
+    access_code: str | None
+    in_background: Callable[[Step, str], None] | None
+
+
+class Visitor:
+    """A person with a browser, who opens an event's page and tries to get tickets."""
+
+    def __init__(self, visit: Visit, browser: Browser, habits: Habits) -> None:
+        self._visit = visit
+        self._browser = browser
+        self._habits = habits
+        self._may_reload = visit.is_impatient
+        self._seats_address = ""
+        self._seats_timer: asyncio.TimerHandle | None = None
+        self._seats_every_s = 0.0
+
+    async def run(self) -> None:
+        """Make the visit, and note its result."""
+        visit = self._visit
+        try:
+            await self._browse()
+        except ErrorPage as error:
+            visit.result, visit.detail = Result.ERROR, str(error)
+        except ConnectionLost as error:
+            visit.result, visit.detail = Result.UNANSWERED, str(error)
+        finally:
+            self._watch_seats(0.0)
+            self._browser.close()
+
+    # The person
+
+    async def _browse(self) -> None:
+        """Do what each page asks for, until one tells the result. The impatient reload the first page, their
+        place in line, and "sold out"."""
+        visit, browser, code = self._visit, self._browser, self._habits.access_code
+        page = await browser.open(
+            Step.EVENT_PAGE, visit.event.path + (f"?{urlencode({'code': code})}" if code else "")
+        )
+        if visit.is_impatient:
+            page = await browser.reload()
+        forms, until_s = 0, time.monotonic() + _WAITING_MAX_S
+        while visit.result is None:
+            if page is None:  # at a real payment provider
+                self._see(Result.UNPAID)
+            elif page.form is not None and forms < _FORMS_MAX:
+                forms += 1
+                page = await (self._order(page, page.form) if page.form.orders else self._choose(page.form))
+            elif page.result in ORDERS:
+                await self._stay_on_own_page(page)
+            elif page.result is not None:
+                self._see(Result.TOO_LATE if visit.ordered_ns else page.result)
+            elif time.monotonic() < until_s:
+                page = await self._go_on(page)
+            else:
+                raise ErrorPage(f"still waiting: {page.heading}")
+        if visit.is_impatient and visit.result not in ORDERS:
+            await browser.reload()
+
+    def _see(self, result: Result | None) -> None:
+        self._visit.result, self._visit.seen_ns = result, time.monotonic_ns()
+
+    async def _go_on(self, page: Page) -> Page | None:
+        """Get past a page that waits for a decision or a payment."""
+        browser = self._browser
+        step = Step.LINE if "/d/" in browser.address else Step.PAYMENT
+        if page.refresh is not None:
+            await asyncio.sleep(page.refresh[0])
+            return await browser.open(step, page.refresh[1] or browser.address)
+        if waiting := page.element('id="waiting"'):
+            return await self._wait_for_provider(waiting)
+        if page.element('name="do" value="pay"'):
+            return await browser.open(step, browser.address, "do=pay")
+        raise ErrorPage(f"a page that leads nowhere: {page.heading}")
+
+    def _quantities(self, form: Form) -> dict[str, str]:
+        """Choose the wanted tickets, or else the first that can be had; as many as the form allows."""
+        available = [name for name, most in form.quantities.items() if most]
+        if not available:
+            return {}
+        wanted = f"n.{self._visit.category}"
+        chosen = wanted if wanted in available else available[0]
+        count = min(self._visit.seats, form.quantities[chosen])
+        return dict.fromkeys(form.quantities, "0") | {chosen: str(count)}
+
+    def _fill_in(self, form: Form) -> dict[str, str]:
+        visit, habits = self._visit, self._habits
+        if visit.person is None:
+            visit.person = draw_person(habits.random, visit.number, habits.tag, 1)
+        person = visit.person
+        typed = {
+            name: person.email if kind == "email" else _ANSWERS.get(kind, person.name)
+            for name, kind in form.empty.items()
+        }
+        values = {**form.values, **typed, **self._quantities(form)}
+        counted = [name[2:] for name in form.quantities for _ in range(int(values[name]))]
+        visit.categories = tuple(
+            counted or (values[name] for name in values if _SEAT_CATEGORY.fullmatch(name))
+        )
+        return values
+
+    # checkout_base.js
+
+    def _watch_seats(self, every_s: float) -> None:
+        """Ask for the free seats at this interval; with 0, no more."""
+        if every_s == self._seats_every_s or self._habits.in_background is None:
+            return
+        if self._seats_timer is not None:
+            self._seats_timer.cancel()
+        self._seats_timer, self._seats_every_s = None, every_s
+        if every_s:
+            self._plan_look_at_seats()
+
+    def _plan_look_at_seats(self) -> None:
+        pause_s = self._pause_s(self._seats_every_s, 0)
+        self._seats_timer = asyncio.get_running_loop().call_later(pause_s, self._look_at_seats)
+
+    def _look_at_seats(self) -> None:
+        assert self._habits.in_background is not None
+        self._habits.in_background(Step.SEATS, self._seats_address)
+        self._plan_look_at_seats()
+
+    def _pause_s(self, seconds: float, errors: int) -> float:
+        return max(seconds, min(2.0**errors, 20.0)) * (1 + self._habits.random.random() / 2)
+
+    # ticket_card.js
+
+    async def _choose(self, form: Form) -> Page | None:
+        values = {**form.values, **self._quantities(form), **form.submitter}
+        if form.method == "POST":
+            return await self._browser.open(Step.DETAILS, form.action, urlencode(values))
+        return await self._browser.open(Step.DETAILS, f"{form.action}?{urlencode(values | {'js': '1'})}")
+
+    # typed_details.js and order_form.js
+
+    async def _order(self, page: Page, form: Form) -> Page | None:
+        visit, values = self._visit, self._fill_in(form)
+        visit.key = values["key"] = values["key"] or f"{self._habits.random.getrandbits(128):032x}"
+        self._seats_address = f"{form.data['data-root']}seats/{form.settings['event']}"
+        self._watch_seats(_SEATS_RARELY_S)
+        if opens_ms := int(form.data["data-opens"]):
+            await self._browser.fetch(Step.SEATS, self._seats_address, "Cache-Control: no-cache\r\n")
+            await asyncio.sleep(opens_ms / 1000 - time.time())
+        if self._habits.typing_s and not visit.ordered_ns:
+            await asyncio.sleep(self._habits.typing_s)
+        visit.ordered_ns = visit.ordered_ns or time.monotonic_ns()
+        answer = await self._send_patiently(page, form, values)
+        if "pools" in answer and answer["waiting"] < form.settings["waitlist"]:  # the page asks first
+            answer = await self._send_patiently(page, form, values | {"gets": "waitlist"})
+        self._watch_seats(0.0)
+        return await self._follow(page, form, values, answer)
+
+    async def _follow(
+        self, page: Page, form: Form, values: dict[str, str], answer: Mapping[str, Any]
+    ) -> Page | None:
+        root, language = form.data["data-root"], page.language
+        if "registration" in answer:
+            order, own = answer["registration"], f"{root}r/{answer['link']}"
+            if order["status"] == "held" and (order.get("payment") or {}).get("method") == "online":
+                return await self._browser.open(Step.PAYMENT, f"{own}/checkout?lang={language}")
+            return await self._browser.open(Step.OWN_PAGE, f"{own}?lang={language}&done=register")
+        if "location" in answer:  # ticket_card.js, after a reload in line that shows no form any more
+            receipt = answer["location"].rpartition("/")[2]
+            return await self._browser.open(Step.LINE, f"{root}d/{receipt}?lang={language}")
+        if answer.get("refusal") in _SOLD_OUT:
+            self._see(Result.TOO_LATE)
+            return page
+        if "pools" in answer or answer.get("refusal") in ("price_refused", "category_not_on_sale"):
+            self._visit.decision = b""
+            return await self._browser.open(Step.FORM, form.action, urlencode(values))
+        raise ErrorPage(f"{Step.ORDER}: {answer.get('status')} {answer.get('type')}")
+
+    async def _send_patiently(self, page: Page, form: Form, values: dict[str, str]) -> Mapping[str, Any]:
+        """Send the order, and again with the same key while the server is away or overloaded."""
+        errors = 0
+        while True:
+            errors, after_s = errors + 1, 0.0
+            try:
+                answer, after_s = await self._send(page, form, values)
+                status = answer.get("status", 0)
+                if (status != 429 and status < 500) or errors > _RETRIES:
+                    return answer
+            except ConnectionLost:
+                if errors > _RETRIES:
+                    raise
+            self._watch_seats(_SEATS_RARELY_S)
+            await asyncio.sleep(self._pause_s(after_s, errors))
+
+    async def _send(self, page: Page, form: Form, values: dict[str, str]) -> tuple[Mapping[str, Any], float]:
+        settings = form.settings
+        query = urlencode({"gets": values["gets"], "total": values["total"]})
+        response = await self._browser.fetch(
+            Step.ORDER,
+            f"{form.data['data-root']}line/{settings['event']}?{query}",
+            f'Idempotency-Key: {values["key"]}\r\nIf-Match: "{settings["version"]}"\r\nPrefer: wait=60\r\n',
+            urlencode(values | {"language": page.language, "locale": settings["locale"]}),
+            page.language,
+        )
+        if response.is_stream:
+            return await self._wait_in_line({}), 0.0
+        answer = self._read(response)
+        if response.status == 202:
+            return await self._stand_in_line(answer), 0.0
+        return answer, float(response.headers.get(b"retry-after", 0))
+
+    async def _wait_in_line(self, place: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Read a stream of places in line, until the decision."""
+        while True:
+            try:
+                name, data = await self._browser.event()
+            except ConnectionLost:
+                if "location" not in place:
+                    raise
+                return await self._poll_decision(place)
+            if name == b"decision":
+                return self._note_decision(data)
+            place = {**place, **json.loads(data)}
+            self._watch_seats(_SEATS_OFTEN_S)
+            if self._may_reload and "location" in place:
+                self._may_reload = False
+                page = await self._browser.reload()
+                has_form = page is not None and page.form is not None and page.form.orders
+                return await self._stand_in_line(place) if has_form else place
+            if name == b"undecided":
+                return await self._stand_in_line(place)
+
+    async def _stand_in_line(self, place: Mapping[str, Any]) -> Mapping[str, Any]:
+        self._watch_seats(_SEATS_OFTEN_S)
+        response = await self._browser.listen(Step.LINE, f"{place['location']}/stream")
+        return await (self._wait_in_line if response.is_stream else self._poll_decision)(place)
+
+    async def _poll_decision(self, place: Mapping[str, Any]) -> Mapping[str, Any]:
+        errors = 0
+        while errors <= _RETRIES:
+            errors, after_s = errors + 1, 0.0
+            try:
+                response = await self._browser.fetch(Step.LINE, place["location"], "Prefer: wait=10\r\n")
+                answer, after_s = self._read(response), float(response.headers.get(b"retry-after", 0))
+                if response.status == 202:
+                    errors = 0
+                elif "decision" in answer:
+                    return answer
+            except ConnectionLost:
+                pass
+            await asyncio.sleep(self._pause_s(after_s, errors))
+        raise ErrorPage(f"{Step.LINE}: no decision")
+
+    def _read(self, response: Response) -> Mapping[str, Any]:
+        if b"json" not in response.headers.get(b"content-type", b""):
+            raise ConnectionLost(f"{response.status} from a proxy")
+        return self._note_decision(decoded(response.body, response.headers.get(b"content-encoding", b"")))
+
+    def _note_decision(self, body: bytes) -> Mapping[str, Any]:
+        answer: dict[str, Any] = json.loads(body)
+        if "decision" in answer:
+            self._visit.decision, self._visit.decided_ns = body, time.monotonic_ns()
+        return answer
+
+    # pay.js
+
+    async def _wait_for_provider(self, waiting: Mapping[str, str]) -> Page | None:
+        await asyncio.sleep(float(waiting["data-again"]))
+        return await self._browser.open(Step.PAYMENT, waiting["data-page"])
+
+    # registration.js
+
+    async def _stay_on_own_page(self, page: Page) -> None:
+        """Look at the order. The person leaves once its stream has said that the page is up to date."""
+        person, browser = self._visit.person, self._browser
+        if person is None or person.email not in page.html:
+            raise ErrorPage("the page of somebody else's order")
+        self._see(page.result)
+        order = page.element("data-page=") or {}
+        if "data-keep" in order:
+            await browser.load_files(Step.OWN_FILES, [order["data-worker"]])
+        if "data-live" in order and (await browser.listen(Step.OWN_STREAM, order["data-stream"])).is_stream:
+            await browser.event()

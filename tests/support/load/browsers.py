@@ -1,0 +1,91 @@
+"""Runs simulated browsers against a house whose requests are recorded, or whose answers are bent."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+from typing import Any
+
+from tests.support.house import QUICK, House, a_house
+from tests.support.serving import served_app
+from veltrix.lab.browsers.command import execute
+from veltrix.lab.browsers.options import BrowserOptions
+from veltrix.lab.browsers.report import BrowserReport
+from veltrix.lab.load.options import SINGLES_ONLY, LoadOptions
+
+_OF_BROWSERS = ("payment", "events", "over_s", "typing_s", "reloads", "proxy")
+
+
+@dataclass
+class Seen:
+    """A request as the server sees it."""
+
+    method: str
+    path: str
+    query: str
+    headers: dict[str, str]
+    address: str
+    at_s: float
+    body: bytes = b""
+
+
+@dataclass
+class Shop:
+    """A served house. `instead` may answer a request with a status and a page; `bend` changes pages."""
+
+    house: House
+    url: str = ""
+    seen: list[Seen] = field(default_factory=list)
+    instead: Callable[[Seen], tuple[int, bytes] | None] = lambda _: None
+    bend: Callable[[bytes], bytes] | None = None
+
+    async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
+        headers = {name.decode(): value.decode() for name, value in scope["headers"]}
+        query, address = scope["query_string"].decode(), scope["client"][0]
+        seen = Seen(scope["method"], scope["path"], query, headers, address, time.monotonic())
+        if "authorization" in headers:
+            return await self.house.service.app(scope, receive, send)
+        self.seen.append(seen)
+        if (answer := self.instead(seen)) is not None:
+            await send({"type": "http.response.start", "status": answer[0], "headers": []})
+            return await send({"type": "http.response.body", "body": answer[1]})
+
+        async def record() -> Any:
+            message = await receive()
+            seen.body += message.get("body", b"")
+            return message
+
+        async def send_bent(message: Any) -> None:
+            if "headers" in message:
+                message["headers"] = [pair for pair in message["headers"] if pair[0] != b"content-length"]
+            await send(message | ({"body": self.bend(message["body"])} if "body" in message else {}))
+
+        if self.bend is not None:
+            scope["headers"] = [pair for pair in scope["headers"] if pair[0] != b"accept-encoding"]
+        return await self.house.service.app(scope, record, send if self.bend is None else send_bent)
+
+    async def browse(self, people: int, event: str = "", **changes: Any) -> BrowserReport:
+        """Let so many people buy one ticket each, for this event or a new one."""
+        of_browsers = {"reloads": 0.0} | {name: changes.pop(name) for name in _OF_BROWSERS if name in changes}
+        url = f"{self.url}/e/{event}" if event else self.url
+        usual = {
+            "url": url,
+            "capacity": 3,
+            "waitlist": None,
+            "pools": 1,
+            "mix": SINGLES_ONLY,
+            "timeout_s": 120,
+        }
+        load = LoadOptions(api_key=self.house.key, registrants=people, **usual | changes)
+        return await execute(BrowserOptions(load=load, **of_browsers))
+
+
+@asynccontextmanager
+async def a_shop(settings: Any = QUICK) -> AsyncIterator[Shop]:
+    """A shop that is served on a loopback port."""
+    async with a_house(settings) as house:
+        shop = Shop(house)
+        async with served_app(shop) as shop.url:
+            yield shop

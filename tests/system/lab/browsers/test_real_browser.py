@@ -1,0 +1,70 @@
+"""The load generator's browsers make the same requests as Chromium. If the pages change, change
+lab/browsers/visit.py with them: the benchmarks rest on it."""
+
+import re
+from contextlib import suppress
+from urllib.parse import parse_qsl
+
+import pytest
+
+from tests.support.browser import browser
+from tests.support.house import until
+from tests.support.load.browsers import a_shop
+from veltrix.lab.browsers import crowd, visit
+from veltrix.lab.browsers.pages import Result
+
+FREE = {"categories": [{"key": "std", "title": "Standard"}]}
+PAID = {"payment": {"transfer": {"account_holder": "Acme", "iban": "DE89370400440532013000"}}}
+HEADERS = {"idempotency-key", "if-match", "prefer", "content-type", "cookie"}
+KEPT = "document.querySelector('[data-kept]')"
+
+
+def requests(seen):
+    """Each request without what differs between two people: ids, and the values of fields and headers.
+
+    A page asks for the free seats after some time, which only a very busy machine needs for this test.
+    """
+    late_s = seen[0].at_s + visit._SEATS_RARELY_S
+    return sorted(
+        (
+            one.method,
+            re.sub(r"evt_\w+|r1\w{20,}", "…", one.path),
+            sorted(name for name, _ in parse_qsl(one.query, keep_blank_values=True)),
+            sorted(name for name, _ in parse_qsl(one.body.decode(), keep_blank_values=True)),
+            sorted(HEADERS & one.headers.keys()),
+        )
+        for one in seen
+        if not (one.path.startswith("/seats/") and one.at_s > late_s)
+    )
+
+
+@pytest.mark.parametrize(
+    ("changes", "capacity", "result"),
+    [(FREE, 5, Result.TICKET), (PAID, 5, Result.UNPAID), (FREE, 0, Result.SOLD_OUT)],
+    ids=["free", "paid", "sold out"],
+)
+async def test_a_simulated_browser_asks_for_the_same_as_chromium(
+    tmp_path, monkeypatch, changes, capacity, result
+):
+    """From the first page to the result, as the server sees it."""
+    monkeypatch.setattr(crowd, "_LANGUAGES", ("en",))
+    async with a_shop() as shop:
+        pools = [{"key": "main", "capacity": capacity}]
+        event = await shop.house.open_event(**changes, pools=pools, waitlist=None, seats_per_registration=4)
+        assert (await shop.browse(1, event)).results == {result: 1}
+        simulated = requests(shop.seen)
+        shop.seen.clear()
+        with browser(tmp_path) as tab:
+            await tab.look(width=390, dark=False, language="en")
+            await tab.open(f"{shop.url}/e/{event}")
+            if result is Result.UNPAID:
+                await tab.follow("Continue")
+            if result is not Result.SOLD_OUT:
+                await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
+                await tab.leave("document.getElementById('order').click()")
+            if result is Result.TICKET:
+                await tab.until(KEPT)
+            with suppress(TimeoutError):  # the comparison says what is missing
+                await until(lambda: len(requests(shop.seen)) >= len(simulated))
+            await tab.run("new Promise(requestIdleCallback).then(() => fetch('/healthz')).then(() => {})")
+            assert requests([one for one in shop.seen if one.path != "/healthz"]) == simulated
