@@ -128,6 +128,30 @@ async def test_people_wait_in_line_and_look_at_the_seats(monkeypatch, reloads):
     assert (breaches(report), report.results) == ({}, {Result.TICKET: 3, Result.TOO_LATE: 1})
 
 
+async def test_who_reloads_in_line_and_finds_no_form_follows_the_decision():
+    """Here every reload after an order shows a page that is sold out."""
+    async with a_shop(quick(line_shown_after_s=0.01, stream_coalesce_s=0.01)) as shop:
+        event, full = [
+            await shop.house.open_event(**FREE, pools=[{"key": "main", "capacity": seats}])
+            for seats in (1, 0)
+        ]
+        page = (await shop.house.public.get(f"/e/{full}")).content
+        pages = Counter()
+
+        def instead(seen):
+            person = seen.headers.get("x-forwarded-for", seen.address)
+            pages[person] += seen.path.startswith("/e/")
+            return (200, page) if seen.path.startswith("/e/") and pages[person] > 2 else None
+
+        shop.instead = instead
+        await shop.house.pause()
+        browsing = asyncio.create_task(shop.browse(2, event, reloads=1.0))
+        await until(lambda: sum(seen.path.startswith("/d/") for seen in shop.seen) >= 2)
+        await shop.house.decide()
+        report = await browsing
+    assert (breaches(report), report.results) == ({}, {Result.TICKET: 1, Result.TOO_LATE: 1})
+
+
 async def test_an_order_is_sent_again_with_its_key(no_pauses):
     """A proxy's 502 delays the order, and nobody sees it."""
     async with a_shop() as shop:

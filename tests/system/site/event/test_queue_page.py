@@ -90,3 +90,24 @@ async def test_an_order_that_would_wait_is_asked_about_on_the_same_page(tmp_path
             await shown(tab, SAID, "just sold out. Nothing has been ordered yet.")
             assert await tab.run(f"[isSamePage, {BUTTON}]") == [True, "Join the waitlist"]
             assert (await house.public.get(f"/v1/events/{event}/seats")).json()["waiting"] == 0
+
+
+async def test_a_reload_in_line_leads_to_the_order_that_took_the_last_ticket(tmp_path):
+    """By then the page says "Sold out" and has no form. It is decided while the page loads again."""
+    async with a_house(SOON) as house, served(house) as url:
+        event = await house.open_event(pools=[{"key": "main", "capacity": 1}], waitlist=None)
+        with browser(tmp_path) as tab:
+            await tab.look(width=320, dark=False, language="en")
+            await tab.open(f"{url}/e/{event}?step=details")
+            await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
+            await house.pause()
+            await tab.click("Buy now")
+            await tab.until(f"JSON.parse(sessionStorage.getItem('{event} sent'))")
+            await tab.open(f"{url}/healthz")  # away from the stream, so that the decision passes unseen
+            await house.decide()
+            async with asyncio.timeout(30):
+                while 'id="closed"' not in (await house.public.get(f"/e/{event}")).text:  # noqa: ASYNC110 - no signal
+                    await asyncio.sleep(0.05)
+            await tab.open(f"{url}/e/{event}")
+            await tab.run("location.reload()")
+            await shown(tab, "document.querySelector('h1')?.textContent ?? ''", "You’re going")

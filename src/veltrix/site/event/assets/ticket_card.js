@@ -78,3 +78,10 @@ function showSeats({ pools, waiting }) {
 }
 
 if (form.querySelector("[data-pools]") || byId("again")) watchSeats(showSeats);
+
+// Whoever reloads in line lands here if the last tickets went meanwhile, perhaps to them.
+const sent = navigationType === "reload" && stored("sent");
+if (sent) {
+  stored("sent", null);
+  location.replace(`${root}d/${sent.location.split("/").at(-1)}?lang=${document.documentElement.lang}`);
+}
