@@ -142,7 +142,8 @@ class RebookingJob:
                 old,
                 to,
                 partial(replace, booking=booking, order=order_of(old)),
-                network=context.params.network,
+                None,
+                context.params.network,
             )
         except Problem as problem:
             if not problem.is_retryable:

@@ -94,7 +94,6 @@ class Replacements:
         to: str,
         complete: Callable[[Register], Register],
         buyer: Buyer | None = None,
-        *,
         network: str | msgspec.UnsetType = UNSET,
     ) -> Registration:
         """Register at the event `to`, once for each job, which may `complete` the command. With a `buyer`, an
