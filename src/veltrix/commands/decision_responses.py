@@ -47,7 +47,7 @@ REGISTRATION_KINDS = (
     "confirm_hold", "extend_hold", "release_hold", "cancel", "move", "transfer", "change_answers",
     "choose_addon", "record_payment", "open_payment", "add_ticket", "return_money",
     "issue_invoice", "correct_card", "withdraw", "reverse_payment", "record_refund", "begin_refund",
-    "end_refund", "settle_account", "leave_occurrence", "join_occurrence",
+    "end_refund", "settle_account", "leave_occurrence", "join_occurrence", "approve", "decline",
 )  # fmt: skip
 
 

@@ -147,6 +147,22 @@ class Register:
 
 
 @dataclass(frozen=True, slots=True)
+class Approve:
+    """Give an application its seats, or a position at the end of the waitlist."""
+
+    registration: str
+
+
+@dataclass(frozen=True, slots=True)
+class Decline:
+    """End an application. `box` replaces the data of its contact, `person`, to add the organizer's note."""
+
+    registration: str
+    person: str
+    box: EncryptedPayload | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class ConfirmHold:
     """Turn a hold into a confirmed registration."""
 
@@ -601,6 +617,8 @@ Command = (
     | EndEvent
     | Remind
     | Register
+    | Approve
+    | Decline
     | ConfirmHold
     | ExtendHold
     | ReleaseHold
@@ -689,6 +707,8 @@ KINDS: dict[str, type[Command]] = {
     "leave_occurrence": LeaveOccurrence,
     "join_occurrence": JoinOccurrence,
     "mark_restored": MarkRestored,
+    "approve": Approve,
+    "decline": Decline,
 }
 KIND_OF: dict[type[Command], str] = {command: kind for kind, command in KINDS.items()}
 

@@ -164,6 +164,7 @@ class Category:
     tax_parts: tuple[TaxPart, ...] = field(default=(), metadata=ADDED_LATER)
     worth_minor: int | None = field(default=None, metadata=ADDED_LATER)
     card: CardTerms | None = field(default=None, metadata=ADDED_LATER)
+    needs_approval: bool = field(default=False, metadata=ADDED_LATER)
 
     @property
     def may_cost(self) -> bool:
@@ -507,6 +508,9 @@ class EventSpec:
     languages: tuple[str, ...] = field(default=(), metadata=ADDED_LATER)
     attendee_names: bool = field(default=False, metadata=ADDED_LATER)
     metadata: tuple[tuple[str, str], ...] = field(default=(), metadata=ADDED_LATER)
+    needs_approval: bool = field(default=False, metadata=ADDED_LATER)
+    """People apply for every ticket, whatever its category says."""
+    approval_days: int = field(default=limits.APPROVAL_DAYS, metadata=ADDED_LATER)
     series: OfSeries | None = field(default=None, metadata=ADDED_LATER)
     days: tuple[Day, ...] = field(default=(), metadata=ADDED_LATER)
     invited_only: bool = field(default=False, metadata=ADDED_LATER)
@@ -529,6 +533,17 @@ class EventSpec:
     def is_date(self) -> bool:
         """Whether it is a date of a series. The event that sells its cards is none."""
         return self.series is not None and not self.sells_cards
+
+    @property
+    def takes_applications(self) -> bool:
+        return self.needs_approval or any(category.needs_approval for category in self.categories)
+
+    def needs_approval_for(self, tickets: Collection[str]) -> bool:
+        """Whether people must apply for a party with tickets of these categories."""
+        for category in self.categories:
+            if category.needs_approval and category.key in tickets:
+                return True
+        return self.needs_approval
 
     def without_code_texts(self) -> EventSpec:
         return replace(self, access_codes=tuple(replace(code, encrypted=None) for code in self.access_codes))

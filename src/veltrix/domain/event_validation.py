@@ -63,6 +63,7 @@ def check_spec(spec: EventSpec) -> list[Fault]:
         *_check_form(spec.form),
         *_check_rules(spec),
         *_check_addons(spec),
+        *_check_approval(spec),
         *_check_codes(spec),
         *_check_payment(spec),
         *_check_check_in_lists(spec),
@@ -378,6 +379,22 @@ def _check_rules(spec: EventSpec) -> Iterator[Fault]:
         for key in code.categories:
             if key not in keys:
                 yield Fault(f"access_codes.{index}.categories", "code_category", {"given": key})
+
+
+def _check_approval(spec: EventSpec) -> Iterator[Fault]:
+    """A series takes no applications: bookings, passes and rebookings get their seats at once."""
+    if not 1 <= spec.approval_days <= limits.APPROVAL_DAYS_MAX:
+        params = {"given": spec.approval_days, "most": limits.APPROVAL_DAYS_MAX}
+        yield Fault("approval_days", "outside_one_to", params)
+    in_series = spec.series is not None
+    if in_series and spec.needs_approval:
+        yield Fault("needs_approval", "approval_in_series")
+    for category in spec.categories:
+        name = f"categories.{category.key}.needs_approval"
+        if category.needs_approval and category.addon_to is not None:
+            yield Fault(name, "approval_of_addon")
+        elif category.needs_approval and in_series:
+            yield Fault(name, "approval_in_series")
 
 
 def _check_addons(spec: EventSpec) -> Iterator[Fault]:

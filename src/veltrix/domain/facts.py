@@ -50,10 +50,21 @@ class FactKind(StrEnum):
     EVENT_DELETED = "event.deleted"
     REGISTRATION_DELETED = "registration.deleted"
     EVENT_RESTORED = "event.restored"
+    REGISTRATION_APPLIED = "registration.applied"
+    REGISTRATION_DECLINED = "registration.declined"
 
 
 LATE_PAYMENT: Final = "late_payment"
 """The reason of a confirmation after the hold had ended, because seats were still free."""
+
+APPROVED: Final = "approved"
+"""The reason why an application is confirmed, held or waitlisted."""
+
+APPLICATION_WITHDRAWN: Final = "application_withdrawn"
+"""The reason of a cancellation that ended an application."""
+
+OPEN_APPLICATIONS: Final = "open_applications"
+"""The reason of an event's end, if some applications were never decided."""
 
 ERASURE: Final = "erasure"
 """The reason of a change that only removed an erased attendee. It leads to no notice."""

@@ -9,7 +9,7 @@ gets one notice whenever the journal rows of a fact change what they have paid, 
 lose as a fee (`buyer_notices`). A cancelled event has no rows; its fan-out includes them.
 
 Refusals cause no notice, because the response already reported them. Neither do check-ins, because the person
-is present, nor the creation, opening, closing or end of an event.
+is present, nor the creation, opening or closing of an event. Its end concerns only open applications.
 """
 
 from __future__ import annotations
@@ -29,6 +29,7 @@ from veltrix.domain.facts import (
     ACCOUNT_SETTLED,
     ADDRESS_CORRECTED,
     AFTER_RESTORE,
+    APPLICATION_WITHDRAWN,
     CALLED_OFF,
     CARD_CORRECTED,
     CARD_USED,
@@ -41,6 +42,7 @@ from veltrix.domain.facts import (
     MISTAKEN,
     MONEY_KEPT,
     MONEY_RETURNS,
+    OPEN_APPLICATIONS,
     PASSED_ON,
     PAYMENT_OPENED,
     PAYMENT_QUESTION,
@@ -78,6 +80,10 @@ class NoticeKind(StrEnum):
     CONFIRMED = "confirmed"
     HELD = "held"
     WAITLISTED = "waitlisted"
+    APPLIED = "applied"
+    DECLINED = "declined"
+    APPLICATION_WITHDRAWN = "application_withdrawn"
+    APPLICATION_LAPSED = "application_lapsed"
     PROMOTED = "promoted"
     PROMOTED_HELD = "promoted_held"
     CANCELLED = "cancelled"
@@ -145,6 +151,8 @@ _CONTACT: Final = {
     FactKind.REGISTRATION_CONFIRMED: NoticeKind.CONFIRMED,
     FactKind.REGISTRATION_HELD: NoticeKind.HELD,
     FactKind.REGISTRATION_WAITLISTED: NoticeKind.WAITLISTED,
+    FactKind.REGISTRATION_APPLIED: NoticeKind.APPLIED,
+    FactKind.REGISTRATION_DECLINED: NoticeKind.DECLINED,
     FactKind.REGISTRATION_PROMOTED: NoticeKind.PROMOTED,
     FactKind.REGISTRATION_CANCELLED: NoticeKind.CANCELLED,
     FactKind.REGISTRATION_SEAT_CANCELLED: NoticeKind.SEAT_CANCELLED,
@@ -179,6 +187,7 @@ _STANDING: Final = {
     RegistrationStatus.CONFIRMED: NoticeKind.CONFIRMED,
     RegistrationStatus.HELD: NoticeKind.HELD,
     RegistrationStatus.WAITLISTED: NoticeKind.WAITLISTED,
+    RegistrationStatus.APPLIED: NoticeKind.APPLIED,
 }
 
 _SILENT: Final = frozenset(
@@ -205,6 +214,7 @@ _BY_REASON: Final = {
     REFUND_FAILED: NoticeKind.REFUND_FAILED,
     MONEY_KEPT: NoticeKind.MONEY_KEPT,
     WITHDRAWN: NoticeKind.WITHDRAWN,
+    APPLICATION_WITHDRAWN: NoticeKind.APPLICATION_WITHDRAWN,
     INVOICE_ISSUED: NoticeKind.INVOICE,
     CALLED_OFF: NoticeKind.PAYMENT_RECORDED,  # only in facts of rules 10 and earlier
     MISTAKEN: NoticeKind.PAYMENT_TAKEN_BACK,
@@ -220,6 +230,7 @@ _RECEIPTS: Final = frozenset(
         NoticeKind.CANCELLED,
         NoticeKind.SEAT_CANCELLED,
         NoticeKind.RELEASED,
+        NoticeKind.APPLICATION_WITHDRAWN,
         NoticeKind.SEAT_HANDED_OVER,
     }
 )
@@ -235,6 +246,7 @@ _ADDON: Final = {
 }
 
 _COMING: Final = frozenset({RegistrationStatus.CONFIRMED})
+_APPLYING: Final = frozenset({RegistrationStatus.APPLIED})
 _EXPECTING: Final = ACTIVE | {RegistrationStatus.EXPIRED}
 _CATEGORIES: Final[Mapping[str, str]] = {
     NoticeKind.REMINDER: "reminder",
@@ -377,7 +389,7 @@ def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
             return []  # only an add-on is held
         kind = NoticeKind.HELD  # it says until when, and not that there is more time
     told = [_contact(kind, registration)]
-    if any(seat.box is not None for seat in registration.seats):
+    if any(seat.box is not None for seat in registration.seats) and registration.status not in _APPLYING:
         told.extend(_attendees(fact, registration))
         return _once(told)
     return told
@@ -406,6 +418,8 @@ def fan_out(fact: Fact) -> NoticeKind | None:
     """
     if fact.kind is FactKind.EVENT_REMINDED:
         return NoticeKind.REMINDER
+    if fact.reason == OPEN_APPLICATIONS:
+        return NoticeKind.APPLICATION_LAPSED
     series = None if fact.event_after is None else fact.event_after.spec.series
     if fact.kind is FactKind.EVENT_CANCELLED:
         told = series is not None and series.told in (Told.CANCELLATION, Told.REFUNDS)
@@ -431,6 +445,8 @@ def concerned(kind: NoticeKind) -> frozenset[RegistrationStatus]:
     planned."""
     if kind is NoticeKind.REMINDER:
         return _COMING
+    if kind is NoticeKind.APPLICATION_LAPSED:
+        return _APPLYING
     return _EXPECTING if kind is NoticeKind.EVENT_CANCELLED else ACTIVE
 
 
@@ -458,6 +474,7 @@ def delays_payment_request(fact: Fact) -> bool:
     return (
         registration is not None
         and awaits_payment(registration)
+        and not registration.approved
         and (fact.kind is FactKind.REGISTRATION_HELD or fact.reason == TICKET_ADDED)
     )
 
@@ -469,13 +486,20 @@ def payment_request_ms(registration: Registration, held_ms: int) -> int:
 
 
 def payment_reminder_ms(registration: Registration, spec: EventSpec) -> int | None:
-    """When to remind the contact of a transfer that has not arrived, ms since the epoch; None if that is not
+    """When to remind the contact of a payment that has not arrived, ms since the epoch; None if that is not
     wanted, or nothing is held."""
-    transfer = None if spec.payment is None else spec.payment.transfer
-    if transfer is None or not transfer.remind_days or not awaits_transfer(registration):
+    if not has_days_to_pay(registration):
         return None
-    assert registration.hold_deadline_ms is not None, "what awaits a transfer is held"
-    return min(registration.hold_deadline_ms, spec.ends_ms()) - transfer.remind_days * limits.DAY_MS
+    days = limits.APPROVAL_REMINDER_DAYS
+    if awaits_transfer(registration):
+        days = spec.payment.transfer.remind_days if spec.payment and spec.payment.transfer else 0
+    assert registration.hold_deadline_ms is not None, "it is held until it is paid"
+    return min(registration.hold_deadline_ms, spec.ends_ms()) - days * limits.DAY_MS if days else None
+
+
+def has_days_to_pay(registration: Registration) -> bool:
+    """Whether seats are held for a bank transfer, or for the online payment of an approved applicant."""
+    return awaits_transfer(registration) or (registration.approved is True and awaits_payment(registration))
 
 
 def awaits_transfer(registration: Registration) -> bool:
@@ -516,8 +540,11 @@ def choice_in(kind: str) -> str:
 
 
 def everyone(registration: Registration, kind: NoticeKind) -> list[Addressee]:
-    """Everyone who belongs to a registration: its contact, and the attendees with their own data."""
+    """Everyone who belongs to a registration: its contact, and the attendees with their own data. The
+    attendees of an application do not know of it."""
     told = [_contact(kind, registration)]
+    if registration.status in _APPLYING:
+        return told
     told.extend(_attendee(kind, registration, seat) for seat in registration.seats if seat.active)
     return _once(each for each in told if each.key_id)
 

@@ -40,6 +40,7 @@ class Refusal(StrEnum):
     UNKNOWN_REGISTRATION = "unknown_registration"
     LINK_REPLACED = "link_replaced"
     NOT_ACTIVE = "not_active"
+    NOT_APPLIED = "not_applied"
     NOT_HELD = "not_held"
     HOLD_NOT_DUE = "hold_not_due"
     ORGANIZER_MUST_CONFIRM = "organizer_must_confirm"

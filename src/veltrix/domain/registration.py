@@ -23,7 +23,8 @@ from veltrix.domain.holder_versions import HolderSkips, version_before
 
 class RegistrationStatus(StrEnum):
     """The status of a registration. Held and confirmed ones have seats; waitlisted ones wait for them.
-    Deleted ones are gone: nobody finds or counts them."""
+    Applied ones wait for the organizer, who approves or declines them. Deleted ones are gone: nobody finds
+    or counts them."""
 
     HELD = "held"
     CONFIRMED = "confirmed"
@@ -32,11 +33,13 @@ class RegistrationStatus(StrEnum):
     CANCELLED = "cancelled"
     EXPIRED = "expired"
     DELETED = "deleted"
+    APPLIED = "applied"
+    DECLINED = "declined"
 
 
 SEATED = frozenset({RegistrationStatus.HELD, RegistrationStatus.CONFIRMED})
 SHOWN = tuple(each for each in RegistrationStatus if each is not RegistrationStatus.DELETED)
-ACTIVE = SEATED | {RegistrationStatus.WAITLISTED}
+ACTIVE = SEATED | {RegistrationStatus.WAITLISTED, RegistrationStatus.APPLIED}
 
 
 class Source(StrEnum):
@@ -460,7 +463,8 @@ class FormerHolder:
 class Registration:
     """The state of one registration after a fact; `version` counts its facts, from 1.
 
-    `arrival` is the arrival number of its command, which always determines its place on the waitlist.
+    `arrival` is the arrival number of its command, which always determines its place on the waitlist. An
+    application that joins the waitlist takes that of its approval.
     `person` is the keyed hash of the contact's e-mail address. `hold_number` counts its holds;
     `hold_deadline_ms` is log time. A confirmed registration has a deadline while add-ons are held: when the
     first of them is released. `invoices` has all documents about it, the oldest first. `invoice_wish` is
@@ -501,6 +505,8 @@ class Registration:
     invitation: int | UnsetType = UNSET
     """The number of the invitation that it accepted."""
     origin: Origin | UnsetType = UNSET
+    approved: bool | UnsetType = UNSET
+    """It began as an application, and has days to pay for its seats."""
 
     def held_since(self, holder: int) -> int:
         """The first holder version of the person who had this one; 1 stands for the very first."""
@@ -697,4 +703,5 @@ class Registration:
             self.holder_skips,
             self.invitation,
             self.origin,
+            self.approved,
         )

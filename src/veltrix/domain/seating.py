@@ -187,7 +187,8 @@ def promotions(event: EventState, now_ms: int, most: int, *, offering: bool) -> 
         waiting = latest.get(registration_id) or event.registrations[registration_id]
         assert waiting is not None, "every waiting registration is loaded"
         if addon is None:
-            kind, after = FactKind.REGISTRATION_PROMOTED, _promoted(event, waiting, now_ms)
+            kind, after = FactKind.REGISTRATION_PROMOTED, waiting.following(now_ms)
+            give_seats(event, after, now_ms)
         else:
             kind, after = FactKind.ADDON_PROMOTED, _with_promoted_addon(event, waiting, addon, now_ms)
             latest[registration_id] = after
@@ -206,9 +207,8 @@ def _may_promote(event: EventState, now_ms: int) -> bool:
     return status is EventStatus.CLOSED and waitlist is not None and waitlist.promote_after_close
 
 
-def _promoted(event: EventState, registration: Registration, now_ms: int) -> Registration:
-    """The registration with its seats, held or confirmed."""
-    after = registration.following(now_ms)
+def give_seats(event: EventState, after: Registration, now_ms: int) -> None:
+    """Hold or confirm the new version of a registration that has waited for its seats."""
     after.status = RegistrationStatus.CONFIRMED
     ttl_s = hold_s(event, after, promoted=True)
     if ttl_s is None:
@@ -216,8 +216,15 @@ def _promoted(event: EventState, registration: Registration, now_ms: int) -> Reg
     else:
         after.status = RegistrationStatus.HELD
         after.hold_number += 1
-        after.hold_deadline_ms = hold_end_ms(event, now_ms + ttl_s * 1000)
-    return after
+        until_ms = _approved_until_ms(event, now_ms) if after.approved else now_ms + ttl_s * 1000
+        after.hold_deadline_ms = hold_end_ms(event, until_ms)
+
+
+def _approved_until_ms(event: EventState, now_ms: int) -> int:
+    """Until when an approved applicant can pay: for days, and before the event if that is still to come."""
+    spec = event.event.spec
+    until_ms, starts_ms = now_ms + spec.approval_days * limits.PAYMENT_DAY_S * 1000, spec.starts_ms()
+    return min(until_ms, starts_ms) if now_ms < starts_ms else until_ms
 
 
 def _with_promoted_addon(

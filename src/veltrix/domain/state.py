@@ -29,12 +29,13 @@ from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.holder_versions import floor_after_restore
 from veltrix.domain.money.unpaid import unpaid_tickets
 from veltrix.domain.outcomes import Decision
-from veltrix.domain.registration import ACTIVE, SEATED, AddOnStatus, Registration, Seat
+from veltrix.domain.registration import ACTIVE, SEATED, AddOnStatus, Registration, RegistrationStatus, Seat
 from veltrix.domain.waitlist import Need, WaitingLine
 
 _INVOICES: Final = "invoices"
 """The key under which `code_uses` counts an event's invoices: no code has such a hash. So every ledger keeps
 the count, and processes of earlier releases leave it as it is."""
+_APPLICATIONS: Final = "applications"
 _RESTORED_MS: Final = "restored_ms"
 _SEATS_SKIPPED: Final = "seats_skipped"
 _HOLDER_FLOOR: Final = "holder_floor/"
@@ -111,6 +112,11 @@ class EventState:
     def invoices(self) -> int:
         """The number of its last invoice; 0 before the first."""
         return invoices_counted(self.code_uses)
+
+    @property
+    def applications(self) -> int:
+        """How many are open."""
+        return self.code_uses.get(_APPLICATIONS, 0)
 
     @property
     def restored_ms(self) -> int:
@@ -379,7 +385,6 @@ def _count(event: EventState, registration: Registration, sign: int) -> None:
             places.append(seat.category)
         elif status in SEATED:
             _count_waiting(event, registration, seat, sign)
-    categories = tuple(places)
     if event.whole or registration.person in event.people:
         person = event.person(registration.person)
         person.registrations += sign
@@ -387,9 +392,18 @@ def _count(event: EventState, registration: Registration, sign: int) -> None:
     code = registration.access_code
     if code is not None:
         event.code_uses[code] = event.code_uses.get(code, 0) + sign
+    _count_places(event, registration, tuple(places), sign)
+
+
+def _count_places(
+    event: EventState, registration: Registration, categories: tuple[str, ...], sign: int
+) -> None:
+    status = registration.status
     if status in SEATED:
         for pool, count in event.need_of(categories):
             event.pools[pool].taken += sign * count
+    elif status is RegistrationStatus.APPLIED:
+        event.code_uses[_APPLICATIONS] = event.applications + sign
     elif sign > 0:
         event.waiting.add(registration.id, registration.arrival, event.need_of(categories))
     else:

@@ -22,7 +22,7 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
 from veltrix.domain.facts import FactKind, NumberedFact
-from veltrix.domain.registration import SEATED, Registration, RegistrationStatus, Seat
+from veltrix.domain.registration import ACTIVE, SEATED, Registration, RegistrationStatus, Seat
 from veltrix.domain.statement import statement_of
 from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
@@ -352,7 +352,7 @@ def _ticket_status(registration: Registration, seat: Seat) -> str:
         return "transferred"
     if registration.is_practice:
         return "practice"
-    if not seat.active or registration.status not in (*SEATED, RegistrationStatus.WAITLISTED):
+    if not seat.active or registration.status not in ACTIVE:
         return "cancelled"
     if registration.status is RegistrationStatus.CONFIRMED:
         return "valid"

@@ -78,7 +78,7 @@ class Person(msgspec.Struct, omit_defaults=True):
     `quiet`: send no confirmation mail. `listed`: one mail for the whole booking is sent instead.
     `of_contact`: the ticket was transferred to this person by the contact of its registration, not by its
     attendee. After a rebooking, `instead_of` is the original occurrence and `entry` the calendar entry that
-    moves to this one.
+    moves to this one. `decline_note` is what the organizer wrote when declining the application.
     """
 
     name: str
@@ -94,6 +94,7 @@ class Person(msgspec.Struct, omit_defaults=True):
     entry: EntryBefore | None = None
     of_contact: bool = False
     instead_of: DateBefore | None = None
+    decline_note: str = ""
 
     def calendar_uid_and_sequence(self, registration: str, sequence: int) -> tuple[str, int]:
         """The UID and SEQUENCE of the person's calendar entry, after the fact with this sequence number."""

@@ -28,6 +28,7 @@ from veltrix.domain.commands import (
     Command,
     CorrectTime,
     CreateEvent,
+    Decline,
     Envelope,
     JoinOccurrence,
     LeaveOccurrence,
@@ -342,6 +343,14 @@ def describe_invalid_value(envelope: Envelope) -> str:
         latest_ms = max(envelope.stamp_ms or 0, body.ledger_ms)
         if latest_ms > limits.CLOCK_MAX_MS:
             return f"a clock shows {latest_ms}; times after the year 3000 are not accepted"
+    return _describe_invalid_note(body) if isinstance(body, Decline) else ""
+
+
+def _describe_invalid_note(body: Decline) -> str:
+    max_chars = limits.COMMAND_TEXT_MAX_CHARS
+    for name in ("key_id", "command"):
+        if (chars := len(getattr(body.box, name, ""))) > max_chars:
+            return f"body.box.{name} has {chars} characters; at most {max_chars} are accepted"
     return ""
 
 

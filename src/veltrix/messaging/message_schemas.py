@@ -14,7 +14,7 @@ from veltrix.domain import limits
 from veltrix.domain.event import Event
 from veltrix.domain.languages import spelled
 from veltrix.domain.notices import NoticeKind
-from veltrix.domain.registration import ACTIVE
+from veltrix.domain.registration import ACTIVE, RegistrationStatus
 from veltrix.ports.notification.notices import NoticeStatus
 from veltrix.ports.notification.previews import Draft, Previews
 from veltrix.records.store import Record
@@ -214,8 +214,9 @@ def message_due_ms(send: Send, event: Event) -> int:
 
 
 def recipient_filter(body: MessageIn) -> dict[str, str]:
-    """The query parameters that select a message's recipients. By default only active registrations match."""
-    return {"status": ",".join(sorted(ACTIVE)), **body.to}
+    """The query parameters that select a message's recipients. By default only active registrations match,
+    without applications."""
+    return {"status": ",".join(sorted(ACTIVE - {RegistrationStatus.APPLIED})), **body.to}
 
 
 def message_drafts(texts: Mapping[str, MessageWords]) -> list[Draft]:

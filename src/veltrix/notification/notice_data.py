@@ -16,7 +16,7 @@ from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.facts import ADDRESS_CORRECTED, Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.orders import BuyerContact, buyer_in, order_of, orders_of_person
-from veltrix.domain.notices import FOR_PAYER, NoticeKind, awaits_transfer, buyer_notices, is_receipt
+from veltrix.domain.notices import FOR_PAYER, NoticeKind, buyer_notices, has_days_to_pay, is_receipt
 from veltrix.domain.registration import (
     ACTIVE,
     EncryptedPayload,
@@ -40,12 +40,18 @@ from veltrix.ports.vault import Vault
 
 _KINDS = frozenset(NoticeKind)
 _NEW = frozenset(
-    {FactKind.REGISTRATION_CONFIRMED, FactKind.REGISTRATION_HELD, FactKind.REGISTRATION_WAITLISTED}
+    {
+        FactKind.REGISTRATION_CONFIRMED,
+        FactKind.REGISTRATION_HELD,
+        FactKind.REGISTRATION_WAITLISTED,
+        FactKind.REGISTRATION_APPLIED,
+    }
 )
 PRESENT: Final = (
     NoticeKind.EVENT_CHANGED,
     NoticeKind.EVENT_CANCELLED,
     NoticeKind.TRANSFERRED_EVENT_CANCELLED,
+    NoticeKind.APPLICATION_LAPSED,
     NoticeKind.REMINDER,
     NoticeKind.PAYMENT_DUE,
     NoticeKind.TICKETS,
@@ -569,7 +575,7 @@ def _is_unannounced(released: Registration) -> bool:
     """Whether an online order ended before its request to pay was due, as when the buyer corrects it."""
     is_online = released.payment is not UNSET and released.payment.method is PaymentMethod.ONLINE
     is_early = released.changed_ms - released.decided_ms < limits.PAYMENT_REQUEST_DELAY_MS
-    return is_online and is_early and not released.invoices
+    return is_online and is_early and not (released.invoices or released.approved)
 
 
 def _why_not_reminded(numbered: NumberedFact, registration: Registration, event: Event) -> str:
@@ -596,7 +602,7 @@ def _why_not_requested(held: Fact, registration: Registration, event: Event) -> 
 def _why_not_due(numbered: NumberedFact, registration: Registration) -> str:
     """Why nobody needs to be reminded of this payment; empty if they do."""
     held = numbered.fact.registration
-    if not awaits_transfer(registration):
+    if not has_days_to_pay(registration):
         return NOTHING_TO_PAY
     if held is None or registration.hold_number != held.hold_number:
         return "it has another deadline now, with its own reminder"

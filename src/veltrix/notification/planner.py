@@ -23,11 +23,11 @@ from veltrix.domain.notices import (
     Addressee,
     NoticeKind,
     addressees,
-    awaits_transfer,
     delays_payment_request,
     erased,
     expires_ms,
     fan_out,
+    has_days_to_pay,
     payment_reminder_ms,
     payment_request_ms,
     thread_of,
@@ -408,7 +408,7 @@ class Planner:
                     if notice.kind == NoticeKind.HELD:
                         self.maker.delay_payment_request(notice, people[0].registration)
             planned.notices += made
-            if fact.registration is not None and awaits_transfer(fact.registration):
+            if fact.registration is not None and has_days_to_pay(fact.registration):
                 await self._plan_payment_reminder(numbered, fact.registration, planned)
             return
         kind = fan_out(fact)

@@ -19,7 +19,7 @@ from veltrix.domain.event import Event
 from veltrix.domain.identifiers import command_id, partition_of
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.payment_reference import find_payment_references
-from veltrix.domain.notices import awaits_transfer
+from veltrix.domain.notices import has_days_to_pay
 from veltrix.domain.registration import SEATED, PaymentState, Registration
 from veltrix.domain.rules.bridge.versions import RESTORE_RULES
 from veltrix.domain.rules.restores import seats_to_skip
@@ -225,7 +225,7 @@ async def _count_awaited(queries: Queries, event: Event, restore: Restore) -> in
 async def _awaiting_transfer(queries: Queries, event: Event) -> AsyncIterator[list[Registration]]:
     wanted, after = Filter(event.id, SEATED, payments=frozenset({PaymentState.DUE})), -1
     while page := await queries.registrations(wanted, after, _CONCURRENT):
-        yield [registration for registration in page if awaits_transfer(registration)]
+        yield [registration for registration in page if has_days_to_pay(registration)]
         after = page[-1].arrival
 
 

@@ -30,6 +30,7 @@ from veltrix.domain.commands import (
     ChooseAddOn,
     Command,
     ConfirmHold,
+    Decline,
     Envelope,
     ExtendHold,
     Move,
@@ -197,7 +198,7 @@ class RegistrationAccess:
         data replaces all of that data, so it also requires the registration's version."""
         envelope.holder, envelope.seat = self.holder, self.seat
         body = envelope.body
-        if isinstance(body, ChangeAnswers) or (isinstance(body, Transfer) and body.corrects):
+        if isinstance(body, ChangeAnswers | Decline) or (isinstance(body, Transfer) and body.corrects):
             envelope.version = self.registration.version
 
 
@@ -244,7 +245,7 @@ def _restrict_to_ticket(response: HttpResponse, subject: RegistrationAccess) -> 
     return json_response(changed, response.status, response.headers)
 
 
-def _change_operation(
+def change_operation(
     name: str,
     summary: str,
     description: str,
@@ -318,7 +319,7 @@ class RegistrationOperations:
             await self.view(subject, request.key), headers=[(b"etag", etag(subject.registration.version))]
         )
 
-    @_change_operation(
+    @change_operation(
         "confirm",
         "Confirm a hold",
         "Turns held seats into confirmed ones.",
@@ -341,7 +342,7 @@ class RegistrationOperations:
         command = ConfirmHold(subject.registration.id, body.external_ref)
         return await self.submit_action(request, "confirm", subject, command, body)
 
-    @_change_operation(
+    @change_operation(
         "cancel",
         "Cancel a registration or one seat",
         "Its seats go to the waitlist, or back on sale.",
@@ -361,7 +362,7 @@ class RegistrationOperations:
             request, "cancel", subject, Cancel(subject.registration.id, body.seat), body
         )
 
-    @_change_operation(
+    @change_operation(
         "move",
         "Move a seat to another category",
         "If the other category is full, the seat stays as it is.",
@@ -387,7 +388,7 @@ class RegistrationOperations:
         command = Move(subject.registration.id, body.seat, body.category, origin)
         return await self.submit_action(request, "move", subject, command, body)
 
-    @_change_operation(
+    @change_operation(
         "addons",
         "Add an add-on to a ticket",
         "It gets a place at once, or waits for one. To give it back, cancel its seat.",
@@ -408,7 +409,7 @@ class RegistrationOperations:
         command = ChooseAddOn(subject.registration.id, body.seat, body.category)
         return await self.submit_action(request, "addons", subject, command, body)
 
-    @_change_operation(
+    @change_operation(
         "seats",
         "Add a ticket (organizers only)",
         "At its price, if a place is free that nobody waits for. The contact gets all tickets again.",
@@ -426,7 +427,7 @@ class RegistrationOperations:
         command = AddTicket(subject.registration.id, body.category)
         return await self.submit_action(request, "seats", subject, command, body)
 
-    @_change_operation(
+    @change_operation(
         "transfer",
         "Transfer a registration or one seat to another person",
         "The new holder gets a new link and new tickets. The old ones stop working.",
@@ -500,7 +501,7 @@ class RegistrationOperations:
         confirmed = registration.status is RegistrationStatus.CONFIRMED
         return confirmed and await self._submitter.gateway.has_rules(partition, TICKETING_RULES)
 
-    @_change_operation(
+    @change_operation(
         "extend",
         "Extend a hold (organizers only)",
         "The hold then expires `ttl_s` seconds from now.",
@@ -516,7 +517,7 @@ class RegistrationOperations:
             request, "extend", subject, ExtendHold(subject.registration.id, body.ttl_s), body
         )
 
-    @_change_operation(
+    @change_operation(
         "release",
         "Release a hold",
         "Its seats go to the waitlist, or back on sale.",

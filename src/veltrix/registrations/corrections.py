@@ -382,6 +382,7 @@ class CorrectionOperations:
             merged_contact.name.strip(), email, tag_of(merged_contact.locale or "") or old_person.locale
         )
         new_person.entry, new_person.answers = old_person.entry, _merged(old_person.answers, body.answers)
+        new_person.decline_note = old_person.decline_note
         new_person.metadata = _merged(old_person.metadata, body.metadata)
         new_person.consents = old_person.consents if body.consents is None else consents_of(body.consents)
         seat_count = len(registration.seats)

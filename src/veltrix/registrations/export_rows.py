@@ -22,7 +22,7 @@ _COLUMN_TYPES: Final = {
     **dict.fromkeys(("price", "total", "paid", "due"), ColumnType.PRICE),
     **dict.fromkeys(("registered", "checked_in"), ColumnType.TIME),
 }
-_ENDED_STATUSES: Final = frozenset({"refused", "cancelled", "expired"})
+_ENDED_STATUSES: Final = frozenset({"refused", "cancelled", "expired", "declined"})
 
 
 class _Row(NamedTuple):

@@ -21,6 +21,8 @@ from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.facts import (
     ACCOUNT_SETTLED,
     ADDRESS_CORRECTED,
+    APPLICATION_WITHDRAWN,
+    APPROVED,
     CLOCK,
     DATE_CHANGED,
     ERASURE,
@@ -39,7 +41,7 @@ from veltrix.domain.facts import (
     NumberedFact,
 )
 from veltrix.domain.journal import EntryKind
-from veltrix.domain.notices import NoticeKind, awaits_transfer
+from veltrix.domain.notices import NoticeKind, has_days_to_pay
 from veltrix.domain.registration import Registration
 from veltrix.domain.rules.bookings import awaits_payment
 from veltrix.domain.statement import recorded_amounts
@@ -74,7 +76,7 @@ _AUTOMATIC_FACTS: Final = frozenset(
 _PAYMENT_FACTS: Final = frozenset({FactKind.REGISTRATION_PAYMENT_RECORDED, FactKind.REGISTRATION_CONFIRMED})
 _SCAN_FACTS: Final = {CHECK_IN: FactKind.SEAT_CHECKED_IN, UNDO: FactKind.SEAT_CHECK_IN_UNDONE}
 _FACTS_WITH_CATEGORY: Final = frozenset({FactKind.REGISTRATION_MOVED, FactKind.REGISTRATION_SEAT_CANCELLED})
-_NAMED_BY_REASON: Final = frozenset({ADDRESS_CORRECTED, TICKET_ADDED})
+_NAMED_BY_REASON: Final = frozenset({ADDRESS_CORRECTED, TICKET_ADDED, APPROVED, APPLICATION_WITHDRAWN})
 _BOOKKEEPING: Final = frozenset({PAYMENT_QUESTION, REFUND_PROGRESS, ACCOUNT_SETTLED})
 _MONEY_REASONS: Final[dict[str | None, str]] = {
     REFUND: REFUND,
@@ -100,8 +102,9 @@ _LogPosition = tuple[int, int]
 
 class HistoryEntry(msgspec.Struct, kw_only=True):
     """One thing that happened. `kind` is that of the fact (`registration.confirmed`), or one of
-    `address_corrected`, `ticket_added`, `mail`, `note.changed` and `request`: a change by the API's
-    `operation`. `other_refund_account`: the account `iban` was entered for refunds, although the money was
+    `address_corrected`, `ticket_added`, `approved`, `application_withdrawn`, `mail`, `note.changed` and
+    `request`: a change by the API's `operation`.
+    `other_refund_account`: the account `iban` was entered for refunds, although the money was
     `paid_from` others.
 
     `by` is `registrant`, `organizer` or `system`, or null if unknown; `name` is the organizer's key or
@@ -341,7 +344,7 @@ def _is_hidden_notice(delivery: Delivery, registration: Registration, event: Eve
     if notice.is_delayed_request:
         is_due = is_on and awaits_payment(registration)
         return delivery.detail == NOTHING_TO_PAY or (is_scheduled and not is_due)
-    is_due = is_on and awaits_transfer(registration)
+    is_due = is_on and has_days_to_pay(registration)
     return notice.to_endpoint or (is_scheduled and notice.kind == NoticeKind.PAYMENT_DUE and not is_due)
 
 

@@ -22,7 +22,7 @@ from veltrix.domain.event import Event
 from veltrix.domain.facts import ERASURE, FactKind, NumberedFact
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.payment_reference import payment_references
-from veltrix.domain.registration import ACTIVE, PaymentState, Registration, RegistrationStatus
+from veltrix.domain.registration import ACTIVE, SEATED, PaymentState, Registration, RegistrationStatus
 from veltrix.domain.statement import Statement, statement_of
 from veltrix.encoding.encryption import Answer, Person
 from veltrix.formatting.email_addresses import mailbox_of
@@ -366,7 +366,7 @@ class PeopleIndex:
             version for version, status in status_by_version.items() if status is RegistrationStatus.CANCELLED
         ]
         last_active_version = min(cancelled_versions, default=registration.version) - 1
-        return status_by_version.get(last_active_version) is RegistrationStatus.WAITLISTED
+        return status_by_version.get(last_active_version) in ACTIVE - SEATED
 
 
 def _has_value(pairs: Iterable[tuple[str, str]], key: str, text: str) -> bool:

@@ -158,7 +158,7 @@ class RegisterHandler:
         waits=True,
         if_match=True,
         body=(BodySchema(RegisterBody, example=_EXAMPLE),),
-        answers={201: BodySchema(Registered, meaning="Confirmed, held or waitlisted")},
+        answers={201: BodySchema(Registered, meaning="Confirmed, held, waitlisted or applied")},
         problems=(
             "unknown_event",
             Refusal.EVENT_CANCELLED,

@@ -25,6 +25,7 @@ from veltrix.domain.holder_versions import version_before
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import ACTIVE, Registration, Seat
+from veltrix.domain.rules.transfers import may_transfer
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
@@ -140,7 +141,7 @@ class TransferOfferOperations:
     async def build_offer(self, subject: RegistrationAccess, number: int) -> OfferMade:
         """Sign an offer for the ticket with this number. Raises `Problem` if it cannot be transferred."""
         registration = subject.registration
-        if subject.link is not None and not subject.entry.event.spec.passing_on:
+        if subject.link is not None and not may_transfer(subject.entry.event.spec, registration, number):
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
         seat = transferable_seat(registration, number)
         if subject.seat not in (None, number):

@@ -59,9 +59,8 @@ def parse_event_spec(
     they change.
     """
     faults: list[FieldFault] = []
-    codes = tuple(
-        parse_access_codes(body.access_codes, hashes, current.access_codes if current else (), faults)
-    )
+    current_codes = current.access_codes if current else ()
+    codes = tuple(parse_access_codes(body.access_codes, hashes, current_codes, faults))
     payment, batches = body.payment or None, body.code_batches or []
     title = _parse_text("/title", body.title, faults)
     description = None if body.description is None else _parse_text("/description", body.description, faults)
@@ -104,6 +103,8 @@ def parse_event_spec(
         full_refund=parse_full_refund(body.full_refund_until or None, current, faults),
         attendee_names=body.attendee_names,
         invited_only=bool(body.invited_only),
+        needs_approval=body.needs_approval is True,
+        approval_days=body.approval_days or limits.APPROVAL_DAYS,
         programme=_parse_programme(body, faults),
         metadata=tuple((body.metadata or {}).items()),
     )
@@ -259,6 +260,7 @@ def _parse_category(pointer: str, body: CategoryIn, event: EventIn, faults: list
         ),
         body.worth_minor,
         None if body.card is None else CardTerms(body.card.visits, body.card.months, body.card.ticket),
+        body.needs_approval,
     )
 
 

@@ -74,7 +74,7 @@ class CategoryIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True)
     the tax included in the price. With `minimum_minor`, buyers choose their price from that amount up, and
     `price` is the usual price. `needs_code`: it requires an access code. `tax_parts` are parts of the price
     with another tax rate. Any amount paid beyond `worth_minor` is a donation. `card` makes it a pass: a
-    ticket for several visits to other events.
+    ticket for several visits to other events. `needs_approval`: people apply for it.
     """
 
     key: Key
@@ -94,6 +94,7 @@ class CategoryIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True)
     tax_parts: Annotated[list[TaxPartIn], Meta(max_length=limits.TAX_PARTS_MAX)] = []
     worth_minor: Annotated[int, Meta(ge=0, le=limits.PRICE_MAX_MINOR)] | None = None
     card: CardBody | None = None
+    needs_approval: bool = False
 
 
 class WindowIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
@@ -232,6 +233,8 @@ class EventIn(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     languages: Annotated[list[str], Meta(max_length=limits.LANGUAGES_MAX)] | UnsetType = UNSET
     attendee_names: bool = False
     invited_only: bool | UnsetType = UNSET
+    needs_approval: bool | UnsetType = UNSET
+    approval_days: Annotated[int, Meta(ge=1, le=limits.APPROVAL_DAYS_MAX)] | UnsetType = UNSET
     metadata: Metadata | UnsetType = UNSET
     days: DaysIn | UnsetType = UNSET
     join_url: Annotated[str, Meta(max_length=limits.JOIN_URL_MAX_CHARS)] | UnsetType | None = UNSET
@@ -264,6 +267,7 @@ class CategoryOut(msgspec.Struct):
     tax_parts: list[TaxPartOut]
     worth_minor: int | None
     card: CardBody | None
+    needs_approval: bool
 
 
 class WindowOut(msgspec.Struct):
@@ -382,6 +386,8 @@ class EventOut(msgspec.Struct, kw_only=True):
     languages: list[str]
     attendee_names: bool
     invited_only: bool
+    needs_approval: bool
+    approval_days: int
     programme: list[ProgrammeItemOut]
     series: str | None
     days: list[DayOut] = []
@@ -442,8 +448,7 @@ def event_out(
     full: bool = False,
     hashes: KeyedHashes | None = None,
 ) -> EventOut:
-    """An event as JSON. `full` adds what only its organizer sees: codes, hidden categories and metadata.
-    `hashes` add the texts of the codes."""
+    """`full` adds what only the organizer sees: codes (texts with `hashes`), hidden categories, metadata."""
     spec = event.spec
     body = EventOut(
         id=event.id,
@@ -483,6 +488,8 @@ def event_out(
         full_refund_until=None if spec.full_refund is None else format_timestamp(spec.full_refund.until_ms),
         attendee_names=spec.attendee_names,
         invited_only=spec.invited_only,
+        needs_approval=spec.needs_approval,
+        approval_days=spec.approval_days,
         programme=_programme_out(spec),
         days=days_out(spec.days),
         series=None if spec.series is None else spec.series.id,
@@ -530,6 +537,7 @@ def _category_out(category: Category) -> CategoryOut:
         None
         if category.card is None
         else CardBody(category.card.visits, category.card.months, category.card.ticket),
+        category.needs_approval,
     )
 
 

@@ -188,6 +188,7 @@ class RegistrationOut(msgspec.Struct, kw_only=True):
     booked_with: str | UnsetType = UNSET
     note: str | UnsetType = UNSET
     tags: list[str] | UnsetType = UNSET
+    decline_note: str | UnsetType = UNSET
 
 
 class FormerHolderOut(msgspec.Struct):
@@ -213,6 +214,7 @@ class RegistrationView(msgspec.Struct):
     url: str | UnsetType = UNSET
     former_holders: list[FormerHolderOut] | UnsetType = UNSET
     join_url: str | UnsetType = UNSET
+    decline_note: str | UnsetType = UNSET
 
 
 class Registered(msgspec.Struct):
@@ -532,6 +534,7 @@ def restrict_view_to_ticket(view: RegistrationView, number: int, personal_data: 
     view.answers = {} if holder is None else holder.answers
     view.metadata = {}
     view.consents = []
+    view.decline_note = UNSET
 
 
 def seats_missing_details(registration: Registration, person: Person, spec: EventSpec) -> tuple[int, ...]:
@@ -605,6 +608,7 @@ def view_out(body: RegistrationOut, personal_data: PersonalData) -> Registration
         {} if person is None else person.answers,
         {} if person is None else person.metadata,
         consents_out(person, body.decided_at),
+        decline_note=(person and person.decline_note) or UNSET,
     )
 
 
@@ -618,4 +622,5 @@ def row_out(body: RegistrationOut, personal_data: PersonalData) -> RegistrationO
     body.answers = {} if person is None else person.answers
     body.metadata = {} if person is None else person.metadata
     body.consents = consents_out(person, body.decided_at)
+    body.decline_note = (person and person.decline_note) or UNSET
     return body

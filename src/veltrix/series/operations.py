@@ -137,6 +137,8 @@ class SeriesOperations:
         event, spec = view.event, view.event.spec
         if spec.series is not None and await self._store.records.get(organizer, spec.series.id) is not None:
             raise invalid_body(FieldFault("/event", "in_series"))
+        if spec.takes_applications:
+            raise invalid_body(FieldFault("/event", "approval_in_series"))
         if len(await self._store.list_all(organizer)) >= limits.SERIES_PER_ORGANIZER_MAX:
             raise invalid_body(FieldFault("/event", "many_series", {"most": limits.SERIES_PER_ORGANIZER_MAX}))
         calendar = self._validate(

@@ -36,6 +36,7 @@ REFUSALS: Final[dict[str, int]] = {
     Refusal.UNKNOWN_REGISTRATION: 404,
     Refusal.LINK_REPLACED: 410,
     Refusal.NOT_ACTIVE: 409,
+    Refusal.NOT_APPLIED: 409,
     Refusal.NOT_HELD: 409,
     Refusal.HOLD_NOT_DUE: 409,
     Refusal.ORGANIZER_MUST_CONFIRM: 403,

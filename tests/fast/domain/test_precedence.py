@@ -275,6 +275,29 @@ def confirm(reasons: Reasons) -> Judgement:
     return subject.asked(lambda registration, _: ask.ConfirmHold(registration))
 
 
+def _answer(reasons: Reasons, command: Callable[[str, int], ask.Command]) -> Judgement:
+    subject = Subject(reasons)
+    partition, event = subject.partition, subject.event
+    spec = replace(SPEC, needs_approval=True)
+    partition.ask(ask.ChangeEvent(spec, 2), event)
+    if R.NOT_APPLIED not in reasons:
+        subject.id = partition.registered(event, "std", form_version=2)
+    if R.FULL in reasons:
+        partition.ask(ask.ChangeEvent(with_capacity(spec, main=2), 3), event)
+    subject.by_registrant = bool(reasons & {R.ORGANIZER_MUST_CONFIRM, R.LINK_REPLACED})
+    return subject.asked(command)
+
+
+def approve(reasons: Reasons) -> Judgement:
+    """An application's approval."""
+    return _answer(reasons, lambda registration, _: ask.Approve(registration))
+
+
+def decline(reasons: Reasons) -> Judgement:
+    """An application's end."""
+    return _answer(reasons, lambda registration, _: ask.Decline(registration, "we"))
+
+
 def extend(reasons: Reasons) -> Judgement:
     """A hold's extension."""
     subject = Subject(reasons, held=R.NOT_HELD not in reasons)
@@ -458,6 +481,8 @@ TABLE: dict[Case, tuple[R, ...]] = {
     ),
     register_unpaid: (R.WAITLIST_FULL, R.MAILBOX_UNPAID, R.NETWORK_UNPAID, R.PAY_ONLINE),
     confirm: (*TOUCH, R.NOT_HELD, R.ORGANIZER_MUST_CONFIRM),
+    approve: (*TOUCH, R.EVENT_ENDED, R.NOT_APPLIED, R.ORGANIZER_MUST_CONFIRM, R.FULL),
+    decline: (*TOUCH, R.EVENT_ENDED, R.NOT_APPLIED, R.ORGANIZER_MUST_CONFIRM),
     extend: (*TOUCH, R.NOT_HELD),
     release: (*TOUCH, R.NOT_HELD),
     expire: (R.UNKNOWN_EVENT, R.HOLD_NOT_DUE),
@@ -537,6 +562,8 @@ ADDED = {
 }
 ADDED_HERE: dict[Case, set[R]] = {
     register_unpaid: set(R),
+    approve: set(R),
+    decline: set(R),
     pay: set(R),
     refund: set(R),
     choose: set(R),
@@ -590,7 +617,8 @@ NEVER_MEET = {
     (R.NOT_ENDED_YET, R.NOT_DELETABLE),
     (R.NOT_DELETABLE, R.WINDOW_NOT_OPEN_YET),
     (R.INVITATION_USED, R.UNKNOWN_REGISTRATION),
-    (R.NOT_ACTIVE, R.NOT_HELD),
+    (R.NOT_ACTIVE, R.NOT_APPLIED),
+    (R.NOT_APPLIED, R.NOT_HELD),
     (R.NOT_HELD, R.HOLD_NOT_DUE),
     (R.HOLD_NOT_DUE, R.ORGANIZER_MUST_CONFIRM),
     (R.ORGANIZER_MUST_CONFIRM, R.ORGANIZER_MUST_CHANGE),

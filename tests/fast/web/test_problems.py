@@ -285,6 +285,11 @@ async def not_active(house):
     return await post(house.public, f"/v1/registrations/{link}/cancel", seat=1)
 
 
+async def not_applied(house):
+    registered = (await house.register(await house.open_event())).json()
+    return await house.organizer.post(f"/v1/registrations/{registered['registration']['id']}/approve")
+
+
 async def not_held(house):
     link = await link_of(house, await house.open_event())
     return await post(house.public, f"/v1/registrations/{link}/release")

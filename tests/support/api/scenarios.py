@@ -68,6 +68,14 @@ async def registrations(walk):
     await walk("erasePerson", {"email": "di@example.org"}, {"email": "bo@example.org"})
 
 
+async def applications(walk):
+    walk.params["event"] = await walk.house.open_event(needs_approval=True)
+    await walk.register("Fay")
+    await walk("approveRegistration")
+    await walk.register("Gus")
+    await walk("declineRegistration", other={"note": "Next time."})
+
+
 async def holders(walk):
     walk.params["event"] = await walk.house.open_event(**TERMS)
     link = (await walk.register("Ed", seats=2, payment="at_door"))["link"]
@@ -267,8 +275,8 @@ async def online_payments(walk):
 
 
 SCENARIOS = (
-    events, registrations, holders, door, jobs, organizers, messaging, bounces, series, bank_statements,
-    bank_refunds, mail_account, legal_texts, online_payments,
+    events, registrations, applications, holders, door, jobs, organizers, messaging, bounces, series,
+    bank_statements, bank_refunds, mail_account, legal_texts, online_payments,
 )  # fmt: skip
 """Those that make changes."""
 

@@ -13,6 +13,9 @@ from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.ports.errors import Fenced, Rejected
 from veltrix.ports.ledger import Changes, EventRow, Head, guests_of
 
+_ADMITTED = ACTIVE - {RegistrationStatus.APPLIED}
+"""What the index `one_per_email` of the databases covers. The rules count applications too."""
+
 
 @dataclass(slots=True)
 class PoolRecord:
@@ -181,8 +184,12 @@ class Tables:
     def _stage_registrations(self, staged: Staged, changes: Changes) -> None:
         for registration in changes.registrations:
             before = self.registrations.get(registration.id)
-            place = registration.event, registration.arrival
-            if before is not None and (before.event, before.arrival) != place:
+            if before is not None and (
+                before.event != registration.event
+                or (
+                    before.arrival != registration.arrival and before.status is not RegistrationStatus.APPLIED
+                )
+            ):
                 raise Rejected(f"registration {registration.id} changed its event or its arrival number")
             if registration.event not in self.events and registration.event not in staged.events:
                 raise Rejected(f"registration {registration.id} is of no event that exists")
@@ -200,7 +207,7 @@ class Tables:
                     strict[event] = self._one_per_email(event, staged, changes)
                 exclusive = strict[event]
             staged.exclusive[registration.id] = exclusive
-            if not exclusive or registration.status not in ACTIVE:
+            if not exclusive or registration.status not in _ADMITTED:
                 continue
             key = registration.event, registration.person
             other = self.holders.get(key)
@@ -250,9 +257,12 @@ class Tables:
         if before is None:
             self.registration_partition[registration.id] = partition
             insort(self.arrivals.setdefault(registration.event, []), place)
+        elif before.arrival != registration.arrival:
+            self.arrivals[before.event].remove((before.arrival, before.id))
+            insort(self.arrivals[before.event], place)
         if exclusive:
             self.exclusive.add(registration.id)
-            if registration.status in ACTIVE:
+            if registration.status in _ADMITTED:
                 self.holders[key] = registration.id
         else:
             self.exclusive.discard(registration.id)

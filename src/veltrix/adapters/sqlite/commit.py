@@ -131,8 +131,8 @@ ON CONFLICT (id) DO UPDATE SET
             AND hold_number = excluded.hold_number AND hold_deadline_ms = excluded.hold_deadline_ms
         THEN hold_ends_ms ELSE excluded.hold_ends_ms END,
     exclusive = CASE WHEN person = excluded.person THEN exclusive & 1 ELSE excluded.exclusive END,
-    snapshot = excluded.snapshot
-WHERE event = excluded.event AND arrival = excluded.arrival;
+    snapshot = excluded.snapshot, arrival = excluded.arrival
+WHERE event = excluded.event AND (arrival = excluded.arrival OR status = 'applied');
 SELECT RAISE(ABORT, 'moved') WHERE changes() <> NEW.head ->> 'registrations';
 {_insert("seats", "s", _SEAT)}
 ON CONFLICT (event, number) DO UPDATE SET

@@ -20,8 +20,9 @@ from veltrix.encoding.wire import decode_fact, decode_spec, encode_spec
 SHIFT: Final = 48
 NUMBERS: Final = (1 << SHIFT) - 1
 
+ACTIVE: Final = "status IN ('held', 'confirmed', 'waitlisted', 'applied')"
+
 # The conditions of partial indexes. SQLite uses such an index only if the query repeats its condition.
-ACTIVE: Final = "status IN ('held', 'confirmed', 'waitlisted')"
 FIRST: Final = "original IS NULL AND command <> ''"
 HOLDER: Final = "person IS NOT NULL AND outcome = 'accepted' AND kind IN ('register', 'transfer')"
 UNUSED: Final = "key_id IS NOT NULL AND outcome <> 'accepted'"

@@ -17,9 +17,10 @@ from veltrix.web.requests import HttpResponse
 
 _TOLD_CHANGES: Final = ("starts_at", "ends_at", "time_zone", "venue")
 _OWN: Final = ("csrf", "lang", "sure")
-_ACTIVE: Final = ("confirmed", "held", "waitlisted")
+_ACTIVE: Final = ("confirmed", "held", "waitlisted", "applied")
 _HARMLESS: Final = (
     "open_event",
+    "approve_person",
     "confirm_person",
     "remind_person",
     "enough_person",

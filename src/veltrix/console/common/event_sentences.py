@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
+from veltrix.console.common.events import takes_applications
 from veltrix.console.common.pages import Visitor
 from veltrix.domain import limits
 from veltrix.domain.event import Text
@@ -83,6 +84,11 @@ class EventSentences:
     def waitlist(self) -> str:
         waitlist = self._event.waitlist
         return self.say("waitlist", count=waitlist.size) if waitlist else self.say("no_waitlist")
+
+    def approval(self) -> str:
+        if self._event.needs_approval:
+            return self.say("approval")
+        return self.say("approval_some" if takes_applications(self._event) else "no_approval")
 
     def payment_methods(self) -> str:
         """Empty if there are none."""

@@ -111,3 +111,7 @@ async def summary_of(visitor: Visitor, event_id: str) -> dict[str, Any]:
         counts = sums["registrations"]
         counts["refund_owed"] = max(0, counts.get("refund_owed", 0) - unsent["disputed_registrations"])
     return summary
+
+
+def takes_applications(event: EventOut) -> bool:
+    return event.needs_approval or any(category.needs_approval for category in event.categories)

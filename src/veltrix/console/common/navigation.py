@@ -31,6 +31,7 @@ _TAB_OF_PAGE: Final = {
     "actions": "people",
     "add": "people",
     "files": "people",
+    "guests": "people",
     "jobs": "people",
     "lists": "people",
     "print": "people",

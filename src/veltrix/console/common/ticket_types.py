@@ -16,7 +16,7 @@ from veltrix.schemas.access_codes import AccessCodeOut, CodeBatchOut
 from veltrix.schemas.events import CategoryOut, EventOut
 
 _shared_by_steps: Final = attrgetter(
-    "hidden", "needs_code", "tax_percent", "summary", "opens_at", "price.currency"
+    "hidden", "needs_code", "needs_approval", "tax_percent", "summary", "opens_at", "price.currency"
 )
 Code = AccessCodeOut | CodeBatchOut
 

@@ -8,6 +8,7 @@ from typing import Final
 
 from veltrix.console.common.events import titles_of
 from veltrix.console.common.pages import Visitor
+from veltrix.console.people.applications import read_seats, seats_left
 from veltrix.kit.parts import Badge, Tone
 from veltrix.organizers.bulk.actions import Action
 from veltrix.organizers.bulk.job_operations import JobOut
@@ -17,6 +18,7 @@ from veltrix.schemas.events import EventOut
 _ROWS_SHOWN: Final = 100
 _DANGEROUS: Final = (
     Action.CANCEL, Action.RELEASE_UNPAID, Action.CANCEL_TICKETS, Action.RETURN_MONEY, Action.RETURN_PART,
+    Action.DECLINE,
 )  # fmt: skip
 _GOOD: Final = ("done", "accepted", "meant")
 _WOULD_CHANGE: Final = ("meant", "accepted", "waitlisted")
@@ -98,12 +100,17 @@ async def job_view(visitor: Visitor, event: EventOut, job: JobOut) -> JobView:
         begin = visitor.text["bulk"]["buttons"].get(action) or visitor.text["jobs"]["import"].format(
             count=count
         )
+    consequences = list(_consequences(visitor, event, job)) if is_preview and action else []
+    if consequences and action == Action.APPROVE:
+        words, seats = visitor.text["applications"], await read_seats(visitor, event)
+        rest = words["rest_waits" if event.waitlist else "rest_stays"]
+        consequences.append(f"{seats_left(visitor, event, seats)}. {rest}")
     return JobView(
         kind,
         job_title(visitor, event, job),
         job_status(visitor, job),
         job.status in _ENDED,
-        list(_consequences(visitor, event, job)) if is_preview and action else [],
+        consequences,
         _hold_warning(visitor, event)
         if is_preview and any(_is_held(person, event) for person in accepted)
         else "",

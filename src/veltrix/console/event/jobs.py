@@ -6,14 +6,14 @@ from functools import partial
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 
-from veltrix.console.common.events import read_event, titles_of
+from veltrix.console.common.events import read_event, takes_applications, titles_of
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.event.job_view import job_view, kind_of
 from veltrix.console.people.answers_view import amount_paid_elsewhere
 from veltrix.console.people.selection import describe, search, selection_of
 from veltrix.formatting.number_parsing import parse_count
-from veltrix.organizers.bulk.actions import DISCONTINUATIONS, Action
+from veltrix.organizers.bulk.actions import ANSWERS, DISCONTINUATIONS, Action
 from veltrix.organizers.bulk.job_operations import JobOut
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
@@ -45,6 +45,8 @@ class JobPages:
         body: dict[str, Any] = {"action": action, "people": selection_of(visitor)}
         if action in (Action.ADD_TAG, Action.REMOVE_TAG):
             body["tag"] = fields.get(f"tag.{action}", fields.get("tag", ""))
+        if action == Action.DECLINE and fields.get("note", "").strip():
+            body["note"] = fields["note"]
         if action == Action.RETURN_PART and fields.get("percent", "").strip():
             body["percent"] = parse_count(fields["percent"])
         try:
@@ -61,6 +63,12 @@ class JobPages:
             return visitor.page("choose_ticket_type.html", event=event, titles=titles_of(visitor, event))
         offered = sorted(Action, key=lambda action: action is Action.CANCEL)  # the dangerous one last
         left_out = (*DISCONTINUATIONS, *(() if event.payment else _MONEY_ACTIONS))
+        if people.get("status") == "applied":
+            offered = [
+                action for action in offered if action in (*ANSWERS, Action.ADD_TAG, Action.REMOVE_TAG)
+            ]
+        elif not takes_applications(event):
+            left_out += tuple(ANSWERS)
         return visitor.page(
             "bulk_action.html",
             problem,

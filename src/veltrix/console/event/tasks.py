@@ -11,6 +11,7 @@ from veltrix.console.common.provider_limits import refused_price_text
 from veltrix.console.common.sale_status import sale_of
 from veltrix.console.common.ticket_types import ticket_types
 from veltrix.console.money.unaccounted_payments import UNACCOUNTED_PAGE, count_unaccounted
+from veltrix.console.people.applications import takes_answers
 from veltrix.domain.event import Event, EventSpec
 from veltrix.jobs.stalls import WorkKind
 from veltrix.kit.parts import Link, Tone
@@ -132,6 +133,8 @@ def _of_people(event: EventOut, totals: EventSummary) -> Iterator[_Need]:
     yield _Need("returned_mails", "/people?mail=returned", "bad", totals.returned_mails)
     if event.status in ("open", "closed"):
         yield _Need("suspicious", "/people?suspicious=true", "warn", totals.suspicious_seats)
+    if takes_answers(event):
+        yield _Need("applications", "/guests", "warn", totals.registrations.get("applied", 0))
     if sums := totals.payments:
         if event.status == "cancelled":
             yield _Need("money_kept", "/actions?action=return_money", "warn", sums.payers)

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 from urllib.parse import urlencode
 
-from veltrix.console.common.events import read_event, titles_of
+from veltrix.console.common.events import read_event, takes_applications, titles_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.people.person_rows import PersonRows
 from veltrix.console.people.selection import EVERYBODY, describe, filter_fields, search, selection_of
@@ -50,7 +50,7 @@ class PeoplePages:
             problem = refused
         row_builder = PersonRows(visitor, event, selection)
         rows = [row for order in page.items for row in row_builder.of(order)]
-        shortcuts, words = list(_shortcuts(visitor, event, totals, selection)), visitor.text["people"]
+        shortcuts, words = list(shortcuts_of(visitor, event, totals, selection)), visitor.text["people"]
         result = ""
         if not any(shortcut.current for shortcut in shortcuts):
             count = (
@@ -78,8 +78,7 @@ class PeoplePages:
     async def act(self, visitor: Visitor) -> HttpResponse:
         """Go on with the orders that are ticked, or with all that the address selects."""
         fields = await visitor.form()
-        ticked = [name.removeprefix(_CHOSEN) for name in fields if name.startswith(_CHOSEN)]
-        people = {"registrations": ",".join(ticked)} if ticked else selection_of(visitor) or dict(EVERYBODY)
+        people = ticked_orders(fields) or selection_of(visitor) or dict(EVERYBODY)
         action, event = fields.get("action", ""), visitor.call.params["event"]
         if action in _PAGES:
             return visitor.go(f"/console/events/{event}/{_PAGES[action]}?{urlencode(people)}")
@@ -95,15 +94,27 @@ class PeoplePages:
         return visitor.go(f"/console/events/{event}/jobs/{job.id}{'/file' if job.file else ''}")
 
 
+def ticked_orders(fields: Fields) -> Fields:
+    """The selection of the orders that are ticked in a form; empty if there are none."""
+    ticked = [name.removeprefix(_CHOSEN) for name in fields if name.startswith(_CHOSEN)]
+    return {"registrations": ",".join(ticked)} if ticked else {}
+
+
+def has_guest_list(event: EventOut, totals: EventSummary) -> bool:
+    return takes_applications(event) or bool(totals.registrations.get("applied"))
+
+
 def _with_extra(event: EventOut, selection: Fields) -> Fields:
     """The selection with an extra under `addon`, also if a link has it under `category`."""
     extras = {category.key for category in event.categories if category.addon_to is not None}
     return {"addon" if name == "category" and key in extras else name: key for name, key in selection.items()}
 
 
-def _shortcuts(visitor: Visitor, event: EventOut, totals: EventSummary, selection: Fields) -> Iterator[Link]:
+def shortcuts_of(
+    visitor: Visitor, event: EventOut, totals: EventSummary, selection: Fields | None
+) -> Iterator[Link]:
     """The usual filters that find somebody. Tickets are counted as on the overview; filters that concern the
-    buyer count orders."""
+    buyer count orders. `selection` is None on the page of applications and invitations."""
     words, titles = visitor.text["shortcuts"], titles_of(visitor, event)
     extras = {category.key for category in event.categories if category.addon_to is not None}
     tickets = [total for total in totals.tickets if total.category not in extras]
@@ -121,13 +132,20 @@ def _shortcuts(visitor: Visitor, event: EventOut, totals: EventSummary, selectio
             (titles[total.category], total.taken, {"status": "confirmed,held", "category": total.category})
             for total in sold[:_TICKETS_SHOWN]
         ),
+        (words["declined"], totals.registrations.get("declined", 0), {"status": "declined"}),
         (
             words["ended"],
             sum(totals.registrations.get(name, 0) for name in _ENDED),
             {"status": ",".join(_ENDED)},
         ),
     ]
+    base = f"/console/events/{event.id}"
+    if selection is None or has_guest_list(event, totals):
+        yield Link(words["guests"], f"{base}/guests", current=selection is None)
+    path = f"{base}/people" if selection is None else ""
     for label, count, query in offered:
         if count or query is EVERYBODY:
             is_current = _with_extra(event, query) == selection
-            yield Link(f"{label} {visitor.fmt.count(count)}", f"?{urlencode(query)}", current=is_current)
+            yield Link(
+                f"{label} {visitor.fmt.count(count)}", f"{path}?{urlencode(query)}", current=is_current
+            )

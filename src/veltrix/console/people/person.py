@@ -26,6 +26,7 @@ from veltrix.web.requests import HttpResponse
 from veltrix.web.url_repair import lenient_query
 
 _PLAIN_REQUESTS: Final[dict[str, tuple[str, dict[str, Any] | None]]] = {
+    "approve": ("approve", {}),
     "confirm": ("confirm", {}),
     "release": ("release", {}),
     "tickets": ("tickets", {}),
@@ -39,9 +40,10 @@ _PLAIN_REQUESTS: Final[dict[str, tuple[str, dict[str, Any] | None]]] = {
 """The path below the registration and the body of actions that have no fields."""
 _ASKED_FIRST: Final = (
     "confirm", "cancel", "cancel_all", "release", "transfer", "move", "remind", "erase", "keep", "return",
-    "take_back", "keep_all", "return_all", "enough",
+    "take_back", "keep_all", "return_all", "enough", "approve",
 )  # fmt: skip
 _DONE: Final = {
+    "decline": "declined",
     "give_back": "given_back",
     "return": "refund_granted",
     "return_all": "refund_granted",
@@ -60,7 +62,7 @@ _MAILED: Final = {
     "erase": 0,
 }
 """How many people get a mail, where that is not everybody with a ticket."""
-_LINK_FIELDS: Final[tuple[str, ...]] = ("seat", "order", "payment", "refund")
+_LINK_FIELDS: Final[tuple[str, ...]] = ("seat", "order", "payment", "refund", "list")
 
 
 class PersonPages:
@@ -97,7 +99,8 @@ class PersonPages:
             if action in DIALOGS:
                 return await person_dialog(visitor, await read_order(visitor), action, fields, problem)
             return await person_page(visitor, await read_order(visitor), problem)
-        return visitor.go(order.path, _DONE.get(action, "saved"))
+        path = f"/console/events/{order.event.id}/guests" if "list" in fields else order.path
+        return visitor.go(path, _DONE.get(action, "saved"))
 
 
 def _check_refund(visitor: Visitor, order: Order, fields: Fields) -> None:
@@ -237,6 +240,7 @@ def _request(visitor: Visitor, order: Order, fields: Fields) -> tuple[str, dict[
     category = {"category": fields.get("category", "")}
     bodies = {
         "cancel": of_seat,
+        "decline": {"note": fields.get("note", "")},
         "seats": category,
         "transfer": of_seat | {"contact": {"name": fields.get("name", ""), "email": fields.get("email", "")}},
         **dict.fromkeys(("move", "addons") if of_seat else (), of_seat | category),

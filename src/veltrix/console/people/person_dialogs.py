@@ -21,6 +21,7 @@ from veltrix.web.requests import HttpResponse
 DIALOGS: Final = {
     "edit": "edit_person.html",
     "note": "note.html",
+    "decline": "decline.html",
     "address": "correct_address.html",
     "transfer": "pass_on.html",
     "card": "change_pass.html",
@@ -37,6 +38,7 @@ _FIELD_OF_POINTER: Final = {
     "/more": "visits",
     "/valid_until": "until",
     "/text": "text",
+    "/note": "note",
 }
 _Form = tuple[Fields, dict[str, Any]]
 """The initial values of a form's fields, and what else its template needs."""
@@ -90,6 +92,9 @@ async def _form(visitor: Visitor, order: Order, action: str, fields: Fields) -> 
             "version": note.version,
             "seen": field_hashes(note_fields(note), note.version),
         }
+    if action == "decline":
+        mails = visitor.text["questions"]["mails"].format(count=int(order.view.contact is not None))
+        return {}, {"mailed": visitor.promise(mails)}
     if action == "address":
         return {"address": holder_address(order, fields.get("order", ""))}, {}
     if action == "card" and (card := order.registration.card):

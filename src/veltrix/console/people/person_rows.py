@@ -101,7 +101,7 @@ class PersonRows:
         return " · ".join(f"{count} × {title}" if count > 1 else title for title, count in counts.items())
 
     def _amount(self, order: RegistrationOut, seats: Sequence[SeatOut], *, is_whole: bool) -> str:
-        if not order.payment or order.status == "waitlisted":
+        if not order.payment or order.status in ("waitlisted", "applied"):
             return ""
         prices = sum(seat.price.amount_minor for seat in seats if seat.status != "waiting")
         minor = order.payment.total_minor if is_whole else prices
@@ -136,7 +136,9 @@ def status_of(event: EventOut, order: RegistrationOut) -> str:
 
 def status_badge(visitor: Visitor, status: str) -> Badge:
     label = visitor.text["standing"][status]
-    return Badge(label, "good" if status == "confirmed" else "warn" if status == "held" else "plain")
+    return Badge(
+        label, "good" if status == "confirmed" else "warn" if status in ("held", "applied") else "plain"
+    )
 
 
 def _money_badge(visitor: Visitor, payment: BalanceOut, words: Mapping[str, str]) -> Badge:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from veltrix.console.common.events import text_of, titles_of
+from veltrix.console.common.events import takes_applications, text_of, titles_of
 from veltrix.console.common.pages import Fields, Visitor
 from veltrix.domain.event import QuestionKind
 from veltrix.registrations.lists import RegistrationPage
@@ -14,9 +14,11 @@ from veltrix.registrations.selections import SELECTION
 from veltrix.schemas.events import EventOut
 from veltrix.web.url_repair import lenient_query
 
-ACTIVE: Final = ("confirmed", "held", "waitlisted")
-EVERYBODY: Final = {"status": ",".join(ACTIVE)}
-"""Everybody who comes, or wants to."""
+_REGISTERED: Final = ("confirmed", "held", "waitlisted")
+ACTIVE: Final = (*_REGISTERED, "applied")
+EVERYBODY: Final = {"status": ",".join(_REGISTERED)}
+"""Everybody who comes, or waits for a seat. Applicants have a page of their own."""
+_OF_APPLICATIONS: Final = ("applied", "declined")
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +53,11 @@ def filter_fields(
     }
     tickets = {key: title for key, title in titles.items() if key not in extras}
     offered = {
-        "status": dict(text["person_status"]),
+        "status": {
+            status: label
+            for status, label in text["person_status"].items()
+            if status not in _OF_APPLICATIONS or takes_applications(event)
+        },
         "category": tickets if len(tickets) > 1 else {},
         "addon": extras,
         "payment": dict(text["payment"]) if event.payment else {},
@@ -80,7 +86,7 @@ def _describe_value(visitor: Visitor, titles: dict[str, str], name: str, value: 
     text, words, values = visitor.text, visitor.text["people"], value.split(",")
     if name == "registrations":
         return str(words["chosen_orders"].format(count=len(values)))
-    if name == "status" and set(values) == set(ACTIVE):
+    if name == "status" and set(values) == set(_REGISTERED):
         return str(text["shortcuts"]["everybody"])
     labels = {
         "status": text["person_status"],

@@ -11,6 +11,7 @@ from urllib.parse import urlencode
 
 from veltrix.console.common.pages import Visitor
 from veltrix.console.people.answers_view import unsent_refund_minor
+from veltrix.console.people.applications import outlook_of, read_seats, seats_left, takes_answers
 from veltrix.console.people.order import Action, Order, is_disputed
 from veltrix.console.people.selection import EVERYBODY, search
 from veltrix.formatting.formats import format_amount_input
@@ -40,6 +41,8 @@ async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
     alerts = list(_MoneyAlerts(visitor, order, order.payment).all()) if order.payment else []
     if not order.is_active:
         return alerts
+    if order.registration.status == "applied" and takes_answers(order.event):
+        alerts.append(await _application(visitor, order))
     own_id = order.registration.id
     if (await search(visitor, {"registrations": own_id, "mail": "returned"}, 1)).total:
         correct = [Action(words["correct"], order.dialog("edit"))] if order.can_change else []
@@ -61,6 +64,17 @@ async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
             Alert(words["twice"], "", [Action(words["look"].format(count=len(others)), href, dialog=False)])
         )
     return alerts
+
+
+async def _application(visitor: Visitor, order: Order) -> Alert:
+    words, seats = visitor.text["applications"], await read_seats(visitor, order.event)
+    outlook = outlook_of(order.event, seats, order.registration)
+    approve = Action(
+        words["approve" if outlook == "seats" else "approve_waitlist"], post={"action": "approve"}
+    )
+    decline = Action(words["decline"], order.dialog("decline"))
+    actions = [decline] if outlook == "full" else [approve, decline]
+    return Alert(words["waits"], seats_left(visitor, order.event, seats), actions)
 
 
 class _MoneyAlerts:

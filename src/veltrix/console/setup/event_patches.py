@@ -63,6 +63,8 @@ def fields_of(event: _EVENT) -> Fields:
         "closes": _local(window["closes_at"], zone),
         "waitlist": str(event["waitlist"]["size"]) if event["waitlist"] else "",
         "attendee_names": _check(event["attendee_names"]),
+        "needs_approval": _check(event["needs_approval"]),
+        "approval_days": str(event["approval_days"]),
         "passing_on": _check(event["passing_on"]),
         "returning": _check(event["returning"]),
         "returning_until": hours_of(event["returning_until"]),
@@ -127,6 +129,7 @@ def _rules(fields: Fields, event: _EVENT) -> Patch:
         "waitlist": waitlist,
         "returning_until": returning_until(fields),
         "refund_steps": refund_steps(fields),
+        **_wholes(fields, {"approval_days": limits.APPROVAL_DAYS}),
         "reminders": [
             parse_count(name.removeprefix(REMINDER))
             for name, is_on in fields.items()
@@ -134,7 +137,7 @@ def _rules(fields: Fields, event: _EVENT) -> Patch:
         ],
         "answers_kept_days": parse_count(fields.get("kept_days", "")) if fields.get("delete") else None,
     }
-    for name in ("attendee_names", "passing_on", "returning"):
+    for name in ("attendee_names", "needs_approval", "passing_on", "returning"):
         if bool(fields.get(name)) != event[name]:
             body[name] = not event[name]
     places = {"/windows/0/opens_at": "opens", "/windows/0": "closes", "/answers_kept_days": "kept_days"}

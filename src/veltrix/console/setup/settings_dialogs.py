@@ -50,6 +50,7 @@ PARTS: Final[Mapping[str, Part]] = {
     "venue": Part("venue|join_url"),
     "period": Part("opens|closes"),
     "waitlist": Part("waitlist"),
+    "approval": Part("needs_approval|approval_days"),
     "methods": Part("online|transfer|at_door|account_holder|iban|days"),
     "refunds": Part(r"returning|returning_until|back\..*"),
     "reminders": Part(r"reminder\..*"),

@@ -45,6 +45,8 @@ class SettingsSummary:
                 self._part("waitlist", says.waitlist()),
             ],
         }
+        if not (self._is_series or self._event.series):
+            sections["sale"].append(self._part("approval", says.approval()))
         if says.is_paid or says.payment_methods():
             sections["payment"] = await self._payment()
         if not says.is_paid:

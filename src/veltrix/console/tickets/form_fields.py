@@ -83,6 +83,7 @@ def _ticket(ticket: TicketType, event: EventOut, language: str, now_ms: int) -> 
         "least": "0" if last.minimum_minor == 0 else amount_text(last.minimum_minor, currency, language),
         "seats": _limit(ticket, event),
         "who": HIDDEN if last.hidden else CODE if ticket.key in closed_to_public(event) else "",
+        "approval": _check(last.needs_approval),
         "tax": percent_text(last.tax_percent, language),
         "part": plain(part.title) if part else "",
         "part_price": amount_text(part.amount_minor, currency, language) if part else "",

@@ -32,13 +32,14 @@ _NEW: Final[Mapping[str, Any]] = {
     "title": None, "price": {"amount_minor": 0, "currency": "EUR"}, "opens_at": None, "closes_at": None,
     "summary": None, "addon_to": None, "group": None, "hidden": False, "after": None, "tax_percent": 0.0,
     "minimum_minor": None, "needs_code": False, "tax_parts": [], "worth_minor": None, "card": None,
+    "needs_approval": False,
 }  # fmt: skip
-_SHARED: Final = ("summary", "hidden", "needs_code", "tax_percent", "opens_at")
+_SHARED: Final = ("summary", "hidden", "needs_code", "needs_approval", "tax_percent", "opens_at")
 """What all prices of a ticket have in common."""
 _LAST_PLACES: Final = {
     "": "title", "/price": "price", "/minimum_minor": "least", "/tax_percent": "tax", "/opens_at": "opens",
     "/closes_at": "closes", "/summary": "summary", "/group": "group", "/pools": "seats",
-    "/tax_parts": "part_price", "/worth_minor": "worth",
+    "/needs_approval": "approval", "/tax_parts": "part_price", "/worth_minor": "worth",
 }  # fmt: skip
 _STEP_PLACES: Final = {
     "": "price",
@@ -227,6 +228,8 @@ class Offer:
             body["closes_at"] = row.instant("closes", zone)
         if row.changed("who"):
             body |= {"hidden": row.text("who") == HIDDEN, "needs_code": bool(row.text("who"))}
+        if row.changed("approval"):
+            body["needs_approval"] = bool(row.text("approval"))
         if ticket is not None and row.changed("seats"):
             self._limit(row, ticket.pool, body)
         if extra:

@@ -36,6 +36,7 @@ _OPTIONS: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "summary": ("summary",),
         "seats": ("seats",),
         "who": ("who",),
+        "approval": ("approval",),
         "least": ("least",),
         "period": ("opens", "closes"),
         "tax": ("tax",),
@@ -201,6 +202,8 @@ class TicketsView:
         return 0 if is_shared and most == self._capacities.get(house_pool(self._event)) else most
 
     def _badges(self, ticket: TicketType) -> Iterator[Badge]:
+        if ticket.last.needs_approval:
+            yield Badge(self._words["badge_approval"], "plain")
         if is_over(ticket.last.closes_at, self._fmt.now_ms):
             yield Badge(self._words["badge_off"], "plain")
         elif ticket.last.hidden or ticket.key in self._closed:

@@ -1,6 +1,6 @@
 """Which tickets count as unpaid, and how many of them one network or mailbox may have in an event.
 
-The decider enforces these allowances (`rules/unpaid_limit.py`), so that one visitor cannot hold a sale's
+The decider enforces these allowances (`rules/admission.py`), so that one visitor cannot hold a sale's
 seats without paying.
 """
 

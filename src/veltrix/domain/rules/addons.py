@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from msgspec import UNSET
 
@@ -12,7 +13,7 @@ from veltrix.domain.event import AccessCode
 from veltrix.domain.facts import FactKind
 from veltrix.domain.money.pricing import price_with
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import SEATED, AddOn, AddOnStatus, Registration, Seat
+from veltrix.domain.registration import SEATED, AddOn, AddOnStatus, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.admission import category_refusal, closed_refusal, ticket_code
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import (
@@ -44,13 +45,13 @@ def choose_addon(context: Context, body: ChooseAddOn) -> Decided:
     other_addons = [seat.category for seat in addon_seats(registration, ticket.number)]
     if conflict := addon_conflict(context, ticket.category, other_addons, body.category):
         return refused(Refusal.ADDON_NOT_ALLOWED, conflict)
-    free = event.free_seats() if registration.status in SEATED else None
+    free = None if registration.status is RegistrationStatus.WAITLISTED else event.free_seats()
     status = _addon_status(context, event.need_of((body.category,)), free)
     if status is AddOnStatus.FULL:
         return refused(Refusal.FULL, f"there is no room in category {body.category!r}")
     addon = _new_addon(context, registration, ticket, body.category, code)
     addon.addon = AddOn(ticket.number, context.arrival, status)
-    if status is AddOnStatus.GIVEN:
+    if status is AddOnStatus.GIVEN and registration.status in SEATED:
         addon = seated_addon(event, registration, addon, addon.price_minor, context.now_ms)
     after = next_version(context, registration)
     after.set_seats((*(seat for seat in registration.seats if seat.number != addon.number), addon))
@@ -92,6 +93,21 @@ def ordered_addons(context: Context, registration: Registration, body: Register)
         addon.active = status is not AddOnStatus.FULL
         addon.addon = AddOn(tickets[chosen.seat].number, context.arrival, status)
         yield addon
+
+
+def redecide_addons(context: Context, seats: Sequence[Seat], free: dict[str, int] | None) -> Iterator[Seat]:
+    """The seats of a registration that took none so far, with the add-ons that it can have now. `free` is
+    what its tickets leave; None if they wait."""
+    for seat in seats:
+        if not seat.active or seat.addon is UNSET:
+            yield seat
+            continue
+        need = context.event.need_of((seat.category,))
+        status = _addon_status(context, need, free)
+        if status is AddOnStatus.GIVEN and free is not None:
+            take_seats(free, need)
+        addon = AddOn(seat.addon.ticket, context.arrival, status)
+        yield replace(seat, active=status is not AddOnStatus.FULL, addon=addon)
 
 
 def _addon_status(context: Context, need: Need, free: dict[str, int] | None) -> AddOnStatus:

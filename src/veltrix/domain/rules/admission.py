@@ -12,10 +12,13 @@ from veltrix.domain.codes import find_code, is_invitation_used, times_used
 from veltrix.domain.commands import Register
 from veltrix.domain.event import AccessCode, Category, EventStatus
 from veltrix.domain.money.pricing import ordered_minor
+from veltrix.domain.money.unpaid import mailbox_allowance, network_allowance
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import PaymentMethod, Seat
+from veltrix.domain.registration import PaymentMethod, Registration, Seat
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.events import finished_refusal
+from veltrix.domain.rules.lookup import payment_of
+from veltrix.domain.seating import could_ever_fit
 
 
 def closed_refusal(context: Context) -> Decided | None:
@@ -104,6 +107,16 @@ def ticket_code(context: Context, ticket: Seat) -> AccessCode | None:
     if code is None or (code.valid is not None and not code.valid.contains(context.now_ms)):
         return None
     return code
+
+
+def waitlist_refusal(context: Context, tickets: tuple[str, ...]) -> Decided | None:
+    """Why a party that gets no seats cannot wait for them."""
+    event, waitlist = context.event, context.event.event.spec.waitlist
+    if waitlist is None or not could_ever_fit(event, event.need_of(tickets)):
+        return refused(Refusal.FULL, "there is no room, and no waitlist that could help")
+    if event.waiting.parties - event.waiting.addons >= waitlist.size:
+        return refused(Refusal.WAITLIST_FULL, f"{waitlist.size} registrations wait already")
+    return None
 
 
 def form_refusal(context: Context, version: int) -> Decided | None:
@@ -204,6 +217,12 @@ def offered_methods(context: Context) -> list[PaymentMethod]:
     return methods
 
 
+def applicants_method(context: Context) -> PaymentMethod | None:
+    """How an applicant pays, who is not asked. Whoever owes a bank transfer can pay online instead."""
+    methods = offered_methods(context)
+    return PaymentMethod.TRANSFER if PaymentMethod.TRANSFER in methods else next(iter(methods), None)
+
+
 def bank_transfers_ended(context: Context) -> bool:
     """Whether bank transfer was the only payment method, and it is too late for one."""
     terms = context.event.event.spec.payment
@@ -222,3 +241,24 @@ def person_limit_refusal(context: Context, person: str, tickets: int) -> Decided
         detail = f"{holdings.seats} seats are held; {spec.seats_per_person} are allowed"
         return refused(Refusal.SEATS_PER_PERSON, detail)
     return None
+
+
+def unpaid_refusal(context: Context, registration: Registration, more: int) -> Decided | None:
+    """Why the registration's origin cannot get so many more unpaid tickets (`money/unpaid.py`)."""
+    spec, origin, unpaid = context.event.event.spec, registration.origin, context.event.unpaid
+    limit = spec.unpaid_limit
+    if limit is None or origin is UNSET or more <= 0:
+        return None
+    of_mailbox, allowance = unpaid[origin.mailbox], mailbox_allowance(spec, limit)
+    if of_mailbox + more > allowance:
+        detail = f"this mailbox has {of_mailbox} unpaid seats; {allowance} are allowed"
+        return refused(Refusal.MAILBOX_UNPAID, detail)
+    wanted = unpaid[origin.network] + more
+    if wanted <= spec.seats_per_registration or wanted <= network_allowance(spec, limit, online=False):
+        return None
+    detail = f"this network has {wanted - more} unpaid seats"
+    offers_online = spec.payment is not None and spec.payment.online is not None
+    if not offers_online or wanted > network_allowance(spec, limit, online=True):
+        return refused(Refusal.NETWORK_UNPAID, detail)
+    is_online = payment_of(registration).method is PaymentMethod.ONLINE
+    return None if is_online else refused(Refusal.PAY_ONLINE, detail)

@@ -7,7 +7,7 @@ from dataclasses import replace
 from msgspec import UNSET
 
 from veltrix.domain.commands import Cancel
-from veltrix.domain.facts import DATE_CHANGED, FactKind
+from veltrix.domain.facts import APPLICATION_WITHDRAWN, DATE_CHANGED, FactKind
 from veltrix.domain.money.allocation import settle
 from veltrix.domain.money.course_fees import with_fee
 from veltrix.domain.money.fees import charge_cancellation_fees, promise_refunds
@@ -63,6 +63,8 @@ def cancel(context: Context, body: Cancel) -> Decided:
     settle(context.event.event, after)
     grant_paid_addons(context, after)
     reason = DATE_CHANGED if body.moved else None
+    if registration.status is RegistrationStatus.APPLIED and kind is FactKind.REGISTRATION_CANCELLED:
+        reason = APPLICATION_WITHDRAWN
     fact = context.fact(kind, after, seat=seat_number, reason=reason)
     return accepted(fact, *confirm_if_paid(context, after, reason))
 

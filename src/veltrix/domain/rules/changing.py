@@ -18,12 +18,11 @@ from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.passes import cards_of
 from veltrix.domain.registration import SEATED, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.addons import move_conflict
-from veltrix.domain.rules.admission import category_refusal, form_refusal, ticket_code
+from veltrix.domain.rules.admission import category_refusal, form_refusal, ticket_code, unpaid_refusal
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import active_seat, find_active_registration, next_version, seats_with
 from veltrix.domain.rules.settlement import confirm_if_paid, grant_paid_addons
 from veltrix.domain.rules.transfers import with_new_code
-from veltrix.domain.rules.unpaid_limit import unpaid_refusal
 from veltrix.domain.seating import can_seat, hold_s, seated_addon
 
 
@@ -57,14 +56,14 @@ def move(context: Context, body: Move) -> Decided:
     moved = _moved_seat(context, registration, seat, body.category, code)
     if isinstance(moved, Decided):
         return moved
-    spec = context.event.event.spec
-    if context.by_registrant and (registration.visit is not UNSET or cards_of(spec, registration)):
-        return refused(Refusal.ORGANIZER_MUST_CHANGE, "a card is for one kind of ticket")
+    if context.by_registrant and (reason := _why_organizer_moves(context, registration, body.category)):
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, reason)
     after = next_version(context, registration, seats=seats_with(registration, moved))
     if context.by_registrant:
         charge_downgrade_fee(context.event.event, registration, after, seat.number, context.now_ms)
     settle(context.event.event, after)
-    after.origin = registration.origin or body.origin
+    if registration.status is not RegistrationStatus.APPLIED:
+        after.origin = registration.origin or body.origin
     if context.by_registrant and after.origin is not UNSET:
         counted = 0 if registration.origin is UNSET else unpaid_tickets(registration)
         if refusal := unpaid_refusal(context, after, unpaid_tickets(after) - counted):
@@ -72,6 +71,17 @@ def move(context: Context, body: Move) -> Decided:
     grant_paid_addons(context, after)
     fact = context.fact(FactKind.REGISTRATION_MOVED, after, seat=body.seat)
     return accepted(fact, *confirm_if_paid(context, after))
+
+
+def _why_organizer_moves(context: Context, registration: Registration, key: str) -> str | None:
+    """An approval for the event covers all its tickets, except those with an approval of their own."""
+    spec = context.event.event.spec
+    if registration.visit is not UNSET or cards_of(spec, registration):
+        return "a card is for one kind of ticket"
+    category, is_decided = spec.category(key), registration.status is not RegistrationStatus.APPLIED
+    if is_decided and category is not None and category.needs_approval:
+        return f"people apply for category {key!r}"
+    return None
 
 
 def _moved_seat(
@@ -111,8 +121,8 @@ def _moved_seat(
 
 
 def add_ticket(context: Context, body: AddTicket) -> Decided:
-    """Add a ticket at the full price. Unless the registration is waitlisted, it needs a free seat that nobody
-    waits for."""
+    """Add a ticket at the full price. If the registration has seats, it needs a free one that nobody waits
+    for."""
     registration = find_active_registration(context, body.registration)
     if isinstance(registration, Decided):
         return registration

@@ -18,7 +18,7 @@ from veltrix.domain.commands import (
 )
 from veltrix.domain.event import Event, EventSpec, EventStatus
 from veltrix.domain.event_validation import Fault, check_change, check_sold_days, check_spec
-from veltrix.domain.facts import FactKind
+from veltrix.domain.facts import OPEN_APPLICATIONS, FactKind
 from veltrix.domain.identifiers import EVENT, entity_id
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.recorded_faults import recorded
@@ -108,7 +108,9 @@ def end_event(context: Context, body: EndEvent) -> Decided:
     if context.now_ms < event.spec.ends_ms():
         detail = f"the event ends at {event.spec.ends_local} {event.spec.time_zone}"
         return refused(Refusal.NOT_ENDED_YET, detail)
-    return _change_status(context, EventStatus.ENDED, FactKind.EVENT_ENDED)
+    after = _next_version(context, status=EventStatus.ENDED)
+    reason = OPEN_APPLICATIONS if context.event.applications else None
+    return accepted(context.event_fact(FactKind.EVENT_ENDED, after, reason=reason))
 
 
 def delete_event(context: Context, body: DeleteEvent) -> Decided:

@@ -1,6 +1,8 @@
-"""The rule for a new registration: it gets seats, joins the waitlist, or is refused."""
+"""The rule for a new registration: it gets seats, joins the waitlist, applies, or is refused."""
 
 from __future__ import annotations
+
+from dataclasses import replace
 
 from msgspec import UNSET, UnsetType
 
@@ -33,6 +35,7 @@ from veltrix.domain.registration import (
 )
 from veltrix.domain.rules.addons import combination_refusal, ordered_addons
 from veltrix.domain.rules.admission import (
+    applicants_method,
     bank_transfers_ended,
     closed_refusal,
     code_refusal,
@@ -43,11 +46,12 @@ from veltrix.domain.rules.admission import (
     payment_method_refusal,
     person_limit_refusal,
     price_refusal,
+    unpaid_refusal,
+    waitlist_refusal,
 )
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import addon_seats, payment_of
-from veltrix.domain.rules.unpaid_limit import unpaid_refusal
-from veltrix.domain.seating import can_seat, could_ever_fit, hold_end_ms, hold_s
+from veltrix.domain.seating import can_seat, hold_end_ms, hold_s
 
 
 def register(context: Context, body: Register) -> Decided:
@@ -76,6 +80,8 @@ def register(context: Context, body: Register) -> Decided:
     registration = _with_seats(context, body, status)
     if refusal := _total_refusal(body, registration):
         return _record_refusal(context, body, refusal)
+    if _must_apply(context, body):
+        return _apply(context, body, registration)
     if _is_for_series(body) and (refusal := _bank_transfer_refusal(context, body, registration)):
         return _record_refusal(context, body, refusal)
     if body.origin is not UNSET and (refusal := _origin_refusal(context, registration)):
@@ -103,6 +109,24 @@ def _receive_total(context: Context, registration: Registration) -> None:
         source, now_ms = MoneySource.BY_HAND, context.now_ms
         books.receive(ReceivedPayment(identity, books.order, source, "", now_ms, "", total_minor))
         registration.account = books.account()
+
+
+def _must_apply(context: Context, body: Register) -> bool:
+    """Whoever the organizer adds or invites needs no approval."""
+    is_stranger = context.by_registrant and body.invitation is UNSET
+    return is_stranger and context.event.event.spec.needs_approval_for(body.categories)
+
+
+def _apply(context: Context, body: Register, registration: Registration) -> Decided:
+    """Make an application of what would get seats or wait for them. It keeps its prices and refund terms."""
+    if context.event.applications >= limits.APPLICATIONS_MAX:
+        detail = f"{limits.APPLICATIONS_MAX} applications are open already"
+        return _record_refusal(context, body, refused(Refusal.FULL, detail))
+    registration.status = RegistrationStatus.APPLIED
+    registration.origin = UNSET  # the organizer's approval replaces the limit of unpaid seats
+    if registration.payment is not UNSET and body.payment is UNSET and (method := applicants_method(context)):
+        registration.payment = replace(registration.payment, method=method)
+    return accepted(context.fact(FactKind.REGISTRATION_APPLIED, registration))
 
 
 def _is_for_series(body: Register) -> bool:
@@ -138,11 +162,8 @@ def _origin_refusal(context: Context, registration: Registration) -> Decided | N
 
 
 def _waitlist_refusal(context: Context, body: Register) -> Decided | None:
-    event, waitlist = context.event, context.event.event.spec.waitlist
-    if waitlist is None or not could_ever_fit(event, event.need_of(body.categories)):
-        return refused(Refusal.FULL, "there is no room, and no waitlist that could help")
-    if event.waiting.parties - event.waiting.addons >= waitlist.size:
-        return refused(Refusal.WAITLIST_FULL, f"{waitlist.size} registrations wait already")
+    if refusal := waitlist_refusal(context, body.categories):
+        return refusal
     cannot_wait = _is_for_series(body) or body.paid is True
     return refused(Refusal.FULL, "there is no room") if cannot_wait else None
 

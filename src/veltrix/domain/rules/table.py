@@ -8,6 +8,7 @@ from veltrix.domain import commands, limits, seating
 from veltrix.domain.outcomes import Decided
 from veltrix.domain.rules import (
     addons,
+    applications,
     cancelling,
     changing,
     check_in,
@@ -51,6 +52,8 @@ _STEPS: Final[Steps] = {
     commands.ContinuePromotions: events.continue_promotions,
     commands.MarkRestored: restores.mark_restored,
     commands.Register: registering.register,
+    commands.Approve: applications.approve,
+    commands.Decline: applications.decline,
     commands.ChooseAddOn: addons.choose_addon,
     commands.Cancel: cancelling.cancel,
     commands.Move: changing.move,

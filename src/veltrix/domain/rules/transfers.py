@@ -14,6 +14,7 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.account import Account, Buyer, Pot
 from veltrix.domain.commands import Transfer
+from veltrix.domain.event import EventSpec
 from veltrix.domain.facts import ADDRESS_CORRECTED, FORMER_HOLDER_CORRECTED, Fact, FactKind
 from veltrix.domain.holder_versions import next_holder
 from veltrix.domain.identifiers import received_id
@@ -55,7 +56,7 @@ def transfer(context: Context, body: Transfer) -> Decided:
     registration = find_active_registration(context, body.registration)
     if isinstance(registration, Decided):
         return registration
-    if context.by_registrant and not context.event.event.spec.passing_on:
+    if context.by_registrant and not may_transfer(context.event.event.spec, registration, body.seat):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer transfers tickets of this event")
     tickets = registration.tickets()
     if body.seat is not None:
@@ -76,6 +77,13 @@ def transfer(context: Context, body: Transfer) -> Decided:
     if body.seat is None:
         return _change_contact(context, body, registration)
     return _split_off(context, body, registration, tickets[0])
+
+
+def may_transfer(spec: EventSpec, registration: Registration, seat: int | None) -> bool:
+    """Whether its holder may transfer this ticket, or all. An approval is for those who applied."""
+    tickets = [ticket.category for ticket in registration.tickets() if seat in (None, ticket.number)]
+    is_application = registration.status is RegistrationStatus.APPLIED
+    return spec.passing_on and not is_application and not spec.needs_approval_for(tickets)
 
 
 def _transferred(context: Context, body: Transfer, before: Registration, after: Registration) -> Fact:

@@ -15,12 +15,13 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.domain.event import Event, EventStatus, WaitlistMode
-from veltrix.domain.facts import LATE_PAYMENT, Fact, FactKind, NumberedFact
+from veltrix.domain.facts import APPROVED, LATE_PAYMENT, Fact, FactKind, NumberedFact
 from veltrix.domain.registration import ACTIVE, SEATED, AddOnStatus, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.bridge.versions import TICKETING_RULES
 from veltrix.lab.invariants.tickets import CodeUses, wrong_tickets
 
 _WAITS: Final = RegistrationStatus.WAITLISTED
+_APPLIED: Final = RegistrationStatus.APPLIED
 _HELD: Final = RegistrationStatus.HELD
 _CONFIRMED: Final = RegistrationStatus.CONFIRMED
 _FIRST: Final = {
@@ -28,11 +29,13 @@ _FIRST: Final = {
     FactKind.REGISTRATION_HELD: _HELD,
     FactKind.REGISTRATION_WAITLISTED: _WAITS,
     FactKind.REGISTRATION_RECEIVED: _CONFIRMED,
+    FactKind.REGISTRATION_APPLIED: _APPLIED,
 }
 _ENDS: Final = {
     FactKind.REGISTRATION_CANCELLED: (ACTIVE, RegistrationStatus.CANCELLED),
     FactKind.REGISTRATION_RELEASED: (frozenset({_HELD}), RegistrationStatus.CANCELLED),
     FactKind.REGISTRATION_EXPIRED: (frozenset({_HELD}), RegistrationStatus.EXPIRED),
+    FactKind.REGISTRATION_DECLINED: (frozenset({_APPLIED}), RegistrationStatus.DECLINED),
     FactKind.REGISTRATION_DELETED: (frozenset(RegistrationStatus), RegistrationStatus.DELETED),
 }
 _AT_DOOR: Final = frozenset({FactKind.SEAT_CHECKED_IN, FactKind.SEAT_CHECK_IN_UNDONE})
@@ -246,13 +249,13 @@ def _check_transition(
 ) -> Iterator[str]:
     """Check that this fact can follow the registration's previous state. A hold may end with its event."""
     if before is None:
-        unpaid = fact.kind is FactKind.REGISTRATION_RECEIVED and after.status is _HELD
-        first = after.status if unpaid else _FIRST.get(fact.kind)
-        if after.status is not first or after.version != 1:
-            yield f"it begins as {after.status}, version {after.version}"
+        yield from _check_beginning(fact, after)
         return
     if after.version != before.version + 1:
         yield f"version {after.version} after {before.version}"
+    if fact.reason == APPROVED:
+        yield from _check_approval(fact, before, after)
+        return
     if (after.event, after.arrival) != (before.event, before.arrival):
         yield f"its event or arrival changed from {before.event} {before.arrival}"
     if fact.kind in _ENDS:
@@ -276,6 +279,21 @@ def _check_transition(
     deadline_ms = min(before.hold_deadline_ms or 0, ends_ms)
     if fact.kind in (FactKind.REGISTRATION_EXPIRED, FactKind.ADDON_EXPIRED) and now_ms < deadline_ms:
         yield f"{deadline_ms - now_ms} ms before its deadline"
+
+
+def _check_beginning(fact: Fact, after: Registration) -> Iterator[str]:
+    unpaid = fact.kind is FactKind.REGISTRATION_RECEIVED and after.status is _HELD
+    first = after.status if unpaid else _FIRST.get(fact.kind)
+    if after.status is not first or after.version != 1:
+        yield f"it begins as {after.status}, version {after.version}"
+
+
+def _check_approval(fact: Fact, before: Registration, after: Registration) -> Iterator[str]:
+    """Check that an application begins like a newcomer. Only on the waitlist does it arrive anew."""
+    if before.status is not _APPLIED or after.status is not _FIRST.get(fact.kind):
+        yield f"from {before.status} to {after.status}: only applications are approved"
+    if after.arrival <= before.arrival if after.status is _WAITS else after.arrival != before.arrival:
+        yield f"it is {after.status} with arrival {after.arrival}, after {before.arrival}"
 
 
 def _check_door(fact: Fact, before: Registration, after: Registration) -> Iterator[str]:

@@ -30,6 +30,7 @@ _PERSONAL: Final = (
     "unsubscribe",
     "giver",
     "earlier",
+    "decline_note",
 )
 SHARED_TEMPLATES: Final = {
     NoticeKind.PROMOTED: NoticeKind.CONFIRMED,

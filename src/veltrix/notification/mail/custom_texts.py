@@ -48,7 +48,10 @@ VARIABLES: Final = (
     Variable("end_date", "The day it ends.", False),
     Variable("end_time", "The time it ends.", False),
     Variable(
-        "status", "Of the registration: `confirmed`, `held`, `waitlisted`, `cancelled` or `expired`.", False
+        "status",
+        "Of the registration: `confirmed`, `held`, `waitlisted`, `applied`, `declined`, `cancelled` or"
+        " `expired`.",
+        False,
     ),
     Variable("single", "Whether the reader holds a single seat of somebody else's registration.", False),
     Variable("may_confirm", "Whether the reader may confirm the hold.", False),
@@ -57,6 +60,8 @@ VARIABLES: Final = (
     Variable("addon_status", "Of that add-on: `given`, `held` until it is paid, `waiting` or empty.", False),
     Variable("by_transfer", "Whether the registration is paid by bank transfer.", False),
     Variable("by_online", "Whether the registration is paid online.", False),
+    Variable("approved", "Whether the mail says that an application was approved.", False),
+    Variable("has_decline_note", "Whether there is a `decline_note`.", False),
     Variable("has_giver", "Whether there is a `giver`.", False),
     Variable("has_earlier", "Whether there is an `earlier`.", False),
     Variable("has_link", "Whether there is a `link`.", False),
@@ -77,6 +82,7 @@ VARIABLES: Final = (
     ),
     Variable("giver", "Who registered the reader, or passed the ticket on to them.", True),
     Variable("earlier", "The address of an earlier registration of the reader for the same event.", True),
+    Variable("decline_note", "What you wrote when you declined their application.", True),
     Variable("registration", "The registration's id.", True),
     Variable("unsubscribe", "Where the reader says that they do not want such mails.", True),
 )
@@ -87,7 +93,8 @@ KNOWN: Final = Vocabulary(
 FLAGS: Final = tuple(
     name
     for name in sorted(KNOWN.common)
-    if name.startswith("has_") or name in ("single", "may_confirm", "priced", "by_transfer", "by_online")
+    if name.startswith("has_")
+    or name in ("single", "may_confirm", "priced", "by_transfer", "by_online", "approved")
 )
 _SUBJECT: Final = Vocabulary(KNOWN.common, KNOWN.personal, placed=False)
 
@@ -100,6 +107,10 @@ _STATUSES: Final[Mapping[NoticeKind, tuple[RegistrationStatus, ...]]] = {
     NoticeKind.CONFIRMED: (RegistrationStatus.CONFIRMED,),
     NoticeKind.HELD: (RegistrationStatus.HELD,),
     NoticeKind.WAITLISTED: (RegistrationStatus.WAITLISTED,),
+    NoticeKind.APPLIED: (RegistrationStatus.APPLIED,),
+    NoticeKind.DECLINED: (RegistrationStatus.DECLINED,),
+    NoticeKind.APPLICATION_WITHDRAWN: (RegistrationStatus.CANCELLED,),
+    NoticeKind.APPLICATION_LAPSED: (RegistrationStatus.APPLIED,),
     NoticeKind.PROMOTED: (RegistrationStatus.CONFIRMED,),
     NoticeKind.PROMOTED_HELD: (RegistrationStatus.HELD,),
     NoticeKind.CANCELLED: (RegistrationStatus.CANCELLED,),

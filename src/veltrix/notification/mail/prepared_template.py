@@ -70,6 +70,10 @@ LAYOUTS: Final[Mapping[NoticeKind, Layout]] = {
     NoticeKind.CONFIRMED: _WITH_CODES,
     NoticeKind.HELD: _HELD,
     NoticeKind.WAITLISTED: Layout(tickets=True),
+    NoticeKind.APPLIED: Layout(tickets=True),
+    NoticeKind.DECLINED: Layout(ended=True),
+    NoticeKind.APPLICATION_WITHDRAWN: Layout(ended=True),
+    NoticeKind.APPLICATION_LAPSED: Layout(ended=True, link=False),
     NoticeKind.PROMOTED: _WITH_CODES,
     NoticeKind.PROMOTED_HELD: _HELD,
     NoticeKind.CANCELLED: Layout(ended=True, method=CANCEL),
@@ -208,6 +212,8 @@ class Variant(NamedTuple):
     """The link to join online, if the registration is valid. `has_new_join_url`: nothing else changed."""
     has_new_join_url: bool = False
     pays_later_online: bool = False
+    approved: bool = False
+    has_decline_note: bool = False
 
 
 @dataclass(slots=True)
@@ -234,6 +240,7 @@ class PersonalValues:
     balance: Balance | None = None
     files: Sequence[Attachment] = ()
     file_urls: Sequence[str] = ()
+    decline_note: str = ""
 
 
 class PreparedTemplate:
@@ -347,6 +354,9 @@ class PreparedTemplate:
             "instead_of": self._in_words(variant.instead_of) if variant.instead_of else "",
             "by_card": variant.by_card,
             "paid_elsewhere": variant.paid_elsewhere,
+            "approved": variant.approved,
+            "has_decline_note": variant.has_decline_note,
+            "may_pay_online": spec.payment is not None and spec.payment.online is not None,
             "visit_back": variant.visit_back,
             "with_others": variant.with_others,
             "transferred": variant.transferred,
@@ -427,6 +437,9 @@ class PreparedTemplate:
         plain["link"], rich["link"] = in_both(personal.link)
         plain["unsubscribe"], rich["unsubscribe"] = in_both(personal.unsubscribe)
         plain["giver"] = rich["giver"] = plain["earlier"] = rich["earlier"] = mime.NOTHING
+        plain["decline_note"] = rich["decline_note"] = mime.NOTHING
+        if personal.decline_note:
+            plain["decline_note"], rich["decline_note"] = in_both(clean(personal.decline_note))
         if personal.earlier:
             plain["earlier"], rich["earlier"] = in_both(personal.earlier)
         if personal.giver:

@@ -14,7 +14,7 @@ from veltrix.domain.account import RefundStatus
 from veltrix.domain.codes import find_code
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventSpec, EventStatus
-from veltrix.domain.facts import LATE_PAYMENT, Fact, FactKind
+from veltrix.domain.facts import APPROVED, LATE_PAYMENT, Fact, FactKind
 from veltrix.domain.money.invoicing import other_lines
 from veltrix.domain.money.orders import buyer_link
 from veltrix.domain.notices import NoticeKind, changes_only_join_url, choice_in, with_new_codes
@@ -138,6 +138,7 @@ class Renderer:
             giver=data.names.get(data.giver, "") if data.giver else "",
             earlier="" if data.earlier is None else self._page(data.earlier),
             balance=balance,
+            decline_note=person.decline_note,
             files=files,
             file_urls=[self._file(data, file) for file in files],
         )
@@ -275,6 +276,10 @@ def _variant(
         variant = variant._replace(join_url=join_url, has_new_join_url=changes_only_join_url(data.fact))
     if any(seat.is_paid_elsewhere for seat in registration.seats):
         variant = variant._replace(paid_elsewhere=True)
+    if data.fact.reason == APPROVED or person.decline_note:
+        variant = variant._replace(
+            approved=data.fact.reason == APPROVED, has_decline_note=bool(person.decline_note)
+        )
     if registration.visit:
         variant = variant._replace(by_card=True, visit_back=not single and _visit_back(data, kind))
     if person.instead_of is not None and kind in (NoticeKind.CONFIRMED, NoticeKind.HELD):
@@ -377,7 +382,7 @@ def _addons(ticket: int, data: NoticeData, kind: NoticeKind) -> tuple[AddOnLine,
             kind is NoticeKind.ADDON_EXPIRED or data.fact.reason == LATE_PAYMENT
         ):
             mark = "unpaid"
-        elif addon.status is AddOnStatus.FULL and registration.version == 1:
+        elif addon.status is AddOnStatus.FULL and (registration.version == 1 or data.fact.reason == APPROVED):
             mark = "full"
         else:
             continue

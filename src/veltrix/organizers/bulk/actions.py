@@ -20,7 +20,7 @@ from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
-from veltrix.domain.commands import ReturnMoney
+from veltrix.domain.commands import Approve, ReturnMoney
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.money.unpaid import is_releasable
@@ -47,6 +47,7 @@ from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.records.store import RecordStore
+from veltrix.registrations.applications import DeclineNote
 from veltrix.registrations.note_operations import NoteBody
 from veltrix.registrations.selections import people_query, select_registration_ids
 from veltrix.web.authentication import require_scope
@@ -85,11 +86,14 @@ class OnlineRefundProblems(Protocol):
 
 
 class Action(StrEnum):
-    """What to do with each registration. `confirm` also records that what is due was paid. `return_money`
-    refunds cancelled tickets; of a cancelled event, all tickets. `return_part` refunds a part of the price of
-    tickets that stay valid. `release_unpaid` cancels only orders for which no money has arrived or may be on
-    its way. The last two end one kind of ticket for everybody."""
+    """What to do with each registration. `approve` and `decline` answer applications, the oldest first.
+    `confirm` also records that what is due was paid. `return_money` refunds cancelled tickets; of a cancelled
+    event, all tickets. `return_part` refunds a part of the price of tickets that stay valid. `release_unpaid`
+    cancels only orders for which no money has arrived or may be on its way. The last two end one kind of
+    ticket for everybody."""
 
+    APPROVE = "approve"
+    DECLINE = "decline"
     CANCEL = "cancel"
     CONFIRM = "confirm"
     SEND_TICKETS = "send_tickets"
@@ -109,7 +113,8 @@ class ActionBody(msgspec.Struct, forbid_unknown_fields=True):
     `tag` is the one that `add_tag` or `remove_tag` is about, and `percent` what `return_part` gives back.
     `cancel_tickets` and `move_tickets` are about the tickets or add-ons of one `category`, which is taken off
     sale; `to` is the category that they are moved to, and `message` is sent to these people first, by
-    language. `at_once`: the action begins without waiting for `beginJob`.
+    language. `at_once`: the action begins without waiting for `beginJob`. `note` is for those whom `decline`
+    concerns.
     """
 
     action: Action
@@ -120,6 +125,7 @@ class ActionBody(msgspec.Struct, forbid_unknown_fields=True):
     to: Annotated[str, Meta(max_length=64)] = ""
     message: Texts | None = None
     at_once: bool = False
+    note: DeclineNote | UnsetType = UNSET
 
 
 class _RegistrationPlan(msgspec.Struct, array_like=True):
@@ -154,6 +160,7 @@ class ActionProgress(DiscontinuationProgress):
 
 _Context = JobContext[ActionParams, ActionProgress]
 DISCONTINUATIONS: Final = frozenset({Action.CANCEL_TICKETS, Action.MOVE_TICKETS})
+ANSWERS: Final = frozenset({Action.APPROVE, Action.DECLINE})
 _REFUND_ACTIONS: Final = frozenset({Action.RETURN_MONEY, Action.RETURN_PART})
 _TAG_FIELDS: Final = {Action.ADD_TAG: "add_tags", Action.REMOVE_TAG: "remove_tags"}
 _BATCHED_ACTIONS: Final = frozenset({*_TAG_FIELDS, Action.SEND_TICKETS})
@@ -233,6 +240,8 @@ class BulkActionOperations:
             await self._gateway.require_rules(entry.partition, JOURNAL_RULES)
         if body.action in _REFUND_ACTIONS:
             await self._gateway.require_rules_for(entry.partition, ReturnMoney(registration=""))
+        if body.action in ANSWERS:
+            await self._gateway.require_rules_for(entry.partition, Approve(registration=""))
         started = await self._jobs.start(
             key, self._job_kind, ActionParams(**msgspec.structs.asdict(body)),
             event=entry.event.id, once=request.recorded_key, language=request.language,
@@ -443,6 +452,10 @@ class BulkActions:
             plan.requests = [(f"{path}/money-returns", {"percent": params.percent})]
         elif action in (Action.CANCEL, Action.RELEASE_UNPAID):
             plan.requests = [(f"{path}/cancel", {})]
+        elif action is Action.DECLINE:
+            plan.requests = [(f"{path}/decline", {"note": params.note or ""})]
+        elif action is Action.APPROVE:
+            plan.requests = [(f"{path}/approve", {})]
         elif action is Action.CONFIRM and (due_minor := _due_minor(event, registration)):
             plan.requests = [(f"{path}/payments", {"amount_minor": due_minor})]
         elif action is Action.CONFIRM:
@@ -526,6 +539,8 @@ def _applies(body: ActionBody, event: Event, registration: Registration) -> bool
     action = body.action
     if action in DISCONTINUATIONS:
         return ticket_discontinuation.has_category(registration, body.category)
+    if action in ANSWERS:
+        return registration.status is RegistrationStatus.APPLIED
     if action in (Action.CANCEL, Action.RELEASE_UNPAID):
         return registration.status in ACTIVE if action is Action.CANCEL else is_releasable(registration)
     if action is Action.CONFIRM:

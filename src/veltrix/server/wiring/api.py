@@ -62,6 +62,7 @@ from veltrix.printing.previews import PrintPreviewOperations
 from veltrix.printing.print_data import AttendeePrintData
 from veltrix.printing.print_operations import PrintOperations
 from veltrix.printing.report_files import ReportFileOperations
+from veltrix.registrations.applications import ApplicationOperations
 from veltrix.registrations.history import HistoryOperations
 from veltrix.registrations.lists import RegistrationListOperations
 from veltrix.registrations.note_operations import NoteOperations
@@ -173,6 +174,7 @@ def _registrations(base: Foundation, features: Features) -> list[object]:
         registrations.queue_positions,
         registrations.actions,
         features.corrections,
+        ApplicationOperations(base.ports.vault, base.settings, base.submitter, registrations.actions),
         NoteOperations(
             base.ports.clock, base.settings, base.stores.notes, base.actors, registrations.actions
         ),

@@ -48,6 +48,7 @@ from veltrix.console.organization.suppressions import SuppressionPages
 from veltrix.console.organization.webhooks import WebhookPages
 from veltrix.console.organization.website import WebsitePages
 from veltrix.console.people.add_person import AddPersonPages
+from veltrix.console.people.guest_list import GuestListPages
 from veltrix.console.people.people_list import PeoplePages
 from veltrix.console.people.person import PersonPages
 from veltrix.console.people.personal_data import PersonalDataPages
@@ -71,7 +72,7 @@ from veltrix.server.wiring.foundation import Foundation
 _Mailer = DirectMailer | None
 _PAGES: Final = (
     # people
-    PeoplePages, AddPersonPages, PersonPages, PersonalDataPages, TicketEndingPages,
+    PeoplePages, GuestListPages, AddPersonPages, PersonPages, PersonalDataPages, TicketEndingPages,
     # setting events up
     RecurrencePages, SeriesTabs, SeriesOptionPages,
     NewEventPages, CopyPages, LaterDatePages, OpeningPages, SettingsPages, TicketPages,

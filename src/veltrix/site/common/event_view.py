@@ -118,6 +118,11 @@ class EventPageView(NamedTuple):
         return next((ticket.key for ticket in tickets if category in ticket.steps), "")
 
     @property
+    def applies(self) -> bool:
+        """Whether people must apply, whichever ticket they choose."""
+        return bool(self.on_sale) and all(ticket.needs_approval for ticket in self.on_sale)
+
+    @property
     def asks_friends(self) -> bool:
         """Whether the form needs a name or a required answer from every attendee, not only from the
         contact."""
@@ -160,7 +165,7 @@ def event_view(
         closed = text["closed_without_code"]
     elif not on_sale:
         closed, full = text["full" if spec.waitlist is None else "full_waitlist"], True
-    waits = bool(on_sale) and all(category.offer is CategoryAvailability.WAITLIST for category in on_sale)
+    waits = bool(on_sale) and all(category.joins_waitlist for category in on_sale)
     return EventPageView(
         id=event.id,
         organizer=event.organizer,

@@ -32,6 +32,7 @@ from veltrix.domain.registration import (
     RegistrationStatus,
     Seat,
 )
+from veltrix.domain.rules.transfers import may_transfer
 from veltrix.domain.statement import holder_statement, refunds_previous_holder
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.refund_terms import refund_terms_for
@@ -346,6 +347,8 @@ class RegistrationViewBuilder:
             if self._only_seat is None and status in ACTIVE and registration.has_paid_elsewhere():
                 lead = f"{lead} {text['refund_elsewhere']}"
             return RegistrationStatus.CANCELLED, text["status_called_off"], lead
+        if status in (RegistrationStatus.APPLIED, RegistrationStatus.DECLINED):
+            return self._application_status(heading)
         is_past = status is RegistrationStatus.CONFIRMED and event.spec.ends_ms() <= self._now_ms
         if is_past or (event.status is EventStatus.ENDED and status in ACTIVE):
             return status, text["status_over"], ""
@@ -361,6 +364,16 @@ class RegistrationViewBuilder:
         ):
             return status, text["status_passed_on"], ""
         return status, heading, text["lead_expired"] if status is RegistrationStatus.EXPIRED else ""
+
+    def _application_status(self, heading: str) -> tuple[RegistrationStatus, str, str]:
+        registration, text, person = self._registration, self._text, self._personal_data.person
+        if registration.status is RegistrationStatus.DECLINED:
+            note = person.decline_note if person and self._only_seat is None else ""
+            return registration.status, heading, note and text["lead_declined"].format(note=note)
+        if self._event.status is EventStatus.ENDED:
+            return registration.status, text["status_over"], text["lead_lapsed"]
+        lead = "lead_applied_paid" if registration.has_price() else "lead_applied"
+        return registration.status, heading, text[lead]
 
     def _may_confirm(self) -> bool:
         """Whether the contact may confirm this hold. Never if the event or the registration involves
@@ -424,7 +437,7 @@ class RegistrationViewBuilder:
             Markup(qr),  # noqa: S704 - contains no user input
             active and several and self._may_cancel(ticket_and_addons),
             self._refund_preview(ticket_and_addons),
-            active and event.spec.passing_on and seat.checked_in_ms is None,
+            active and seat.checked_in_ms is None and may_transfer(event.spec, registration, seat.number),
             [self._addon_view(addon, seat) for addon in addons] if seat.active else [],
             self._available_addons(seat, addons) if active and self._only_seat is None else [],
             self._claim_link(index, seat) if active and self._only_seat is None else "",

@@ -79,6 +79,11 @@ class CategoryView(NamedTuple):
     choice: PriceChoice | None
     steps: dict[str, list[str]]
     coded: bool
+    needs_approval: bool
+
+    @property
+    def joins_waitlist(self) -> bool:
+        return self.offer is CategoryAvailability.WAITLIST and not self.needs_approval
 
     def fits(self, ticket: str) -> bool:
         """Whether it is an add-on to tickets of this category."""
@@ -163,6 +168,7 @@ class CategoryViewBuilder:
                 for step, pools in steps_on_sale(self._spec, category.key, self._now_ms, self._code)
             },
             self._code is not None and self._code.opens((category.key,)),
+            category.addon_to is None and self._spec.needs_approval_for((category.key,)),
         )
 
     def _price_text(self, category: Category, price_minor: int) -> str:
@@ -271,6 +277,8 @@ def would_be_waitlisted(view: EventView, tickets: Sequence[str]) -> bool:
     script."""
     spec = view.event.spec
     if view.event.status is not EventStatus.OPEN or not spec.waitlist or view.waiting >= spec.waitlist.size:
+        return False
+    if spec.needs_approval_for(tickets):
         return False
     categories = filter(None, map(spec.category, tickets))
     taken = Counter(pool for category in categories for pool in category.pools)

@@ -318,7 +318,12 @@ class Checkout:
     @property
     def has_payment_step(self) -> bool:
         pays_ahead = any(way.value != PaymentMethod.AT_DOOR for way in self._page.ways_to_pay)
-        return pays_ahead and self.total_minor > 0 and not self.waits
+        return pays_ahead and self.total_minor > 0 and not (self.waits or self.applies)
+
+    @cached_property
+    def applies(self) -> bool:
+        """Whether the form makes an application, and no order yet."""
+        return self._spec.needs_approval_for(self._steps)
 
     @cached_property
     def waits(self) -> bool:

@@ -202,7 +202,7 @@ class Reservations:
 def is_reservation(order: Registration) -> bool:
     """Whether a new order may replace this one. Never a bank transfer, which may be on its way."""
     is_untouched = order.payment is not UNSET and not order.payment.paid_minor and not order.former_holders
-    return is_untouched and awaits_payment(order) and order.booking is UNSET
+    return is_untouched and awaits_payment(order) and order.booking is UNSET and not order.approved
 
 
 def without_reservation(view: EventView, order: Registration | None) -> EventView:

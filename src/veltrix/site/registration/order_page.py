@@ -18,6 +18,8 @@ from veltrix.site.tickets.ticket_validity import TicketValidity
 from veltrix.texts import texts
 
 _GRADIENT: Final = re.compile("<linearGradient.*</linearGradient>")
+_LEAVING: Final = {"waitlisted": "leave_waitlist", "applied": "withdraw_application"}
+"""The statuses in which people wait for seats, with the text of the way out."""
 
 Validity = Callable[[frozenset[str]], TicketValidity]
 """When a ticket of these categories is valid."""
@@ -186,10 +188,10 @@ class OrderPageBuilder:
         return cards
 
     def _lines(self, *, with_active: bool) -> Iterator[TicketLine]:
-        is_open = self._view.status not in ("cancelled", "expired")
+        is_open = self._view.status not in ("cancelled", "expired", "declined")
         for seat in self._seats:
             if not seat.ticket and (with_active or not seat.active):
-                price = seat.price if self._view.status == "waitlisted" and seat.active else ""
+                price = seat.price if self._view.status in _LEAVING and seat.active else ""
                 state = seat.state if is_open or len(self._seats) > 1 else ""
                 yield TicketLine(self._name(seat), _joined(seat.included, price), state)
             attendee = self._name(seat) if len(self._active) > 1 else ""
@@ -242,8 +244,8 @@ class OrderPageBuilder:
         return 0 if payment is None else len(payment.dates) or int(bool(self._booking and payment.summary))
 
     def _give_back_title(self) -> str:
-        if self._view.status == "waitlisted" and self._subject.seat is None:
-            return str(self._text["leave_waitlist"])
+        if self._view.status in _LEAVING and self._subject.seat is None:
+            return str(self._text[_LEAVING[self._view.status]])
         if self._booking and self._booking.returns and (self._booking.whole or not self._view.may_cancel):
             return str(self._text["give_back_all_dates"])
         if self._parts["card"] or (self._view.status == "held" and self._subject.seat is None):

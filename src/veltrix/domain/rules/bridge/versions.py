@@ -23,7 +23,7 @@ from veltrix.domain.commands import (
     Withdraw,
 )
 from veltrix.domain.event import EventSpec, QuestionKind
-from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.limits import APPROVAL_DAYS, NEWEST_RULES
 from veltrix.domain.rules.bridge.commands import JOURNAL_RULES, needs_translation
 from veltrix.domain.rules.legacy.table import LEGACY_RULES
 
@@ -88,6 +88,8 @@ def oldest_rules_for(command: Command) -> int:
 
 def _oldest_rules_for_event(spec: EventSpec) -> int:
     if spec.days or spec.invited_only or spec.join_url is not None or spec.unpaid_limit is not None:
+        return 11
+    if spec.takes_applications or spec.approval_days != APPROVAL_DAYS:
         return 11
     if _uses_version_7(spec):
         return 7

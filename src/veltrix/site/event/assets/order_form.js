@@ -43,6 +43,7 @@ function offer() {
 
 // The button says what it does: it may lead to the waitlist by now.
 export function nameButton() {
+  if (settings.texts.apply) return;
   const waited = field("gets").value === "waitlist";
   const waits = seats ? offer() === "waitlist" : waited;
   if (waits && !waited) waitsSince = performance.now();

@@ -79,8 +79,8 @@ BEGIN
                 THEN o.hold_ends_ms ELSE excluded.hold_ends_ms END,
             exclusive = CASE WHEN o.person = excluded.person THEN o.exclusive & 1::smallint
                 ELSE excluded.exclusive END,
-            snapshot = excluded.snapshot
-        WHERE o.event = excluded.event AND o.arrival = excluded.arrival;
+            snapshot = excluded.snapshot, arrival = excluded.arrival
+        WHERE o.event = excluded.event AND (o.arrival = excluded.arrival OR o.status = 'applied');
         GET DIAGNOSTICS v_rows = ROW_COUNT;
         IF v_rows <> cardinality(p_changed) THEN
             RAISE EXCEPTION 'a registration changed its event or its arrival number' USING ERRCODE = 'VX002';

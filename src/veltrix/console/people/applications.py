@@ -1,0 +1,115 @@
+"""Applications as organizers see them, with what an approval would lead to."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final, Literal
+from urllib.parse import urlencode
+
+from veltrix.console.common.events import titles_of
+from veltrix.console.common.pages import Visitor
+from veltrix.console.common.sale_status import room_of
+from veltrix.console.common.ticket_types import ticket_types
+from veltrix.console.people.answers_view import Answered, answers_of
+from veltrix.domain.event import WaitlistMode
+from veltrix.registrations.lists import RegistrationPage
+from veltrix.schemas.events import EventOut, Seats
+from veltrix.schemas.registration_responses import RegistrationOut
+
+APPLIED: Final = {"status": "applied"}
+_PER_PAGE: Final = 25
+
+Outlook = Literal["seats", "waitlist", "full"]
+"""What an approval would give. The rules decide; this is what the free seats suggest."""
+
+
+@dataclass(frozen=True, slots=True)
+class Application:
+    """`tickets` is empty if there was nothing to choose."""
+
+    registration: RegistrationOut
+    name: str
+    email: str
+    tickets: str
+    answers: Answered
+    outlook: Outlook
+
+
+@dataclass(frozen=True, slots=True)
+class Applications:
+    """A page of those that are open, the oldest first."""
+
+    total: int
+    shown: Sequence[Application]
+    next_page: str
+    seats_left: str
+    mailed: str
+    may_answer: bool
+
+
+async def read_applications(visitor: Visitor, event: EventOut, total: int, cursor: str) -> Applications:
+    path = f"/v1/events/{event.id}/registrations"
+    page = await visitor.api.read(RegistrationPage, path, **APPLIED, limit=_PER_PAGE, cursor=cursor)
+    seats = await read_seats(visitor, event)
+    return Applications(
+        max(total, len(page.items)),
+        [_application(visitor, event, seats, registration) for registration in page.items],
+        f"?{urlencode({'cursor': page.next_cursor})}" if page.next_cursor else "",
+        seats_left(visitor, event, seats),
+        visitor.promise(visitor.text["applications"]["mailed"]),
+        takes_answers(event),
+    )
+
+
+async def read_seats(visitor: Visitor, event: EventOut) -> Seats:
+    return await visitor.api.read(Seats, f"/v1/events/{event.id}/seats")
+
+
+def takes_answers(event: EventOut) -> bool:
+    return event.status not in ("ended", "cancelled")
+
+
+def seats_left(visitor: Visitor, event: EventOut, seats: Seats) -> str:
+    room, words = room_of(event, seats), visitor.text["applications"]
+    left = max(0, room.capacity - room.taken)
+    return str(words["seats_left"].format(count=left, capacity=visitor.fmt.count(room.capacity)))
+
+
+def outlook_of(event: EventOut, seats: Seats, registration: RegistrationOut) -> Outlook:
+    """A ticket whose price step has run out needs only the seats of the last one."""
+    pools = {key: ticket.last.pools for ticket in ticket_types(event) for key in ticket.keys}
+    tickets = [seat for seat in registration.seats if seat.status != "cancelled" and not seat.addon_to]
+    need = Counter(pool for ticket in tickets for pool in pools.get(ticket.category, ()))
+    waitlist = event.waitlist
+    must_queue = waitlist and waitlist.mode is WaitlistMode.STRICT and seats.waiting and len(seats.pools) == 1
+    if not must_queue and all(pool.free >= need[pool.key] for pool in seats.pools):
+        return "seats"
+    could_fit = all(pool.capacity >= need[pool.key] for pool in seats.pools)
+    return "waitlist" if waitlist and could_fit and seats.waiting < waitlist.size else "full"
+
+
+def _application(
+    visitor: Visitor, event: EventOut, seats: Seats, registration: RegistrationOut
+) -> Application:
+    contact, titles = registration.contact, titles_of(visitor, event)
+    active = [seat for seat in registration.seats if seat.status != "cancelled"]
+    counts = Counter(titles.get(seat.category, seat.category) for seat in active)
+    tickets = " · ".join(f"{count} × {title}" if count > 1 else title for title, count in counts.items())
+    by_seat = answers_of(visitor, event, registration)
+    answers = list(by_seat[0])
+    for place, seat in enumerate((seat for seat in active if not seat.addon_to), 1):
+        if seat.attendee and not (contact and contact.name == seat.attendee.name):
+            answers.append(
+                (visitor.text["applications"]["attendee"].format(number=place), seat.attendee.name)
+            )
+        answers += by_seat[seat.number]
+    return Application(
+        registration,
+        contact.name if contact else visitor.text["people"]["erased"],
+        contact.email if contact else "",
+        tickets if len(active) > 1 or len(titles) > 1 else "",
+        answers,
+        outlook_of(event, seats, registration),
+    )

@@ -1,0 +1,70 @@
+"""The page "Applied and invited": the people who have no ticket yet, because somebody has to answer."""
+
+from __future__ import annotations
+
+from urllib.parse import quote, urlencode
+
+from veltrix.console.common.events import read_event, takes_applications
+from veltrix.console.common.forms import new_key
+from veltrix.console.common.pages import ConsolePages, Visitor, console_page, signed_in
+from veltrix.console.people.applications import APPLIED, read_applications
+from veltrix.console.people.people_list import shortcuts_of, ticked_orders
+from veltrix.organizers.bulk.job_operations import JobOut
+from veltrix.ports.access import Scope
+from veltrix.registrations.summaries import EventSummary
+from veltrix.schemas.registration_responses import Changed
+from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpResponse
+from veltrix.web.url_repair import lenient_query
+
+
+class GuestListPages:
+    def __init__(self, console: ConsolePages) -> None:
+        self.console = console
+
+    @console_page("GET", "/events/{event}/guests", "guestList", Scope.READ)
+    @signed_in
+    async def show(self, visitor: Visitor) -> HttpResponse:
+        return await guest_list_page(visitor)
+
+    @console_page("POST", "/events/{event}/guests", "answerApplications", Scope.WRITE)
+    @signed_in
+    async def answer(self, visitor: Visitor) -> HttpResponse:
+        """Approve the application in `approve`, as the page showed it. Otherwise preview the `action` for
+        those that are ticked, or for all."""
+        fields, event = await visitor.form(), visitor.call.params["event"]
+        base = f"/console/events/{event}"
+        if "approve" in fields:
+            registration, _, version = fields["approve"].partition(" ")
+            try:
+                changed = await visitor.api.call(
+                    Changed, "POST", f"/v1/registrations/{quote(registration)}/approve", {},
+                    key=f"{fields.get('key', '')}-{registration}",
+                    headers={"if-match": f'"{version}"'} if version.isdecimal() else None,
+                )  # fmt: skip
+            except Problem as problem:
+                return await guest_list_page(visitor, problem)
+            is_waitlisted = changed.registration.status == "waitlisted"
+            return visitor.go(f"{base}/guests", "approved_waitlisted" if is_waitlisted else "approved")
+        people = APPLIED | ticked_orders(fields)
+        if fields.get("action") == "decline":
+            return visitor.go(f"{base}/actions?{urlencode(people | {'action': 'decline'})}")
+        body = {"action": "approve", "people": people}
+        job = await visitor.api.call(JobOut, "POST", f"/v1/events/{event}/actions", body)
+        return visitor.go(f"{base}/jobs/{job.id}")
+
+
+async def guest_list_page(visitor: Visitor, problem: Problem | None = None) -> HttpResponse:
+    event, query = await read_event(visitor), lenient_query(visitor.call.scope)
+    totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
+    applications, applied = None, totals.registrations.get("applied", 0)
+    if applied or takes_applications(event):
+        applications = await read_applications(visitor, event, applied, query.get("cursor", ""))
+    return visitor.page(
+        "guests.html",
+        problem,
+        event=event,
+        key=new_key(visitor),
+        shortcuts=list(shortcuts_of(visitor, event, totals, None)),
+        applications=applications,
+    )

@@ -1,0 +1,96 @@
+"""Rules for the organizer's answer to an application.
+
+An application (see `registering.py`) is active, so it counts for the limits of a person and uses its access
+code. It has no seats, no charges and no waitlist position. Its add-ons only show what was available.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from msgspec import UNSET
+
+from veltrix.domain.codes import find_code
+from veltrix.domain.commands import Approve, Decline
+from veltrix.domain.facts import APPROVED, FactKind
+from veltrix.domain.money.pricing import seats_across_steps
+from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.registration import Registration, RegistrationStatus, Seat
+from veltrix.domain.rules.addons import redecide_addons
+from veltrix.domain.rules.admission import applicants_method, offered_methods, waitlist_refusal
+from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules.events import finished_refusal
+from veltrix.domain.rules.lookup import find_any_registration, next_version
+from veltrix.domain.seating import can_seat, give_seats, take_seats
+
+
+def approve(context: Context, body: Approve) -> Decided:
+    """Admit the whole party at the prices of its application. If that is refused, it stays an application."""
+    application = _find_application(context, body.registration)
+    if isinstance(application, Decided):
+        return application
+    after = next_version(context, application, approved=True)
+    method = applicants_method(context)
+    if after.payment is not UNSET and method and after.payment.method not in offered_methods(context):
+        after.payment = replace(after.payment, method=method)
+    return admit(context, after, APPROVED)
+
+
+def decline(context: Context, body: Decline) -> Decided:
+    application = _find_application(context, body.registration)
+    if isinstance(application, Decided):
+        return application
+    after = next_version(context, application, status=RegistrationStatus.DECLINED)
+    after.box = body.box or after.box
+    return accepted(context.fact(FactKind.REGISTRATION_DECLINED, after))
+
+
+def admit(context: Context, after: Registration, reason: str) -> Decided:
+    """Treat the new version of a registration without seats or waitlist position like a newcomer: it gets
+    free seats that nobody waits for, or joins the end of the waitlist."""
+    event = context.event
+    if not can_seat(event, event.need_of(_tickets(after))):
+        after.seats = _in_later_steps(context, after)
+    need = event.need_of(_tickets(after))
+    if can_seat(event, need):
+        free = event.free_seats()
+        take_seats(free, need)
+        after.seats = tuple(redecide_addons(context, after.seats, free))
+        give_seats(event, after, context.now_ms)
+        is_held = after.status is RegistrationStatus.HELD
+        kind = FactKind.REGISTRATION_HELD if is_held else FactKind.REGISTRATION_CONFIRMED
+        return accepted(context.fact(kind, after, reason=reason))
+    if refusal := waitlist_refusal(context, _tickets(after)):
+        return refusal
+    after.status, after.arrival = RegistrationStatus.WAITLISTED, context.arrival
+    after.seats = tuple(redecide_addons(context, after.seats, None))
+    return accepted(context.fact(FactKind.REGISTRATION_WAITLISTED, after, reason=reason))
+
+
+def _tickets(registration: Registration) -> tuple[str, ...]:
+    return tuple(ticket.category for ticket in registration.tickets())
+
+
+def _in_later_steps(context: Context, registration: Registration) -> tuple[Seat, ...]:
+    """Tickets whose price step has run out take the seats of the next one, and keep their price."""
+    spec, tickets = context.event.event.spec, registration.tickets()
+    code = next((find_code(spec, ticket.code) for ticket in tickets if ticket.code is not UNSET), None)
+    keys = seats_across_steps(spec, _tickets(registration), context.now_ms, context.event.free_seats(), code)
+    steps = {ticket.number: replace(ticket, category=key) for ticket, key in zip(tickets, keys, strict=True)}
+    return tuple(steps.get(seat.number, seat) for seat in registration.seats)
+
+
+def _find_application(context: Context, registration_id: str) -> Registration | Decided:
+    event = context.event.event
+    if refusal := finished_refusal(event):
+        return refusal
+    if context.now_ms >= event.spec.ends_ms():
+        return refused(Refusal.EVENT_ENDED, "the event has ended")
+    registration = find_any_registration(context, registration_id)
+    if isinstance(registration, Decided):
+        return registration
+    if registration.status is not RegistrationStatus.APPLIED:
+        return refused(Refusal.NOT_APPLIED, f"the registration is {registration.status}")
+    if context.by_registrant:
+        return refused(Refusal.ORGANIZER_MUST_CONFIRM, "only the organizer answers applications")
+    return registration

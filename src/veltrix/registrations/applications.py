@@ -1,0 +1,105 @@
+"""The organizer's answers to an application: POST /v1/registrations/{ref}/approve and /decline."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta
+
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
+from veltrix.domain import limits
+from veltrix.domain.commands import Approve, Decline
+from veltrix.domain.outcomes import Refusal
+from veltrix.domain.registration import EncryptedPayload
+from veltrix.encoding.encryption import NONCE_BYTES, encrypt_person
+from veltrix.formatting.sanitizing import sanitize_multiline
+from veltrix.ports.vault import Vault
+from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations, change_operation
+from veltrix.schemas.personal_data import decrypt_payloads
+from veltrix.web.authorization import Audience
+from veltrix.web.operations import BodySchema
+from veltrix.web.requests import HttpRequest, HttpResponse
+
+DeclineNote = Annotated[str, Meta(max_length=limits.DECLINE_NOTE_MAX_CHARS)]
+
+
+class ApproveBody(msgspec.Struct, forbid_unknown_fields=True):
+    """Approve an application."""
+
+
+class DeclineBody(msgspec.Struct, forbid_unknown_fields=True):
+    """Decline an application. The applicant reads the `note` in their mail and on their page."""
+
+    note: DeclineNote = ""
+
+
+_approve_decoder = msgspec.json.Decoder(ApproveBody)
+_decline_decoder = msgspec.json.Decoder(DeclineBody)
+_PROBLEMS = (Refusal.NOT_APPLIED, Refusal.EVENT_ENDED, "organizers_only", "upgrade_in_progress")
+
+
+class ApplicationOperations:
+    def __init__(
+        self,
+        vault: Vault,
+        settings: LiveSettings,
+        submitter: CommandSubmitter,
+        registrations: RegistrationOperations,
+    ) -> None:
+        self._vault = vault
+        self._settings = settings
+        self._submitter = submitter
+        self._registrations = registrations
+
+    @change_operation(
+        "approve",
+        "Approve an application (organizers only)",
+        "It is confirmed, or held for `approval_days` until it is paid. Without free seats it joins the end"
+        " of the waitlist. If it cannot, it stays an application.",
+        Audience.NOBODY,
+        BodySchema(ApproveBody, example={}),
+        *_PROBLEMS,
+        Refusal.FULL,
+        Refusal.WAITLIST_FULL,
+        body_required=False,
+    )
+    async def approve(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_approve_decoder, self._settings.current.body_max_bytes, empty=b"{}")
+        subject = await self._registrations.resolve(request)
+        command = Approve(subject.registration.id)
+        return await self._registrations.submit_action(request, "approve", subject, command, body)
+
+    @change_operation(
+        "decline",
+        "Decline an application (organizers only)",
+        "The applicant is notified, and can apply again.",
+        Audience.NOBODY,
+        BodySchema(DeclineBody, example={"note": "We hope to see you next year."}),
+        *_PROBLEMS,
+        body_required=False,
+    )
+    async def decline(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_decline_decoder, self._settings.current.body_max_bytes, empty=b"{}")
+        subject = await self._registrations.resolve(request)
+        identity = self._registrations.build_request(request, "POST", "decline", subject)
+        note = sanitize_multiline(body.note).strip()
+        box = await self._with_note(subject, identity, note) if note else None
+        command = Decline(subject.registration.id, subject.registration.person, box)
+        return await self._registrations.submit(request, identity, subject, command, body)
+
+    async def _with_note(
+        self, subject: RegistrationAccess, identity: RequestIdentity, note: str
+    ) -> EncryptedPayload | None:
+        """The applicant's data with the note, so that both are exported and erased together. None if they
+        are erased already."""
+        event, old_box = subject.entry.event.id, subject.registration.box
+        (person,) = await decrypt_payloads(self._vault, event, [old_box])
+        if person is None:
+            return None
+        person.decline_note = note
+        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
+        nonce = self._submitter.random_bytes.token(NONCE_BYTES)
+        command_id = self._submitter.command_id(identity, subject.entry)
+        return encrypt_person(person, key, nonce, event, command_id, key_id, old_box.form_version)

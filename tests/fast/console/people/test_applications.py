@@ -1,0 +1,170 @@
+"""People apply on the event's page, and the organizer answers in the console or by the API."""
+
+import asyncio
+
+import pytest
+
+from tests.support.console.browsing import a_console
+from tests.support.house import POLL_S, a_house, person
+from tests.support.payments.transfers import TERMS
+from tests.support.site.ticket_form import blank_form, details
+
+WHY = {"form": {"questions": [{"key": "why", "label": "Why join?"}]}}
+APPROVAL = {"needs_approval": True, **WHY, **TERMS}
+
+
+async def applied(house, event, *names):
+    responses = [
+        await house.register(event, person(name, answers={"why": f"{name} likes boats"})) for name in names
+    ]
+    return [response.json() for response in responses]
+
+
+async def statuses(house, event):
+    page = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()
+    return {row["contact"]["name"]: row["status"] for row in page["items"]}
+
+
+async def begin(house, member):
+    """Begin the job whose preview is open, and wait for its end."""
+    job = member.page.url.path.rpartition("/")[2]
+    await member.send({"action": "begin"})
+    while (await house.organizer.get(f"/v1/jobs/{job}")).json()["status"] != "done":  # noqa: ASYNC110 - polls
+        await asyncio.sleep(POLL_S)
+
+
+async def test_the_form_applies_and_asks_for_no_payment():
+    """Its button orders nothing, and the applicant's page says what happens next."""
+    async with a_house() as house:
+        event = await house.open_event(**APPROVAL)
+        assert "By approval" in (await house.public.get(f"/e/{event}")).text
+        form = await details(house, event)
+        assert ">Send application</button>" in form
+        assert 'name="payment"' not in form
+        fields = await blank_form(house, event) | {
+            "name": "Ada",
+            "email": "ada@example.org",
+            "s0.category": "std",
+        }
+        page = (await house.public.post(f"/e/{event}", data=fields, follow_redirects=True)).text
+        for words in ("You’ve applied", "You pay only if you’re approved.", "Withdraw application"):
+            assert words in page
+        assert "DE44" not in page
+        assert "Pass on" not in page
+
+
+async def test_a_full_event_with_a_waitlist_still_takes_applications():
+    """The form does not offer the waitlist, which only an approval leads to."""
+    async with a_house() as house:
+        event = await house.open_event(**APPROVAL)
+        await house.organizer.post(f"/v1/events/{event}/registrations", json=person("Eve", seats=3))
+        fields = await blank_form(house, event) | {
+            "name": "Ada",
+            "email": "ada@example.org",
+            "s0.category": "std",
+        }
+        assert (await house.public.post(f"/e/{event}", data=fields)).status_code == 303
+        assert (await statuses(house, event))["Ada"] == "applied"
+
+
+async def test_the_organizer_reads_answers_and_approves():
+    """The overview leads to the applications. One that changed since the page showed it is not approved."""
+    async with a_console() as (house, _, browser):
+        event, member = await house.open_event(**APPROVAL), await browser()
+        (ada,) = await applied(house, event, "Ada")
+        assert "1 application to answer" in await member.open(f"/console/events/{event}")
+        assert "Ada likes boats" in await member.open(f"/console/events/{event}/guests")
+        await house.public.patch(f"/v1/registrations/{ada['link']}", json={"answers": {"why": "Free food"}})
+        assert "Free food" in await member.send({"approve": f"{ada['registration']['id']} 1"})
+        assert await statuses(house, event) == {"Ada": "applied"}
+        assert "No open applications" in await member.send({"approve": f"{ada['registration']['id']} 2"})
+        assert await statuses(house, event) == {"Ada": "held"}
+        assert "DE44" in (await house.public.get(f"/r/{ada['link']}")).text
+
+
+@pytest.mark.parametrize(
+    ("waitlist", "shown"), [({"size": 2}, "Approve for the waitlist"), (None, "No seat left")]
+)
+async def test_the_page_says_beforehand_that_no_seat_is_left(waitlist, shown):
+    """Without a waitlist, it offers no approval."""
+    async with a_console() as (house, _, browser):
+        event, member = await house.open_event(**APPROVAL, waitlist=waitlist), await browser()
+        await applied(house, event, "Ada")
+        await house.organizer.post(f"/v1/events/{event}/registrations", json=person("Eve", seats=3))
+        page = await member.open(f"/console/events/{event}/guests")
+        assert shown in page
+        assert ('name="approve"' in page) == bool(waitlist)
+
+
+async def test_a_note_of_refusal_is_the_applicants_personal_data():
+    """They read it on their page. It is exported and erased with the rest."""
+    async with a_console() as (house, _, browser):
+        event, member = await house.open_event(**APPROVAL), await browser()
+        (ada,) = await applied(house, event, "Ada")
+        identity = ada["registration"]["id"]
+        assert "needs your answer" in await member.open(f"/console/events/{event}/people/{identity}")
+        await member.open(f"/console/events/{event}/people/{identity}?open=decline&list=1")
+        await member.send({"action": "decline", "note": "Try <next> year"})
+        assert member.page.url.path.endswith("/guests")
+        assert "Try &lt;next&gt; year" in (await house.public.get(f"/r/{ada['link']}")).text
+        assert "Try <next> year" in (await house.organizer.get(f"/v1/registrations/{identity}/export")).text
+        history = await member.open(f"/console/events/{event}/people/{identity}")
+        assert "registration." not in history.partition('class="timeline')[2]
+        await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": "ada@example.org"})
+        assert "next" not in (await house.organizer.get(f"/v1/registrations/{identity}")).text
+
+
+async def test_approving_all_fills_seats_and_waitlist_in_order():
+    """The preview says what is left. The rest stays open, and is then declined with one note."""
+    async with a_console() as (house, _, browser):
+        event, member = await house.open_event(needs_approval=True, **WHY), await browser()
+        *_, last = await applied(house, event, *"ABCDEF")
+        await member.open(f"/console/events/{event}/guests")
+        preview = await member.send({"action": "approve"})
+        assert "This affects 6 orders." in preview
+        assert "3 of 3 seats left" in preview
+        await begin(house, member)
+        assert await statuses(house, event) == dict(
+            zip("ABCDEF", ["confirmed"] * 3 + ["waitlisted"] * 2 + ["applied"], strict=True)
+        )
+        path = f"/console/events/{event}/actions?status=applied&action=decline"
+        await member.open(path)
+        await member.send({"action": "decline", "note": "Next time"}, path)
+        await begin(house, member)
+        view = (await house.public.get(f"/v1/registrations/{last['link']}")).json()
+        assert (view["registration"]["status"], view["decline_note"]) == ("declined", "Next time")
+
+
+async def test_applicants_are_in_no_total():
+    """Neither before nor after they withdraw."""
+    async with a_house() as house:
+        event = await house.open_event(**APPROVAL)
+        before = (await house.organizer.get(f"/v1/events/{event}/summary")).json()["tickets"]
+        ada, _ = await applied(house, event, "Ada", "Bob")
+        await house.public.post(f"/v1/registrations/{ada['link']}/cancel")
+        summary = (await house.organizer.get(f"/v1/events/{event}/summary")).json()
+        assert (summary["registrations"], summary["payments"]) == ({"applied": 1, "cancelled": 1}, None)
+        assert [(row["taken"], row["waiting"]) for row in summary["tickets"]] == [(0, 0)] * len(before)
+
+
+async def test_the_console_turns_approval_on():
+    """For the event in Settings, and for one ticket type in Tickets."""
+    async with a_console() as (house, _, browser):
+        event, member = await house.open_event(**TERMS), await browser()
+        await member.open(f"/console/events/{event}/tickets?edit=t-vip")
+        await member.send({"t1.approval": "1"})
+        await member.open(f"/console/events/{event}/settings/approval")
+        await member.send({"needs_approval": "1", "approval_days": "3"})
+        changed = (await house.organizer.get(f"/v1/events/{event}")).json()
+        assert (changed["needs_approval"], changed["approval_days"]) == (True, 3)
+        assert [category["needs_approval"] for category in changed["categories"]] == [False, True]
+
+
+async def test_an_event_with_approval_cannot_be_repeated():
+    """The refusal says why."""
+    async with a_house() as house:
+        event = await house.open_event(needs_approval=True)
+        response = await house.organizer.post(
+            "/v1/series", json={"event": event, "rule": "FREQ=WEEKLY;COUNT=3"}
+        )
+        assert "cannot combine a series with approval" in response.text

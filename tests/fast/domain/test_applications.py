@@ -1,0 +1,282 @@
+"""The rules for applications: applying, approving and declining."""
+
+from dataclasses import replace
+from random import Random
+
+import pytest
+from msgspec import UNSET
+
+from tests.support.domain.account_laws import JournalSums
+from tests.support.domain.partition import category, event_spec, kinds, sealed, under_rules, with_capacity
+from veltrix.domain import commands as ask
+from veltrix.domain import limits
+from veltrix.domain.commands import Actor
+from veltrix.domain.event import BankTransfer, OfSeries, OnlinePayment, PaymentTerms, PoolSpec, Waitlist
+from veltrix.domain.event_validation import check_spec
+from veltrix.domain.facts import FactKind
+from veltrix.domain.notices import NoticeKind, addressees, fan_out, payment_reminder_ms
+from veltrix.domain.outcomes import Refusal
+from veltrix.domain.registration import SEATED, AddOnStatus, InvoiceWish, PaymentMethod, RegistrationStatus
+from veltrix.domain.rules.bridge.versions import oldest_rules_for
+
+ONLINE = PaymentTerms(online=OnlinePayment())
+BOTH = replace(ONLINE, transfer=BankTransfer("We", "DE02", 14))
+PRICED = (category("std", price_minor=5_000),)
+BY_LINK = {"actor": Actor.REGISTRANT, "holder": 1}
+BOX = sealed("cmd_" + "0" * 32)
+
+
+def by_approval(capacity=10, **changes):
+    partition = under_rules()
+    return partition, partition.create(event_spec(capacity, **{"needs_approval": True, **changes}))
+
+
+def change(partition, event, spec):
+    assert (
+        partition.ask(ask.ChangeEvent(spec, partition.event(event).version), event).decision.refusal is None
+    )
+
+
+def test_an_application_takes_nothing():
+    """No seat, charge, invoice or waitlist position; but its address cannot apply twice."""
+    partition, event = by_approval(1, categories=PRICED, payment=BOTH, one_per_email=True)
+    judgement = partition.register(event, person="ann", invoice=InvoiceWish("A", "en", BOX))
+    (fact,) = judgement.facts
+    assert (fact.kind, fact.charges, fact.registration.invoices) == (FactKind.REGISTRATION_APPLIED, (), UNSET)
+    state = partition.of(event)
+    assert (state.pools["main"].taken, len(state.waiting), state.applications) == (0, 0, 1)
+    assert partition.register(event, person="ann").decision.refusal is Refusal.ALREADY_REGISTERED
+    checkout = partition.ask(ask.OpenPayment(fact.registration.id, "pay_1"), event, **BY_LINK)
+    assert checkout.decision.refusal is Refusal.PAYMENT_REFUSED
+
+
+def test_added_and_invited_people_need_no_approval():
+    """The organizer has chosen them already."""
+    partition, event = by_approval()
+    partition.register(event, actor=Actor.ORGANIZER)
+    partition.ask(
+        ask.Register("bob", BOX, ("std",), 1, invitation=ask.Invited(1)), event, actor=Actor.REGISTRANT
+    )
+    assert partition.statuses(event) == ["confirmed", "confirmed"]
+
+
+def test_one_ticket_type_makes_the_whole_party_apply():
+    """Other parties register as usual."""
+    partition = under_rules()
+    event = partition.create(event_spec(categories=(category("std"), category("press", needs_approval=True))))
+    partition.register(event, "std")
+    partition.register(event, "std", "press")
+    assert partition.statuses(event) == ["confirmed", "applied"]
+
+
+@pytest.mark.parametrize(
+    ("terms", "method"), [(ONLINE, PaymentMethod.ONLINE), (BOTH, PaymentMethod.TRANSFER)]
+)
+def test_an_approved_applicant_has_days_to_pay_the_price_of_the_application(terms, method):
+    """Also online, where others have minutes."""
+    partition, event = by_approval(categories=PRICED, payment=terms, approval_days=3)
+    applicant = partition.registered(event)
+    change(
+        partition,
+        event,
+        replace(partition.event(event).spec, categories=(category("std", price_minor=9_000),)),
+    )
+    partition.later(3_600)
+    assert kinds(partition.ask(ask.Approve(applicant), event)) == [FactKind.REGISTRATION_HELD]
+    held = partition.registration(applicant)
+    assert (held.total_minor(), held.payment.method) == (5_000, method)
+    assert held.hold_deadline_ms == partition.now_ms + 3 * limits.DAY_MS
+    if method is PaymentMethod.ONLINE:
+        assert payment_reminder_ms(held, partition.event(event).spec) == held.hold_deadline_ms - limits.DAY_MS
+
+
+def test_the_time_to_pay_ends_with_the_start():
+    """A late approval leaves less time."""
+    partition, event = by_approval(categories=PRICED, payment=ONLINE)
+    applicant, starts_ms = partition.registered(event), partition.event(event).spec.starts_ms()
+    partition.now_ms = starts_ms - limits.DAY_MS
+    partition.ask(ask.Approve(applicant), event)
+    assert partition.registration(applicant).hold_deadline_ms == starts_ms
+
+
+def test_without_room_an_application_stays_open():
+    """It can be approved once a seat is free."""
+    partition, event = by_approval(1)
+    first, second = partition.registered(event), partition.registered(event)
+    partition.ask(ask.Approve(first), event)
+    assert partition.ask(ask.Approve(second), event).decision.refusal is Refusal.FULL
+    partition.ask(ask.Cancel(first), event)
+    assert partition.statuses(event) == ["cancelled", "applied"]
+    assert kinds(partition.ask(ask.Approve(second), event)) == [FactKind.REGISTRATION_CONFIRMED]
+
+
+def test_an_approval_joins_the_end_of_the_waitlist():
+    """Even if it applied before those who wait."""
+    partition, event = by_approval(1, waitlist=Waitlist(5))
+    early, late, seated = (partition.registered(event) for _ in range(3))
+    for applicant in (seated, late, early):
+        partition.ask(ask.Approve(applicant), event)
+    partition.ask(ask.Cancel(seated), event)
+    assert [partition.registration(applicant).status for applicant in (late, early)] == [
+        "confirmed",
+        "waitlisted",
+    ]
+
+
+def test_a_price_step_that_ran_out_does_not_block_an_approval():
+    """The ticket takes a seat of the next step, at the price of the application."""
+    steps = (
+        category("early", "main", "early", price_minor=100),
+        category("std", price_minor=200, after="early"),
+    )
+    partition, event = by_approval(pools=(PoolSpec("main", 5), PoolSpec("early", 1)), categories=steps)
+    applicants = [partition.registered(event, "early") for _ in range(2)]
+    for applicant in applicants:
+        partition.ask(ask.Approve(applicant), event)
+    seats = [partition.registration(applicant).seats[0] for applicant in applicants]
+    assert [(seat.category, seat.price_minor) for seat in seats] == [("early", 100), ("std", 100)]
+
+
+def test_add_ons_are_decided_with_the_approval():
+    """The last place goes to whoever is approved first."""
+    categories = (category("std"), category("dinner", "dinner", addon_to=()))
+    partition, event = by_approval(pools=(PoolSpec("main", 5), PoolSpec("dinner", 1)), categories=categories)
+    applicants = [partition.registered(event, addons=((0, "dinner"),)) for _ in range(2)]
+    for applicant in reversed(applicants):
+        partition.ask(ask.Approve(applicant), event)
+    addons = [partition.registration(applicant).seats[1].addon.status for applicant in applicants]
+    assert addons == [AddOnStatus.FULL, AddOnStatus.GIVEN]
+
+
+def test_nobody_gets_round_approval():
+    """Not by changing the ticket type, adding a ticket, confirming, or passing on."""
+    partition = under_rules()
+    event = partition.create(event_spec(categories=(category("std"), category("press", needs_approval=True))))
+    regular, applied, approved = (partition.registered(event, key) for key in ("std", "press", "press"))
+    partition.ask(ask.Approve(approved), event)
+    for command in (
+        ask.Move(regular, 1, "press"),
+        ask.AddTicket(regular, "press"),
+        ask.Approve(applied),
+        ask.ConfirmHold(applied),
+        ask.Transfer(applied, "eve", BOX),
+        ask.Transfer(approved, "eve", BOX),
+        ask.Transfer(approved, "eve", BOX, seat=3),
+    ):
+        assert partition.ask(command, event, **BY_LINK).decision.refusal is not None, command
+    assert partition.ask(ask.Transfer(regular, "eve", BOX), event, **BY_LINK).decision.refusal is None
+    assert partition.ask(ask.Transfer(approved, "eve", BOX), event).decision.refusal is None
+
+
+def test_guests_hear_nothing_before_the_approval():
+    """A withdrawal or a refusal concerns only the applicant."""
+    partition, event = by_approval()
+    for command, expected in (
+        (ask.Cancel, [NoticeKind.APPLICATION_WITHDRAWN]),
+        (lambda applicant: ask.Decline(applicant, "ann"), [NoticeKind.DECLINED]),
+        (ask.Approve, [NoticeKind.CONFIRMED, NoticeKind.TICKET]),
+    ):
+        applied = partition.register(event, "std", "std", person="ann", guests=(None, "bob"))
+        answered = partition.ask(command(applied.decision.subject), event)
+        notified = [
+            addressee.kind for fact in applied.facts + answered.facts for addressee in addressees(fact)
+        ]
+        assert notified == [NoticeKind.APPLIED, *expected]
+
+
+@pytest.mark.parametrize("is_open", [True, False])
+def test_the_end_of_an_event_answers_open_applications(is_open):
+    """Also if approval was turned off meanwhile. Without any, the end notifies nobody."""
+    partition, event = by_approval()
+    applicant = partition.registered(event)
+    change(partition, event, replace(partition.event(event).spec, needs_approval=False))
+    if not is_open:
+        partition.ask(ask.Decline(applicant, "ann"), event)
+    partition.now_ms = partition.event(event).spec.ends_ms()
+    (ended,) = partition.ask(ask.EndEvent(), event).facts
+    assert fan_out(ended) is (NoticeKind.APPLICATION_LAPSED if is_open else None)
+
+
+def test_open_applications_are_bounded(monkeypatch):
+    """An answer makes room for another."""
+    monkeypatch.setattr(limits, "APPLICATIONS_MAX", 1)
+    partition, event = by_approval()
+    applicant = partition.registered(event)
+    assert partition.register(event).decision.refusal is Refusal.FULL
+    partition.ask(ask.Decline(applicant, "ann"), event)
+    assert partition.register(event).decision.refusal is None
+
+
+def test_approval_is_for_tickets_of_single_events_under_the_newest_rules():
+    """Add-ons and series refuse it, and so does a pinned partition."""
+    addon = category("dinner", addon_to=(), needs_approval=True)
+    faulty = event_spec(categories=(category("std"), addon), needs_approval=True, series=OfSeries("srs_1"))
+    assert {fault.code for fault in check_spec(faulty)} == {"approval_of_addon", "approval_in_series"}
+    assert oldest_rules_for(ask.CreateEvent(event_spec(needs_approval=True), "")) == 11
+
+
+def _any_command(random, partition, event):
+    registration = random.choice(list(partition.of(event).registrations.values()))
+    identity, seat = registration.id, random.choice(registration.seats).number
+    spec = with_capacity(partition.event(event).spec, main=random.randint(2, 9))
+    return random.choice(
+        [
+            *[ask.Approve(identity)] * 4,
+            ask.Decline(identity, registration.person),
+            ask.Cancel(identity, random.choice([None, seat])),
+            ask.Move(identity, seat, random.choice(["std", "press"])),
+            ask.AddTicket(identity, "std"),
+            ask.ChooseAddOn(identity, seat, "dinner"),
+            ask.RecordPayment(identity, registration.person, random.choice([100, 5_000])),
+            ask.ExpireHold(identity, registration.hold_number),
+            ask.Transfer(identity, "eve", BOX, random.choice([None, seat])),
+            ask.ChangeEvent(spec, partition.event(event).version),
+        ]
+    )
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_any_sequence_keeps_the_laws_of_seats_and_money(seed):
+    """Only an approval ends an application with seats. It neither oversells nor passes anybody who waits."""
+    random, partition, journal = Random(seed), under_rules(), JournalSums()
+    categories = (
+        *PRICED,
+        category("press", needs_approval=True, price_minor=random.choice([0, 900])),
+        category("dinner", "dinner", addon_to=(), price_minor=700),
+    )
+    spec = event_spec(
+        pools=(PoolSpec("main", 6), PoolSpec("dinner", 2)),
+        categories=categories,
+        needs_approval=random.random() < 0.5,
+        waitlist=random.choice([None, Waitlist(4)]),
+        payment=random.choice([ONLINE, BOTH]),
+    )
+    event = partition.create(spec)
+    state = partition.of(event)
+    for step in range(120):
+        partition.later(random.choice([1, 60_000]))
+        before, ceilings = dict(state.registrations), {key: pool.ceiling for key, pool in state.pools.items()}
+        last_in_line = max(
+            (known.arrival for known in before.values() if known.status == "waitlisted"), default=0
+        )
+        if step == 0 or random.random() < 0.3:
+            tickets = random.choices(["std", "press"], k=random.randint(1, 2))
+            judgement = partition.register(event, *tickets, addons=((0, "dinner"),) * random.randint(0, 1))
+        else:
+            judgement = partition.ask(_any_command(random, partition, event), event)
+        for fact in judgement.facts:
+            if (after := fact.registration) is None or after.status is RegistrationStatus.REFUSED:
+                continue
+            journal.add(state.event, fact)
+            if after.id in before and before[after.id].status is RegistrationStatus.APPLIED:
+                is_admitted = after.status in (*SEATED, RegistrationStatus.WAITLISTED)
+                assert is_admitted == (fact.reason == "approved") == (after.approved is True)
+                assert after.status is not RegistrationStatus.WAITLISTED or after.arrival > last_in_line
+            if after.status in (RegistrationStatus.APPLIED, RegistrationStatus.DECLINED):
+                assert (after.total_minor(), after.hold_deadline_ms, fact.charges) == (0, None, ())
+        seated = [known for known in state.registrations.values() if known.status in SEATED]
+        places = [seat.category for known in seated for seat in known.seats if seat.has_place]
+        for key, pool in state.pools.items():
+            assert pool.taken == sum(key in spec.category(place).pools for place in places)
+            assert pool.taken <= max(pool.capacity, ceilings[key])
+        assert state.applications == partition.statuses(event).count("applied")
