@@ -78,7 +78,32 @@ class DeleteEvent:
 
 @dataclass(frozen=True, slots=True)
 class Remind:
-    """Remind all attendees. Does nothing unless a reminder is due and the event has not begun."""
+    """Remind all attendees. Does nothing unless a reminder is due and its event or day has not begun."""
+
+
+@dataclass(frozen=True, slots=True)
+class MoveDay:
+    """Give the event's day with this key other local times."""
+
+    day: str
+    starts_local: str
+    ends_local: str
+
+
+@dataclass(frozen=True, slots=True)
+class CancelDay:
+    """Cancel one day of the event. With `refund`, the tickets bought so far are to cost its share less."""
+
+    day: str
+    refund: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class RefundDay:
+    """Take the share of a cancelled day off a registration's prices. Does nothing the second time."""
+
+    registration: str
+    day: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -657,6 +682,9 @@ Command = (
     | LeaveOccurrence
     | JoinOccurrence
     | MarkRestored
+    | MoveDay
+    | CancelDay
+    | RefundDay
 )
 
 # Names in records, metrics and logs. Add new ones, but never change existing ones.
@@ -709,6 +737,9 @@ KINDS: dict[str, type[Command]] = {
     "mark_restored": MarkRestored,
     "approve": Approve,
     "decline": Decline,
+    "move_day": MoveDay,
+    "cancel_day": CancelDay,
+    "refund_day": RefundDay,
 }
 KIND_OF: dict[type[Command], str] = {command: kind for kind, command in KINDS.items()}
 

@@ -584,6 +584,14 @@ class EventSpec:
         """The days that are not cancelled."""
         return tuple(day for day in self.days if not day.cancelled)
 
+    def day_admits(self, key: str, categories: Iterable[str]) -> bool:
+        """Whether a ticket with these categories is for that day."""
+        return all(entry.admits(categories) for entry in self.check_in_lists if entry.key == key)
+
+    def on_day(self, day: Day) -> EventSpec:
+        """The event as if it had only this day, for mails and calendars."""
+        return replace(self, starts_local=day.starts_local, ends_local=day.ends_local, days=())
+
     def current_day(self, now_ms: int) -> Day | None:
         """The day that is on, else the next one, else the last; None without days. A day is on for as long
         as its check-in list is open."""

@@ -151,7 +151,7 @@ def is_time_zone(name: str) -> bool:
     return True
 
 
-def _check_period(prefix: str, period: Day, zone: str) -> Iterator[Fault]:
+def check_period(prefix: str, period: Day, zone: str) -> Iterator[Fault]:
     readable = 0
     for name, local in (("starts_local", period.starts_local), ("ends_local", period.ends_local)):
         try:
@@ -180,7 +180,7 @@ def _check_days(spec: EventSpec) -> Iterator[Fault]:
     for index, day in enumerate(days):
         if not _KEY.fullmatch(day.key):
             yield Fault(f"days.{index}.key", "key_characters", {"given": day.key})
-        faults += list(_check_period(f"days.{index}.", day, zone))
+        faults += list(check_period(f"days.{index}.", day, zone))
     yield from faults
     if faults:
         return
@@ -207,7 +207,7 @@ def _check_times(spec: EventSpec) -> Iterator[Fault]:
     if spec.days:
         yield from _check_days(spec)
     else:
-        yield from _check_period("", Day("", spec.starts_local, spec.ends_local), spec.time_zone)
+        yield from check_period("", Day("", spec.starts_local, spec.ends_local), spec.time_zone)
     if len(spec.windows) > limits.WINDOWS_MAX:
         yield Fault("windows", "many_entries", {"count": len(spec.windows), "most": limits.WINDOWS_MAX})
     for index, window in enumerate(spec.windows):

@@ -52,6 +52,8 @@ class FactKind(StrEnum):
     EVENT_RESTORED = "event.restored"
     REGISTRATION_APPLIED = "registration.applied"
     REGISTRATION_DECLINED = "registration.declined"
+    EVENT_DAY_MOVED = "event.day_moved"
+    EVENT_DAY_CANCELLED = "event.day_cancelled"
 
 
 LATE_PAYMENT: Final = "late_payment"
@@ -121,6 +123,9 @@ MONEY_RETURNS: Final = "money_returns"
 REFUND_OWED: Final = "refund_owed"
 """The same, where the organizer has to send the money. People are told, because it may need their account."""
 
+DAY_REFUND: Final = "day_refund"
+"""The reason of a change that lowered prices for a cancelled day. Its notice is the one about that day."""
+
 MONEY_KEPT: Final = "money_kept"
 """The reason of a change by which the organizer decided to keep money that was to go back."""
 
@@ -169,6 +174,7 @@ class Fact:
     `skipped` names up to `limits.SKIPPED_SHOWN` parties that a promotion skipped, one for each party size.
     `seat` is the seat concerned. `previous_person` is set by a transfer, so that both people are notified.
     `charges` and `entries` are its rows of the journal. After `restored_ms`, `seat` is the event's next one.
+    The `reason` of a fact about one day of an event, a reminder too, is that day's key.
     """
 
     kind: FactKind

@@ -24,7 +24,7 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.account import Account, Buyer, MoneySource, Pot
-from veltrix.domain.event import EventSpec, EventStatus, Told
+from veltrix.domain.event import Day, EventSpec, EventStatus, Told
 from veltrix.domain.facts import (
     ACCOUNT_SETTLED,
     ADDRESS_CORRECTED,
@@ -35,6 +35,7 @@ from veltrix.domain.facts import (
     CARD_USED,
     CLOCK,
     DATE_CHANGED,
+    DAY_REFUND,
     ERASURE,
     FORMER_HOLDER_CORRECTED,
     INVOICE_ISSUED,
@@ -59,6 +60,7 @@ from veltrix.domain.facts import (
 )
 from veltrix.domain.identifiers import ORDER, REGISTRATION, split_arrival
 from veltrix.domain.journal import Entry, EntryKind
+from veltrix.domain.money.day_refunds import has_day_refund, pending_reductions
 from veltrix.domain.money.orders import order_of, refund_recipient
 from veltrix.domain.registration import (
     ACTIVE,
@@ -102,6 +104,8 @@ class NoticeKind(StrEnum):
     EVENT_CANCELLED = "event_cancelled"
     TRANSFERRED_EVENT_CANCELLED = "transferred_event_cancelled"
     REMINDER = "reminder"
+    DAY_MOVED = "day_moved"
+    DAY_CANCELLED = "day_cancelled"
     ADDON_CHOSEN = "addon_chosen"
     ADDON_PROMOTED = "addon_promoted"
     ADDON_EXPIRED = "addon_expired"
@@ -256,7 +260,12 @@ CATEGORIES: Final = tuple(dict.fromkeys(_CATEGORIES.values()))
 """The categories of notices that people can unsubscribe from."""
 
 # Changes of these fields matter to attendees.
-TOLD_CHANGES: Final = frozenset({"starts_local", "ends_local", "time_zone", "venue", "join_url"})
+TOLD_CHANGES: Final = frozenset({"starts_local", "ends_local", "time_zone", "venue", "join_url", "days"})
+_ABOUT_DAY: Final = {
+    FactKind.EVENT_REMINDED: NoticeKind.REMINDER,
+    FactKind.EVENT_DAY_MOVED: NoticeKind.DAY_MOVED,
+    FactKind.EVENT_DAY_CANCELLED: NoticeKind.DAY_CANCELLED,
+}
 
 
 def addressees(fact: Fact) -> list[Addressee]:
@@ -348,6 +357,8 @@ def _is_others_payment(fact: Fact, account: Account) -> bool:
 
 def _concerned(fact: Fact, registration: Registration) -> list[Addressee]:
     """Where several people have paid, the holder gets no notice of what concerns only the others' money."""
+    if fact.reason == DAY_REFUND:
+        return everyone(registration, NoticeKind.DAY_CANCELLED)
     account = registration.account
     if account is not UNSET and any(payment.payer != account.order for payment in account.payments):
         if _BY_REASON.get(fact.reason or "") in FOR_PAYER:
@@ -416,8 +427,9 @@ def fan_out(fact: Fact) -> NoticeKind | None:
 
     For a changed event, only if time or place changed: the fact's `reason` names the changed fields.
     """
-    if fact.kind is FactKind.EVENT_REMINDED:
-        return NoticeKind.REMINDER
+    if fact.kind in _ABOUT_DAY:
+        has_days = fact.event_after is not None and fact.event_after.spec.days
+        return None if has_days and fact.reason is None else _ABOUT_DAY[fact.kind]
     if fact.reason == OPEN_APPLICATIONS:
         return NoticeKind.APPLICATION_LAPSED
     series = None if fact.event_after is None else fact.event_after.spec.series
@@ -437,6 +449,30 @@ def fan_out(fact: Fact) -> NoticeKind | None:
 def changes_only_join_url(fact: Fact) -> bool:
     """Whether a change of an event is news only to holders of a valid ticket."""
     return TOLD_CHANGES.intersection((fact.reason or "").split(",")) == {"join_url"}
+
+
+def day_of(fact: Fact, spec: EventSpec) -> Day | None:
+    """The day of the specification that a fact is about, if it is about one."""
+    if fact.kind in _ABOUT_DAY:
+        return spec.day(fact.reason)
+    payment = fact.registration.payment if fact.registration and fact.reason == DAY_REFUND else UNSET
+    return spec.day(payment.refunded_days[-1]) if payment and payment.refunded_days else None
+
+
+def has_ticket_for(spec: EventSpec, day: Day, registration: Registration) -> bool:
+    tickets = registration.tickets()
+    return any(spec.day_admits(day.key, registration.admitted_to(ticket.number)) for ticket in tickets)
+
+
+def is_in_fan_out(fact: Fact, registration: Registration) -> bool:
+    """A notice about a day is for those with a ticket for it. Whoever pays less because it is cancelled gets
+    theirs with that change, so that it has the amount and the corrected invoice."""
+    spec = None if fact.event_after is None else fact.event_after.spec
+    day = None if spec is None else day_of(fact, spec)
+    if spec is None or day is None:
+        return True
+    is_reduced = has_day_refund(registration, day) or pending_reductions(spec, day, registration)
+    return has_ticket_for(spec, day, registration) and not is_reduced
 
 
 def concerned(kind: NoticeKind) -> frozenset[RegistrationStatus]:
@@ -460,11 +496,13 @@ def had_part(registration: Registration, changed: NumberedFact) -> bool:
 
 
 def expires_ms(fact: Fact) -> int | None:
-    """When a notice of this fact becomes useless, ms since the epoch: for a reminder, at the event's
-    start."""
+    """When a notice of this fact becomes useless, ms since the epoch: for a reminder, at the start of its
+    event or day."""
     if fact.kind is not FactKind.EVENT_REMINDED or fact.event_after is None:
         return None
-    return fact.event_after.spec.starts_ms()
+    spec = fact.event_after.spec
+    day = spec.day(fact.reason)
+    return spec.starts_ms() if day is None else day.starts_ms(spec.time_zone)
 
 
 def delays_payment_request(fact: Fact) -> bool:

@@ -194,6 +194,10 @@ class Payment:
     practice: bool | UnsetType = UNSET
     bought_ms: int | UnsetType = UNSET
     lead_ms: int | UnsetType = UNSET
+    refunded_days: tuple[str, ...] | UnsetType = UNSET
+    """The cancelled days whose share was taken off its prices, in that order."""
+    announced_minor: int | UnsetType = UNSET
+    """What the mails about these days said that a provider will refund. Sending it needs no other mail."""
 
     def returns_by_transfer(self, source: MoneySource) -> bool:
         """Whether such money goes back by bank transfer. Whoever ordered by transfer gets it so, however

@@ -93,6 +93,15 @@ class PublicRegistration(msgspec.Struct):
     practice: bool | UnsetType = UNSET
 
 
+class PublicDay(msgspec.Struct):
+    """A day of an event, in local time."""
+
+    key: str
+    starts_at: str
+    ends_at: str
+    cancelled: bool
+
+
 class PublicEvent(msgspec.Struct):
     """The event after the fact. `version` rises with each change. `url` is its address in the API."""
 
@@ -101,6 +110,7 @@ class PublicEvent(msgspec.Struct):
     status: str
     version: int
     url: str
+    days: list[PublicDay] | UnsetType = UNSET
 
 
 class PublicDecision(msgspec.Struct):
@@ -111,8 +121,8 @@ class PublicDecision(msgspec.Struct):
 
 
 class FactData(msgspec.Struct, omit_defaults=True):
-    """The subject of a fact. `seat` is the number of a single seat concerned. `reason` is a refusal, or the
-    changed fields of an event."""
+    """The subject of a fact. `seat` is the number of a single seat concerned. `reason` is a refusal, the
+    changed fields of an event, or the key of the day that was moved, cancelled or reminded of."""
 
     organizer: str
     event: str
@@ -259,6 +269,12 @@ def _public_seat(seat: Seat) -> PublicSeat:
 
 
 def _public_event(event: Event, base_url: str) -> PublicEvent:
+    days = [PublicDay(day.key, day.starts_local, day.ends_local, day.cancelled) for day in event.spec.days]
     return PublicEvent(
-        event.id, event.spec.slug, event.status.value, event.version, f"{base_url}/v1/events/{event.id}"
+        event.id,
+        event.spec.slug,
+        event.status.value,
+        event.version,
+        f"{base_url}/v1/events/{event.id}",
+        days or UNSET,
     )

@@ -10,6 +10,8 @@ from typing import Final
 
 import icalendar
 
+from veltrix.domain.event import Day, EventSpec
+
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 CANCELLED: Final = "CANCELLED"
 CONFIRMED: Final = "CONFIRMED"
@@ -40,6 +42,16 @@ def build_calendar_entry(
     entry.add("transp", "TRANSPARENT" if cancelled else "OPAQUE")
     entry.add("url", url)
     return entry
+
+
+def calendar_days(spec: EventSpec, uid: str) -> list[tuple[str, EventSpec, bool]]:
+    """The UID of each entry of an event, the event as of that entry, and whether it is cancelled."""
+    return [(day_uid(uid, day), spec.on_day(day), day.cancelled) for day in spec.days] or [(uid, spec, False)]
+
+
+def day_uid(uid: str, day: Day) -> str:
+    """`day-1` has the event's own UID, so that it replaces the entry from before the event had days."""
+    return uid if day.key == "day-1" else f"{uid}.{day.key}"
 
 
 def utc_datetime(ms: int) -> datetime:

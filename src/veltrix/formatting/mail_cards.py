@@ -56,6 +56,16 @@ def event_card(spec: EventSpec, locale: str, fmt: Formatter) -> EventCard:
     return card._replace(when=event_time(spec, fmt), month=month, day=str(day))
 
 
+def days_card(spec: EventSpec, locale: str, fmt: Formatter) -> EventCard:
+    """The card of an event with the list of its days. It is hashable."""
+    card = dates_card([(spec.on_day(day), "") for day in spec.scheduled_days()], fmt)
+    own = event_card(spec, locale, fmt)
+    months = tuple((month, tuple(days)) for month, days in card.months)
+    return card._replace(
+        title=own.title, venue=own.venue, venue_url=own.venue_url, months=months, dates=tuple(card.dates)
+    )
+
+
 def dates_card(dates: Sequence[tuple[EventSpec, str]], fmt: Formatter) -> EventCard:
     """The card of one or more dates, each with its URL, the earliest first."""
     cards = [event_card(spec, fmt.language, fmt) for spec, _ in dates]

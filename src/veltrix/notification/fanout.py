@@ -8,7 +8,14 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
 from veltrix.domain import limits
-from veltrix.domain.notices import NoticeKind, changes_only_join_url, concerned, everyone, had_part
+from veltrix.domain.notices import (
+    NoticeKind,
+    changes_only_join_url,
+    concerned,
+    everyone,
+    had_part,
+    is_in_fan_out,
+)
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.notification.metrics import NotificationMetrics
 from veltrix.notification.planner import NoticeMaker
@@ -86,7 +93,7 @@ class FanOuts:
         page = await self.queries.registrations(Filter(job.event, statuses), job.after_arrival, most)
         made: list[Notice] = []
         for registration in page:
-            if had_part(registration, numbered):
+            if had_part(registration, numbered) and is_in_fan_out(numbered.fact, registration):
                 people = everyone(registration, NoticeKind(job.kind))
                 if job.kind == NoticeKind.EVENT_CANCELLED:
                     people += await payers_of_cancelled_event(self.queries, numbered.fact, registration)

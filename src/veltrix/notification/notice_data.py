@@ -16,7 +16,15 @@ from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.facts import ADDRESS_CORRECTED, Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.orders import BuyerContact, buyer_in, order_of, orders_of_person
-from veltrix.domain.notices import FOR_PAYER, NoticeKind, buyer_notices, has_days_to_pay, is_receipt
+from veltrix.domain.notices import (
+    FOR_PAYER,
+    NoticeKind,
+    buyer_notices,
+    day_of,
+    expires_ms,
+    has_days_to_pay,
+    is_receipt,
+)
 from veltrix.domain.registration import (
     ACTIVE,
     EncryptedPayload,
@@ -53,6 +61,7 @@ PRESENT: Final = (
     NoticeKind.TRANSFERRED_EVENT_CANCELLED,
     NoticeKind.APPLICATION_LAPSED,
     NoticeKind.REMINDER,
+    NoticeKind.DAY_MOVED,
     NoticeKind.PAYMENT_DUE,
     NoticeKind.TICKETS,
     NoticeKind.MESSAGE,
@@ -324,7 +333,7 @@ class NoticeDataLoader:
         if kind is NoticeKind.TRANSFERRED_EVENT_CANCELLED:
             return await self._for_payer_of_cancelled_event(notice, numbered)
         if registration is None:
-            if kind in PRESENT or notice.is_delayed_request:
+            if kind in PRESENT or notice.is_delayed_request or numbered.fact.registration is None:
                 registration = await self.queries.registration(notice.registration)
             else:
                 registration = registration_for(numbered.fact, kind)
@@ -338,6 +347,8 @@ class NoticeDataLoader:
         event = await self.events.get(notice.event)
         if event is None:
             return _later(f"event {notice.event} cannot be read")
+        # If another process planned the notice, the cache may be behind its fact.
+        event = max(event, numbered.fact.event_after or event, key=lambda known: known.version)
         if notice.is_delayed_request:
             outdated = _why_not_requested(numbered.fact, registration, event)
         else:
@@ -559,6 +570,10 @@ def _why_outdated(kind: NoticeKind, numbered: NumberedFact, registration: Regist
         return "no mail has told them of this order"
     if kind is NoticeKind.REMINDER:
         return _why_not_reminded(numbered, registration, event)
+    if kind is NoticeKind.DAY_MOVED:
+        day = day_of(numbered.fact, event.spec)
+        is_off = day is None or day.cancelled or event.status is EventStatus.CANCELLED
+        return "the day is cancelled, which they were told" if is_off else ""
     if kind is NoticeKind.PAYMENT_DUE:
         return _why_not_due(numbered, registration)
     if kind is NoticeKind.TICKETS and registration.status not in ACTIVE:
@@ -582,7 +597,12 @@ def _why_not_reminded(numbered: NumberedFact, registration: Registration, event:
     after = numbered.fact.event_after
     if event.status in (EventStatus.CANCELLED, EventStatus.ENDED):
         return f"the event is {event.status}"
-    if after is not None and after.spec.starts_ms() != event.spec.starts_ms():
+    day = day_of(numbered.fact, event.spec)
+    if day is not None and day.cancelled:
+        return "the day is cancelled, which they were told"
+    if after is not None and expires_ms(numbered.fact) != expires_ms(
+        replace(numbered.fact, event_after=event)
+    ):
         return "the event begins at another time now, which they were told"
     if registration.status is not RegistrationStatus.CONFIRMED:
         return f"the registration is {registration.status}"

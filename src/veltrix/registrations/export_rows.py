@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from veltrix.domain.event import EventSpec, Question, QuestionKind, QuestionScope
+from veltrix.domain.event import Day, EventSpec, Question, QuestionKind, QuestionScope
 from veltrix.formatting.formats import amount
 from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.schemas.answer_labels import format_answer, labels_for_answers
@@ -59,6 +59,7 @@ class ReadableRows:
                 for name, cell in standard_columns
             ),
             *map(self._answer_column, self._questions()),
+            *map(_day_column, spec.scheduled_days() if self._by_ticket else ()),
             *(
                 (Column(f"metadata.{key}", ColumnType.TEXT, key), _metadata_cell(key))
                 for key in metadata_keys
@@ -160,6 +161,11 @@ _TRAILING_COLUMNS: Final[dict[str, _CellGetter]] = {
     "tags": lambda row: ", ".join(row.of.tags or []),
     "registered": lambda row: row.of.decided_at,
 }
+
+
+def _day_column(day: Day) -> tuple[Column, _CellGetter]:
+    column = Column(f"days.{day.key}", ColumnType.TIME, day.starts_local[:16].replace("T", " "))
+    return column, lambda row: (row.ticket.days or {}).get(day.key)
 
 
 def _metadata_cell(key: str) -> _CellGetter:

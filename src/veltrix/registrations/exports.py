@@ -34,6 +34,7 @@ from veltrix.schemas.registration_responses import (
 from veltrix.spreadsheets import xlsx_export
 from veltrix.spreadsheets.csv_writer import csv_line
 from veltrix.spreadsheets.exported_columns import (
+    DAY_PREFIX,
     MONEY_COLUMNS,
     REGISTRATION_COLUMNS,
     SEAT_COLUMNS,
@@ -213,7 +214,9 @@ class RegistrationExports:
                 cells
                 for registration, (row, decrypted) in zip(page, rows, strict=True)
                 for cells in readable.rows(
-                    row, self.rows.seat_rows(registration, row, decrypted), called_off=event_cancelled
+                    row,
+                    self.rows.seat_rows(cached_event.event.spec, registration, row, decrypted),
+                    called_off=event_cancelled,
                 )
             ]
 
@@ -244,8 +247,11 @@ class RegistrationExports:
         metadata_keys: list[str],
     ) -> AsyncIterator[list[list[Any]]]:
         """Pages of rows, each a list of cells."""
+        days = [day.key for day in cached_event.event.spec.scheduled_days()]
         async for rows in self.rows.build_pages(cached_event, pages, by):
-            yield [[*_standard_cells(row), *_extra_cells(row, questions, metadata_keys)] for row in rows]
+            yield [
+                [*_standard_cells(row), *_extra_cells(row, questions, metadata_keys, days)] for row in rows
+            ]
 
     @staticmethod
     async def _csv_lines(
@@ -265,8 +271,8 @@ def _columns(cached_event: CachedEvent, by: str, metadata_keys: list[str]) -> tu
     ]
     standard = REGISTRATION_COLUMNS if by == "registration" else SEAT_COLUMNS
     extra = (*(f"answers.{key}" for key in questions), *(f"metadata.{key}" for key in metadata_keys))
-    money = MONEY_COLUMNS if by == "registration" else ()
-    return [*standard, *extra, "note", "tags", *money], questions
+    days = (f"{DAY_PREFIX}{day.key}" for day in cached_event.event.spec.scheduled_days())
+    return [*standard, *extra, "note", "tags", *(MONEY_COLUMNS if by == "registration" else days)], questions
 
 
 def _standard_cells(row: RegistrationOut | SeatRow) -> list[Any]:
@@ -285,9 +291,9 @@ def _standard_cells(row: RegistrationOut | SeatRow) -> list[Any]:
 
 
 def _extra_cells(
-    row: RegistrationOut | SeatRow, questions: list[str], metadata_keys: list[str]
+    row: RegistrationOut | SeatRow, questions: list[str], metadata_keys: list[str], days: list[str]
 ) -> Iterable[Any]:
-    """The cells after the standard columns: answers, metadata, note, tags and payment amounts."""
+    """The cells after the standard columns: answers, metadata, note, tags, and amounts or days."""
     answers, metadata = row.answers or {}, row.metadata or {}
     for question in questions:
         answer = answers.get(question)
@@ -297,3 +303,5 @@ def _extra_cells(
     yield ", ".join(row.tags or [])
     if isinstance(row, RegistrationOut):
         yield from (getattr(row.payment or None, column, None) for column in MONEY_COLUMNS)
+    else:
+        yield from map((row.days or {}).get, days)

@@ -25,6 +25,7 @@ from veltrix.domain.facts import (
     APPROVED,
     CLOCK,
     DATE_CHANGED,
+    DAY_REFUND,
     ERASURE,
     KEPT_TOGETHER,
     MISTAKEN,
@@ -86,6 +87,7 @@ _MONEY_REASONS: Final[dict[str | None, str]] = {
     KEPT_TOGETHER: MONEY_KEPT,
     MONEY_RETURNS: MONEY_RETURNS,
     REFUND_OWED: MONEY_RETURNS,
+    DAY_REFUND: MONEY_RETURNS,
 }
 _ENTRY_REASONS: Final[dict[EntryKind, str | UnsetType]] = {
     EntryKind.PAYMENT: UNSET,

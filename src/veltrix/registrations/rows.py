@@ -6,11 +6,12 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 
 import msgspec
-from msgspec import UNSET
+from msgspec import UNSET, UnsetType
 
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.domain.credentials import Signer
-from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
+from veltrix.domain.event import EventSpec
+from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus, Seat
 from veltrix.encoding.encryption import Answer as FormAnswer
 from veltrix.ports.vault import Vault
 from veltrix.records.notes import Note, NoteStore
@@ -20,6 +21,7 @@ from veltrix.schemas.registration_responses import (
     add_details,
     add_organizer_balance,
     add_payments,
+    format_timestamp,
     registration_out,
     row_out,
 )
@@ -29,7 +31,7 @@ RegistrationBatches = AsyncIterator[list[Registration]]
 
 class SeatRow(msgspec.Struct):
     """One seat in an export by seat. `name` and `email` are the attendee's, or else the contact's. `answers`
-    has those of the registration and of the seat."""
+    has those of the registration and of the seat. `days` is only there if the event has days."""
 
     registration: str
     arrival: str
@@ -51,6 +53,16 @@ class SeatRow(msgspec.Struct):
     addon_to: int | None
     note: str
     tags: list[str]
+    days: dict[str, str] | UnsetType = UNSET
+
+
+def days_attended(spec: EventSpec, seat: Seat) -> dict[str, str]:
+    """When a ticket was last checked in on each of the event's days, by their keys."""
+    return {
+        visits.list_key: format_timestamp(visits.at_ms)
+        for visits in seat.visits or ()
+        if spec.day(visits.list_key) is not None
+    }
 
 
 class RegistrationRows:
@@ -85,16 +97,17 @@ class RegistrationRows:
         self, cached_event: CachedEvent, pages: RegistrationBatches, by: str
     ) -> AsyncIterator[Sequence[RegistrationOut | SeatRow]]:
         """Pages of rows: one row per seat if `by` is "seat", otherwise one per registration."""
+        spec = cached_event.event.spec
         async for page in pages:
             rows = await self.build(cached_event, page)
             if by == "seat":
                 yield [seat for registration, (row, decrypted) in zip(page, rows, strict=True)
-                       for seat in self.seat_rows(registration, row, decrypted)]  # fmt: skip
+                       for seat in self.seat_rows(spec, registration, row, decrypted)]  # fmt: skip
             else:
                 yield [row for row, _ in rows]
 
     def seat_rows(
-        self, registration: Registration, row: RegistrationOut, decrypted: PersonalData
+        self, spec: EventSpec, registration: Registration, row: RegistrationOut, decrypted: PersonalData
     ) -> list[SeatRow]:
         contact = row.contact or None
         rows = []
@@ -129,6 +142,7 @@ class RegistrationRows:
                     seat_out.addon_to or None,
                     row.note or "",
                     row.tags or [],
+                    days_attended(spec, seat) if spec.days else UNSET,
                 )
             )
         return rows

@@ -1,9 +1,5 @@
 """The API bodies of an event's days, and their conversion to `Day`. Docstrings of the bodies are published in
-the OpenAPI description.
-
-`organizers/bulk/day_operations.py` has `…/days/{day}/move`, `…/cancel` and `…/impact`, and
-`registrations/attendance.py` has `/v1/events/{event}/attendance`.
-"""
+the OpenAPI description."""
 
 from __future__ import annotations
 

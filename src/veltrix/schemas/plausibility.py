@@ -21,13 +21,17 @@ def check_plausible(spec: EventSpec, now_ms: int, current: EventSpec | None = No
     return [fault for fault in _implausible(spec, now_ms) if fault not in existing_faults]
 
 
+def is_skipped_time(local: str, zone: str) -> bool:
+    moment = datetime.fromisoformat(local).replace(tzinfo=ZoneInfo(zone))
+    return moment.timestamp() > moment.replace(fold=1).timestamp()  # true only for skipped times (PEP 495)
+
+
 def _implausible(spec: EventSpec, now_ms: int) -> Iterator[FieldFault]:
     times = {} if spec.days else {"/starts_at": spec.starts_local, "/ends_at": spec.ends_local}
     for index, day in enumerate(spec.days):
         times |= {f"/days/{index}/starts_at": day.starts_local, f"/days/{index}/ends_at": day.ends_local}
     for name, local in times.items():
-        moment = datetime.fromisoformat(local).replace(tzinfo=ZoneInfo(spec.time_zone))
-        if moment.timestamp() > moment.replace(fold=1).timestamp():  # true only for skipped times (PEP 495)
+        if is_skipped_time(local, spec.time_zone):
             yield FieldFault(name, "skipped_time")
     if spec.ends_ms() <= now_ms:
         yield FieldFault("/days" if spec.days else "/ends_at", "past")

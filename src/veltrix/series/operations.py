@@ -135,6 +135,8 @@ class SeriesOperations:
         if view is None or view.event.organizer != organizer or view.event.status is EventStatus.CANCELLED:
             raise Problem("unknown_event")
         event, spec = view.event, view.event.spec
+        if spec.days:
+            raise invalid_body(FieldFault("/event", "days_in_series"))
         if spec.series is not None and await self._store.records.get(organizer, spec.series.id) is not None:
             raise invalid_body(FieldFault("/event", "in_series"))
         if spec.takes_applications:

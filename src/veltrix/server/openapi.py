@@ -95,6 +95,10 @@ _PATH_PARAMETERS: Final[dict[str, dict[str, Any]]] = {
         "description": "The message's id.",
         "schema": {"type": "string", "pattern": "^msg_[0-9a-f]{32}$"},
     },
+    "day": {
+        "description": "The key of one of the event's days.",
+        "schema": {"type": "string", "minLength": 1, "maxLength": 64},
+    },
     "batch": {
         "description": "The key of the batch.",
         "schema": {"type": "string", "minLength": 1, "maxLength": 64},

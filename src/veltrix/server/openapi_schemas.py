@@ -35,6 +35,11 @@ _NON_INSTANT_FIELDS: Final = frozenset({("KeptInvoice", "until"), ("ProgrammeIte
 _LOCAL_TIME_COMPONENTS: Final = frozenset(
     {
         "DateTogetherOut",
+        "DayIn",
+        "DayOut",
+        "DayRuleIn",
+        "MoveDayBody",
+        "PublicDay",
         "EarlierEvent",
         "EventIn",
         "EventOut",

@@ -15,6 +15,8 @@ SEAT_COLUMNS: Final = (
     "registration", "arrival", "registration_status", "number", "category", "status", "amount_minor",
     "currency", "ticket", "checked_in_at", "name", "email", "contact_name", "contact_email", "erased",
 )  # fmt: skip
+DAY_PREFIX: Final = "days."
+"""With a day's key, at the end of an export by seat: when the ticket was checked in on that day."""
 AMOUNT_COLUMNS: Final = {
     "amount_minor": "price",
     "total_minor": "total",

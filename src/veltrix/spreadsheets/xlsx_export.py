@@ -12,7 +12,7 @@ from veltrix.domain import limits
 from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.observability.logging import get_logger
 from veltrix.ports.isolation import Isolation, Limits, TaskFailed
-from veltrix.spreadsheets.exported_columns import AMOUNT_COLUMNS
+from veltrix.spreadsheets.exported_columns import AMOUNT_COLUMNS, DAY_PREFIX
 from veltrix.spreadsheets.xlsx_writer import Column, ColumnType, SheetSpec, write_export
 from veltrix.web.problems import Problem
 
@@ -43,10 +43,11 @@ class Sheet(NamedTuple):
 
 def export_sheet_spec(names: Iterable[str], time_zone: str) -> SheetSpec:
     """The sheet specification for these export columns."""
-    columns = [
-        Column(AMOUNT_COLUMNS.get(name, name), _COLUMN_TYPES.get(name, ColumnType.TEXT)) for name in names
-    ]
-    return SheetSpec(columns, time_zone)
+    return SheetSpec([Column(AMOUNT_COLUMNS.get(name, name), _type_of(name)) for name in names], time_zone)
+
+
+def _type_of(name: str) -> ColumnType:
+    return ColumnType.TIME if name.startswith(DAY_PREFIX) else _COLUMN_TYPES.get(name, ColumnType.TEXT)
 
 
 async def write_workbook(isolation: Isolation, *sheets: Sheet) -> BinaryIO:

@@ -91,6 +91,15 @@ async def answers(house):
     assert [row["answers"] for row in await registrations(house, [event])] == [{}]
 
 
+async def day_refund(house):
+    days = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00", "rule": "FREQ=WEEKLY;COUNT=4"}
+    event = await house.open_event(**EVENINGS | {"days": days, "ends_at": "2031-04-08T21:00"})
+    for name in "Ada", "Bob":
+        await house.register(event, person(name))
+    yield house.organizer.post(f"/v1/events/{event}/days/day-2/cancel", json={"refund": True})
+    assert [row["payment"]["due_minor"] for row in await registrations(house, [event])] == [1500] * 2
+
+
 async def export(house):
     event = await house.open_event()
     await house.register(event)
@@ -163,6 +172,7 @@ async def rebooking(house):
 
 CASES = {
     "action": action,
+    "day_refund": day_refund,
     "address": address,
     "all-dates": all_dates,
     "answers": answers,

@@ -64,6 +64,7 @@ STORED = {
         ({"do": "decide", "registration": "reg_1", "keep": False, "operation": "returnMoney"}, {"dates": []}),
     ],
     "answers": [({}, {"after": 0})],
+    "day_refund": [({"day": "day-2"}, {"cancelled": True, "after": 7})],
     "export": [
         ({"people": {}, "format": "xlsx", "by": "registration"}, {}),
         ({"people": {"q": "ada"}, "format": "csv", "by": "seat", "metadata": []}, {"file": FILE}),

@@ -8,7 +8,7 @@ from tests.support.money_stories.in_process import run_in_process
 from tests.support.money_stories.laws import Law
 from tests.support.money_stories.mutants import MUTANTS
 from tests.support.money_stories.shrinking import shrink
-from tests.support.money_stories.story import MOVE_IN_EVERY, play
+from tests.support.money_stories.story import DAYS_EVERY, MOVE_IN_EVERY, play
 
 SEEDS = range(1, 26)
 
@@ -36,7 +36,14 @@ async def fail_cancellations(request, method, path, headers, body):
     return replace(response, status=500, content=b"") if path.endswith("/cancel") else response
 
 
-@pytest.mark.parametrize("seed", [*SEEDS, *range(MOVE_IN_EVERY, 6 * MOVE_IN_EVERY, MOVE_IN_EVERY)])
+@pytest.mark.parametrize(
+    "seed",
+    [
+        *SEEDS,
+        *range(MOVE_IN_EVERY, 6 * MOVE_IN_EVERY, MOVE_IN_EVERY),
+        *range(DAYS_EVERY, 5 * DAYS_EVERY, DAYS_EVERY),
+    ],
+)
 def test_stories_keep_the_laws(seed):
     """No law is broken, from the first order until everything is settled."""
     story = run_in_process(seed, lambda transport: play(transport, seed))

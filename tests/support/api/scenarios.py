@@ -41,6 +41,16 @@ async def events(walk):
     )
 
 
+async def days(walk):
+    rule = {"starts_at": "2031-10-04T19:00", "ends_at": "2031-10-04T22:00", "rule": "FREQ=WEEKLY;COUNT=3"}
+    times = {"starts_at": rule["starts_at"], "ends_at": "2031-10-18T22:00"}
+    walk.params["event"] = await walk.house.open_event(**TERMS, **times, days=rule)
+    await walk.register("Ada", payment="transfer")
+    await walk.read("getDayImpact", "listAttendance", day="day-2")
+    await walk("moveDay", other={"starts_at": "2031-10-13T19:00", "ends_at": "2031-10-13T22:00"}, day="day-2")
+    await walk("cancelDay", other={"refund": False})
+
+
 async def registrations(walk):
     categories = [
         *EVENT["categories"],
@@ -275,7 +285,7 @@ async def online_payments(walk):
 
 
 SCENARIOS = (
-    events, registrations, applications, holders, door, jobs, organizers, messaging, bounces, series,
+    events, days, registrations, applications, holders, door, jobs, organizers, messaging, bounces, series,
     bank_statements, bank_refunds, mail_account, legal_texts, online_payments,
 )  # fmt: skip
 """Those that make changes."""

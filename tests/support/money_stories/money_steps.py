@@ -384,6 +384,17 @@ async def refund_percent(player: Player, choose: Chooser):
     await player.act(None, f"{actor.path}/money-returns", {"percent": percent})
 
 
+async def cancel_day(player: Player, choose: Chooser):
+    require(player.setup.has_days)
+    path = f"/v1/events/{player.events[0].id}"
+    day = choose([day["key"] for day in (await player.read(path))["days"][1:] if not day["cancelled"]])
+    refund = not choose.chance(4)
+    for actor in player.organizer():
+        actor.purchase.parking_payer = None
+    player.say(f"The organizer cancels {day}{' with a refund' * refund}.")
+    await player.act(None, f"{path}/days/{day}/cancel", {"refund": refund})
+
+
 async def claim_refund(player: Player, choose: Chooser):
     require(player.setup.kind != "event")
     actor = choose(

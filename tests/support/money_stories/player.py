@@ -23,6 +23,7 @@ REFUND_PERCENT = {"100 % refund": 100, "50 % refund": 50, "no refund terms": 0, 
 REFUND_HOURS = 24
 DISCOUNT_CODE = "SPRING-SALE"
 OCCURRENCES = 3
+DAYS = 7
 PASS_VISITS, PASS_PRICE = 3, 9000
 SELLER = {
     "name": "Example Society",
@@ -49,10 +50,11 @@ class Setup:
     terms: str
     starts_in_days: int
     transfer_days: int
+    has_days: bool = False
 
     def __str__(self) -> str:
         return (
-            f"{self.kind}, {self.terms}, starts in {self.starts_in_days} days, "
+            f"{self.kind}{' with days' * self.has_days}, {self.terms}, starts in {self.starts_in_days} days, "
             f"{self.transfer_days} days for bank transfers"
         )
 
@@ -317,12 +319,12 @@ class Player:
             for key, price in PRICES.items()
         ]
         account = {"account_holder": SELLER["name"], "iban": ORGANIZER_IBAN, "days": self.setup.transfer_days}
+        times = {"starts_at": f"{day}T19:00", "ends_at": f"{day}T21:00"}
         return {
             "slug": "evening",
             "title": "Evening",
             "time_zone": "UTC",
-            "starts_at": f"{day}T19:00",
-            "ends_at": f"{day}T21:00",
+            **({"days": times | {"rule": f"FREQ=WEEKLY;COUNT={DAYS}"}} if self.setup.has_days else times),
             "pools": [{"key": "room", "capacity": 99}],
             "categories": categories,
             "access_codes": [{"code": DISCOUNT_CODE, "discount": {"percent": 17}}],

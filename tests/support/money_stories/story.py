@@ -63,6 +63,9 @@ PROVIDER_EVERY = 5
 """One story in so many is about refunds, and also draws the steps at the provider."""
 MOVE_IN_EVERY = 27
 """One story in so many begins with an import instead of an order."""
+DAYS_WEIGHTS: dict[Action, float] = {money_steps.cancel_day: 15}
+DAYS_EVERY = 53
+"""One story in so many is about an event with several days, and also cancels some."""
 THEMES = {
     "holders": ("transfer", "rebook", "buy_parking", "cancel_parking", "ask_for_invoice"),
     "refunds": ("pay_online", "cancel", "fail_refund", "handle_failed_refund", "rebook", "decide"),
@@ -76,7 +79,8 @@ THEME_FACTOR = 4
 LAST_STEP = money_steps.pay_after_transfer
 """Ends every story in which it is possible."""
 ACTIONS = {
-    action.__name__: action for action in (*WEIGHTS, *PROVIDER_WEIGHTS, ticket_steps.move_in, LAST_STEP)
+    action.__name__: action
+    for action in (*WEIGHTS, *PROVIDER_WEIGHTS, *DAYS_WEIGHTS, ticket_steps.move_in, LAST_STEP)
 }
 KINDS = ("event", "event", "series", "series", "series", "series", "course", "pass", "pass")
 DRAWS_MAX = 300
@@ -108,6 +112,8 @@ def setup_of(seed: int) -> Setup:
     random = Random(f"setup {seed}")
     kind, terms = random.choice(KINDS), random.choice(["100 % refund", "50 % refund", *REFUND_PERCENT])
     starts_soon = random.random() < (0.5 if kind == "pass" else 0.1)
+    if seed % DAYS_EVERY == 0:
+        return Setup("event", terms, 120, 45, has_days=True)
     return Setup(kind, terms, 12 if starts_soon else 120, random.choice([14, 45, 45]))
 
 
@@ -148,6 +154,7 @@ def _draw(random: Random, story: Story) -> Iterator[tuple[Action, Chooser]]:
         action: weight * (THEME_FACTOR if action in favourites else random.choice([0.2, 1, 1, 2]))
         for action, weight in WEIGHTS.items()
     } | (PROVIDER_WEIGHTS if at_provider else {})
+    weights |= DAYS_WEIGHTS if story.setup.has_days else {}
     if story.seed % MOVE_IN_EVERY == 0:
         yield ticket_steps.move_in, Chooser(random)
     yield ticket_steps.order, Chooser(random)

@@ -22,6 +22,8 @@ from veltrix.domain.commands import KINDS, Actor, Command, Envelope
 from veltrix.domain.event import (
     AccessCode,
     Category,
+    Day,
+    DayRefund,
     Event,
     EventSpec,
     EventStatus,
@@ -166,6 +168,9 @@ BODIES: dict[str, Command] = {
     "leave_occurrence": ask.LeaveOccurrence(REGISTRATION, ANN, "reg_" + "0c" * 16, (7,)),
     "join_occurrence": ask.JoinOccurrence(REGISTRATION, ANN, (7,), HANDOVER, confirm=True),
     "mark_restored": ask.MarkRestored(MS, 10_000),
+    "move_day": ask.MoveDay("day-2", "2027-05-09T10:00", "2027-05-09T12:00"),
+    "cancel_day": ask.CancelDay("day-2", refund=True),
+    "refund_day": ask.RefundDay(REGISTRATION, "day-2"),
 }
 BY_REGISTRANT = {
     "register",
@@ -181,7 +186,7 @@ BY_REGISTRANT = {
 BY_SYSTEM = {
     *("end_event", "expire_hold", "continue_promotions", "adopt_rules", "remind"),
     *("remove_attendee", "attribute_key", "correct_time", "correct_hold", "close_payment"),
-    *("end_practice", "use_card", "return_visit", "mark_restored"),
+    *("end_practice", "use_card", "return_visit", "mark_restored", "refund_day"),
     *("begin_refund", "end_refund", "settle_account", "leave_occurrence", "join_occurrence"),
 }
 WITHOUT_EVENT = {"create_event", "adopt_rules", "correct_time"}
@@ -233,6 +238,8 @@ EVENT_STATUSES = {
     FactKind.EVENT_CANCELLED: EventStatus.CANCELLED,
     FactKind.EVENT_ENDED: EventStatus.ENDED,
     FactKind.EVENT_REMINDED: EventStatus.OPEN,
+    FactKind.EVENT_DAY_MOVED: EventStatus.OPEN,
+    FactKind.EVENT_DAY_CANCELLED: EventStatus.OPEN,
     FactKind.EVENT_DELETED: EventStatus.DELETED,
 }
 
@@ -277,6 +284,14 @@ def event_after(kind: FactKind) -> Event:
     version = 1 if kind is FactKind.EVENT_CREATED else 4
     reminded = kind is FactKind.EVENT_REMINDED
     spec = replace(SPEC, reminders=(168, 24)) if reminded else SPEC
+    first, second = (
+        Day("day-1", SPEC.starts_local, SPEC.ends_local),
+        ("day-2", "2037-05-09T10:00", "2037-05-09T12:00"),
+    )
+    if kind is FactKind.EVENT_DAY_MOVED:
+        spec = spec.with_days([first, Day(*second, moved_from="2037-05-08T10:00")])
+    if kind is FactKind.EVENT_DAY_CANCELLED:
+        spec = spec.with_days([first, Day(*second, cancelled=True, refund=DayRefund(MS, ("day-1", "day-2")))])
     return Event(
         EVENT, ORGANIZER, spec, "key_" + "0b" * 16, MS, MS, status, version, MS if reminded else None
     )
@@ -301,6 +316,8 @@ def fact(kind: FactKind) -> Fact:
         FactKind.SEAT_CHECK_IN_UNDONE: {"seat": 7, "scan_id": "scan-2"},
         FactKind.PERSON_ERASED: {"person": ANN},
         FactKind.RULES_ADOPTED: {"rules_version": 1},
+        FactKind.EVENT_DAY_MOVED: {"reason": "day-2"},
+        FactKind.EVENT_DAY_CANCELLED: {"reason": "day-2"},
         FactKind.EVENT_RESTORED: {"seat": 10_008, "restored_ms": MS},
     }
     extra = extras.get(kind, {})

@@ -152,7 +152,7 @@ class MemoryLedger(MemoryQueries):
             if event.status in _RUNNING and ends_ms < before_ms:
                 found.append(Due(event.organizer, event.id, "", 0, ends_ms))
             remind_ms = event.remind_ms() if reminders else None
-            if remind_ms is not None and remind_ms < before_ms < event.spec.starts_ms():
+            if remind_ms is not None and remind_ms < before_ms < event.spec.last_start_ms():
                 found.append(Due(event.organizer, event.id, "", 0, remind_ms, True))
         found.sort(key=lambda due: (due.due_ms, due.event, due.registration))
         return found[:limit]

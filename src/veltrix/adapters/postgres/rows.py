@@ -65,7 +65,7 @@ def event_row(event: Event) -> tuple[Any, ...]:
         event.changed_ms,
         spec.ends_ms(),
         spec.one_per_email,
-        spec.starts_ms(),
+        spec.last_start_ms(),
         event.remind_ms(),
         event.reminded_ms,
         encode_spec(spec),

@@ -67,7 +67,7 @@ def _event(row: tuple[Any, ...]) -> tuple[Any, ...]:
         event = Event(
             identity, organizer, spec, hash_key, created_ms, changed_ms, EventStatus(status), version
         )
-        starts_ms, remind_ms = spec.starts_ms(), event.remind_ms()
+        starts_ms, remind_ms = spec.last_start_ms(), event.remind_ms()
     return (*columns, starts_ms, remind_ms, reminded_ms, spec.one_per_email, written)
 
 

@@ -109,7 +109,7 @@ def event_row(partition: int, event: Event) -> tuple[Any, ...]:
         event.created_ms,
         event.changed_ms,
         event.spec.ends_ms(),
-        event.spec.starts_ms(),
+        event.spec.last_start_ms(),
         event.remind_ms(),
         event.reminded_ms,
         encode_spec(event.spec),

@@ -15,7 +15,7 @@ from veltrix.console.common.pages import Fields, Visitor
 from veltrix.schemas.events import EventOut
 from veltrix.web.requests import HttpResponse
 
-_TOLD_CHANGES: Final = ("starts_at", "ends_at", "time_zone", "venue")
+_TOLD_CHANGES: Final = ("starts_at", "ends_at", "time_zone", "venue", "days")
 _OWN: Final = ("csrf", "lang", "sure")
 _ACTIVE: Final = ("confirmed", "held", "waitlisted", "applied")
 _HARMLESS: Final = (

@@ -1,11 +1,14 @@
-"""Rules for the life cycle of an event: create, change, open, close, cancel, end, delete, and remind."""
+"""Rules for the life cycle of an event: create, change, open, close, cancel, end, delete, remind, and move or
+cancel one of its days."""
 
 from __future__ import annotations
 
 from dataclasses import fields, replace
 from typing import Any, Final
 
+from veltrix.domain import limits
 from veltrix.domain.commands import (
+    CancelDay,
     CancelEvent,
     ChangeEvent,
     CloseEvent,
@@ -13,11 +16,12 @@ from veltrix.domain.commands import (
     CreateEvent,
     DeleteEvent,
     EndEvent,
+    MoveDay,
     OpenEvent,
     Remind,
 )
-from veltrix.domain.event import Event, EventSpec, EventStatus
-from veltrix.domain.event_validation import Fault, check_change, check_sold_days, check_spec
+from veltrix.domain.event import Day, DayRefund, Event, EventSpec, EventStatus, FullRefund
+from veltrix.domain.event_validation import Fault, check_change, check_period, check_sold_days, check_spec
 from veltrix.domain.facts import OPEN_APPLICATIONS, FactKind
 from veltrix.domain.identifiers import EVENT, entity_id
 from veltrix.domain.outcomes import Decided, Refusal
@@ -128,13 +132,96 @@ def delete_event(context: Context, body: DeleteEvent) -> Decided:
 
 
 def remind(context: Context, body: Remind) -> Decided:
-    """Send all reminders that are due as one; none once the event has begun."""
-    event = context.event.event
-    due_ms = event.remind_ms()
-    if due_ms is None or not due_ms <= context.now_ms < event.spec.starts_ms():
+    """Send all reminders that are due as one; none once the event has begun.
+
+    With days, it is about the next one. If only those of days that have begun are due, the fact names no day
+    and notifies nobody: it only makes way for the later reminders.
+    """
+    event, now_ms = context.event.event, context.now_ms
+    spec, due_ms = event.spec, event.remind_ms()
+    if due_ms is None or not due_ms <= now_ms < spec.last_start_ms():
         return accepted()
-    after = _next_version(context, reminded_ms=context.now_ms)
-    return accepted(context.event_fact(FactKind.EVENT_REMINDED, after))
+    latest_ms = max(at_ms for at_ms in spec.reminders_ms() if at_ms <= now_ms)
+    day = next((day for day in spec.scheduled_days() if latest_ms < day.starts_ms(spec.time_zone)), None)
+    reason = day.key if day is not None and now_ms < day.starts_ms(spec.time_zone) else None
+    after = _next_version(context, reminded_ms=now_ms)
+    return accepted(context.event_fact(FactKind.EVENT_REMINDED, after, reason=reason))
+
+
+def move_day(context: Context, body: MoveDay) -> Decided:
+    """Give a day that is not over other times. It may pass other days, but not overlap one."""
+    return _change_day(context, body, FactKind.EVENT_DAY_MOVED)
+
+
+def cancel_day(context: Context, body: CancelDay) -> Decided:
+    """Cancel a day, even a past one, unless it is the only one left. `RefundDay` lowers the prices."""
+    return _change_day(context, body, FactKind.EVENT_DAY_CANCELLED)
+
+
+def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> Decided:
+    event = context.event.event
+    spec = with_changed_day(event.spec, body, context.now_ms)
+    if spec == event.spec:
+        return accepted()
+    if refusal := finished_refusal(event):
+        return refusal
+    if isinstance(spec, Fault):
+        return refused(Refusal.INVALID_CHANGE, recorded(spec))
+    if spec.payment is not None and spec.starts_ms() != event.spec.starts_ms() and has_registrations(context):
+        spec = _with_full_refund(spec, context.now_ms)
+    return accepted(context.event_fact(kind, _next_version(context, spec=spec), reason=body.day))
+
+
+def with_changed_day(spec: EventSpec, body: MoveDay | CancelDay, now_ms: int) -> EventSpec | Fault:
+    """The specification after the command, or what forbids it. It is the same if that is done already."""
+    day = spec.day(body.day)
+    if day is None:
+        return Fault("day", "no_choice")
+    changed = (
+        _moved(spec, day, body, now_ms) if isinstance(body, MoveDay) else _cancelled(spec, day, body, now_ms)
+    )
+    if isinstance(changed, Fault):
+        return changed
+    if changed == day:
+        return spec
+    days = [changed if other is day else other for other in spec.days]
+    after = spec.with_days(sorted(days, key=lambda other: other.starts_ms(spec.time_zone)))
+    return next(iter(check_spec(after)), after)
+
+
+def _moved(spec: EventSpec, day: Day, body: MoveDay, now_ms: int) -> Day | Fault:
+    moved, zone = replace(day, starts_local=body.starts_local, ends_local=body.ends_local), spec.time_zone
+    if day.cancelled:
+        return Fault("starts_local", "day_is_cancelled")
+    if moved == day:
+        return day
+    if day.ends_ms(zone) <= now_ms:
+        return Fault("starts_local", "day_is_over")
+    if fault := next(check_period("", moved, zone), None):
+        return fault
+    if moved.ends_ms(zone) <= now_ms:
+        return Fault("ends_local", "past")
+    for other in spec.scheduled_days():
+        overlaps = other.starts_ms(zone) < moved.ends_ms(zone) and moved.starts_ms(zone) < other.ends_ms(zone)
+        if overlaps and other is not day:
+            return Fault("starts_local", "day_overlap", {"given": other.starts_local})
+    return replace(moved, moved_from=day.starts_local)
+
+
+def _cancelled(spec: EventSpec, day: Day, body: CancelDay, now_ms: int) -> Day | Fault:
+    if day.cancelled:
+        return day if body.refund == (day.refund is not None) else Fault("refund", "day_refund_decided")
+    refund = DayRefund(now_ms, tuple(other.key for other in spec.scheduled_days()))
+    return replace(day, cancelled=True, refund=refund if body.refund else None)
+
+
+def _with_full_refund(spec: EventSpec, now_ms: int) -> EventSpec:
+    """As after any change of the start, buyers can cancel for a full refund. An open offer is not cut."""
+    until_ms = min(now_ms + limits.FULL_REFUND_DAYS * limits.DAY_MS, spec.starts_ms())
+    if until_ms <= now_ms:
+        return spec
+    offered_ms = 0 if spec.full_refund is None else spec.full_refund.until_ms
+    return replace(spec, full_refund=FullRefund(max(until_ms, offered_ms), now_ms))
 
 
 def continue_promotions(context: Context, body: ContinuePromotions) -> Decided:

@@ -16,11 +16,18 @@ from msgspec.structs import replace as replace_fields
 from veltrix.domain import limits
 from veltrix.domain.account import Funds, MoneySource, Pot, Refund, RefundStatus
 from veltrix.domain.amounts import in_turn
-from veltrix.domain.commands import BeginRefund, EndRefund, RecordRefund, ReturnMoney
+from veltrix.domain.commands import (
+    BeginRefund,
+    EndRefund,
+    RecordRefund,
+    RefundDay,
+    ReturnMoney,
+)
 from veltrix.domain.event import Event, EventStatus, Told
 from veltrix.domain.facts import (
     AFTER_RESTORE,
     DATE_CHANGED,
+    DAY_REFUND,
     KEPT_TOGETHER,
     MONEY_KEPT,
     MONEY_RETURNS,
@@ -32,6 +39,7 @@ from veltrix.domain.facts import (
 )
 from veltrix.domain.money.allocation import bookkeeper_of, is_charged, settle, with_lower_fee
 from veltrix.domain.money.bookkeeper import Bookkeeper, Position, position_of
+from veltrix.domain.money.day_refunds import pending_reductions, reduced
 from veltrix.domain.money.fees import discount, retain_undecided, waive_undecided
 from veltrix.domain.money.orders import refund_id
 from veltrix.domain.money.refunds import percent_back, refund_minor
@@ -84,6 +92,46 @@ def _reason(event: Event, body: ReturnMoney, after: Registration) -> str:
     )
     organizer_sends = any(key.pot is Pot.OWED and not books.is_online(key) for key in books.funds)
     return REFUND_OWED if organizer_sends and not is_announced else MONEY_RETURNS
+
+
+def refund_day(context: Context, body: RefundDay) -> Decided:
+    """Take a cancelled day's share off a registration's prices, once. No money moves here."""
+    registration = find_for_payment(context, body.registration)
+    if isinstance(registration, Decided):
+        return registration
+    event = context.event.event
+    day = event.spec.day(body.day)
+    reductions = {} if day is None else pending_reductions(event.spec, day, registration)
+    if not reductions or event.status is EventStatus.CANCELLED:
+        return accepted()
+    after = next_version(context, registration)
+    settle(event, after)
+    owed_before_minor = _owed_online_minor(after)
+    after.seats = tuple(reduced(seat, reductions) for seat in after.seats)
+    settle(event, after)
+    grant_paid_addons(context, after)
+    settle(event, after)
+    payment = after.payment
+    assert payment is not UNSET, "only then prices are reduced"
+    announced_minor = (payment.announced_minor or 0) + max(0, _owed_online_minor(after) - owed_before_minor)
+    after.payment = replace(
+        payment,
+        refunded_days=(*(payment.refunded_days or ()), body.day),
+        announced_minor=announced_minor or UNSET,
+    )
+    review_overdue_hold(context, after)
+    fact = context.fact(FactKind.REGISTRATION_CHANGED, after, reason=DAY_REFUND)
+    return accepted(fact, *confirm_if_paid(context, after))
+
+
+def _owed_online_minor(registration: Registration) -> int:
+    """What a provider will refund to the present holder."""
+    books = bookkeeper_of(registration)
+    return sum(
+        amount_minor
+        for key, amount_minor in books.funds.items()
+        if key.pot is Pot.OWED and books.is_online(key) and books.payments[key.payment].payer == books.order
+    )
 
 
 def begin_refund(context: Context, body: BeginRefund) -> Decided:
@@ -140,11 +188,25 @@ def end_refund(context: Context, body: EndRefund) -> Decided:
         elif body.status is not RefundStatus.SENT:
             failed = refund.id if body.status is RefundStatus.FAILED else part.refund
             books.post(position_of(part)._replace(pot=Pot.OWED, refund=failed), part.amount_minor)
+    if body.status is not RefundStatus.CANCELLED and _use_announcement(after, books, refund):
+        body = replace(body, announced=body.announced or body.status is RefundStatus.SENT)
     if body.status is RefundStatus.CANCELLED or (body.status is RefundStatus.FAILED and body.announced):
         return _conclude(context, after, books, FactKind.REGISTRATION_CHANGED, REFUND_PROGRESS)
     reason = REFUND_FAILED if body.status is RefundStatus.FAILED else _sent_reason(body)
     after.external_ref = body.reference or after.external_ref
     return _conclude(context, after, books, FactKind.REGISTRATION_PAYMENT_RECORDED, reason)
+
+
+def _use_announcement(after: Registration, books: Bookkeeper, refund: Refund) -> bool:
+    """Whether the mail about a cancelled day has told the holder of all of this refund. That counts once."""
+    payment = after.payment
+    if payment is UNSET or not payment.announced_minor or refund.source is not MoneySource.PROVIDER:
+        return False
+    if any(books.payments[part.payment].payer != books.order for part in refund.parts):
+        return False
+    left_minor = payment.announced_minor - refund.amount_minor
+    after.payment = replace(payment, announced_minor=max(0, left_minor) or UNSET)
+    return left_minor >= 0
 
 
 def _sent_without_id(books: Bookkeeper, body: EndRefund, new_id: str) -> Refund | None:

@@ -220,6 +220,7 @@ def _split_money(
             practice=payment.practice,
             bought_ms=bought_ms(before),
             lead_ms=payment.lead_ms,
+            refunded_days=payment.refunded_days,
         )
     if remaining.account is UNSET:
         return

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import lru_cache
 from typing import Final, NamedTuple
 from urllib.parse import quote
@@ -22,8 +23,8 @@ from urllib.parse import quote
 import icalendar
 
 from veltrix.domain import limits
-from veltrix.domain.event import Event
-from veltrix.formatting.ical import build_calendar_entry, new_calendar, utc_datetime
+from veltrix.domain.event import Day, Event
+from veltrix.formatting.ical import build_calendar_entry, day_uid, new_calendar, utc_datetime
 from veltrix.notification.mail.mime import BASE64_LINE_BYTES, base64_lines, clean
 from veltrix.ports.notification.previews import CalendarEntry
 
@@ -74,6 +75,42 @@ class Invite:
         """The file for one person, in base64."""
         personal = _identity(entry.uid, entry.sequence, entry.stamp_ms) + _attendee(entry.name, entry.email)
         return self._encoded + base64_lines(self._open + personal + self._after + _END)
+
+
+class DayInvites:
+    """The calendar files of an event with days: for the `only` day, or else for all that are not over."""
+
+    def __init__(
+        self,
+        event: Event,
+        only: Day | None,
+        locale: str,
+        method: str,
+        organizer: tuple[str, str],
+        base_url: str,
+        join_url: str,
+    ) -> None:
+        days = event.spec.scheduled_days() if only is None else (only,)
+        self._days = [(day, replace(event, spec=event.spec.on_day(day))) for day in days]
+        self._cancelled, self._join_url = method == CANCEL, join_url
+        self._locale, self._organizer, self._base_url = locale, organizer, base_url
+
+    def files(self, entry: Entry) -> list[tuple[str, str, bytes]]:
+        coming = [(day, event) for day, event in self._days if event.spec.ends_ms() > entry.stamp_ms]
+        entries = [
+            CalendarEntry(
+                event,
+                day_uid(entry.uid, day),
+                entry.sequence,
+                cancelled=self._cancelled,
+                join_url=self._join_url,
+            )
+            for day, event in coming or self._days
+        ]
+        attendee = entry.name, entry.email
+        return calendar_files(
+            entries, self._locale, self._organizer, attendee, self._base_url, entry.stamp_ms
+        )
 
 
 def calendar_files(

@@ -47,6 +47,8 @@ VARIABLES: Final = (
     Variable("time", "The time it begins, as 10:00.", False),
     Variable("end_date", "The day it ends.", False),
     Variable("end_time", "The time it ends.", False),
+    Variable("moved_from", "When a day that was moved would have begun; otherwise empty.", False),
+    Variable("reduced", "Whether the price is lower because a day is cancelled.", False),
     Variable(
         "status",
         "Of the registration: `confirmed`, `held`, `waitlisted`, `applied`, `declined`, `cancelled` or"
@@ -284,6 +286,8 @@ def samples(kind: NoticeKind) -> Iterator[dict[str, Any]]:
                     "time": "10:00",
                     "end_date": "2027-05-01",
                     "end_time": "18:00",
+                    "moved_from": "Friday 30 April, 10:00" if full else "",
+                    "reduced": full,
                     "status": status.value,
                     "addon": "Workshop" if full else "",
                     "addon_status": "waiting" if full else "",

@@ -29,7 +29,8 @@ def mailed_invoices(data: NoticeData, *, shows_balance: bool = False) -> list[In
     order = order_of(registration) if previous_holder is None else previous_holder.order
     theirs = invoices_of(registration, order)
     kind = NoticeKind(data.notice.kind)
-    found = [each for each in theirs if each.version == registration.version and kind not in PRESENT]
+    is_of_change = kind not in PRESENT and data.fact.event_after is None
+    found = [each for each in theirs if each.version == registration.version and is_of_change]
     reminds = shows_balance and registration.payment_state() is PaymentState.DUE
     if (kind in _WITH_OPEN or reminds) and theirs and theirs[-1] not in found and not theirs[-1].cancels:
         found += [each for each in theirs[-2:-1] if each.cancels and each not in found]

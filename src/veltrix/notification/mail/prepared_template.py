@@ -26,11 +26,11 @@ from veltrix.formatting.formats import (
     zone_label,
 )
 from veltrix.formatting.formatter import Formatter
-from veltrix.formatting.mail_cards import event_card, event_deadline
+from veltrix.formatting.mail_cards import days_card, event_card, event_deadline
 from veltrix.formatting.refund_terms import refund_terms_for
 from veltrix.notification.mail import mime
 from veltrix.notification.mail.built_in_texts import BuiltInTexts
-from veltrix.notification.mail.calendar import CANCEL, REQUEST, Entry, Invite
+from veltrix.notification.mail.calendar import CANCEL, REQUEST, DayInvites, Entry, Invite
 from veltrix.notification.mail.custom_texts import CustomText
 from veltrix.notification.mail.mime import clean, in_both
 from veltrix.notification.mail.seat_lines import RELATED, Balance, Lines, SeatLine, SeatLines, ascii_of
@@ -92,6 +92,8 @@ LAYOUTS: Final[Mapping[NoticeKind, Layout]] = {
     NoticeKind.EVENT_CANCELLED: Layout(ended=True, method=CANCEL),
     NoticeKind.TRANSFERRED_EVENT_CANCELLED: Layout(ended=True, seats=False),
     NoticeKind.REMINDER: replace(_WITH_CODES, sums=False),
+    NoticeKind.DAY_MOVED: Layout(sums=False, method=REQUEST),
+    NoticeKind.DAY_CANCELLED: Layout(sums=False, method=CANCEL),
     NoticeKind.ADDON_CHOSEN: Layout(tickets=True),
     NoticeKind.ADDON_PROMOTED: Layout(tickets=True),
     NoticeKind.ADDON_EXPIRED: Layout(ended=True, tickets=True),
@@ -124,6 +126,7 @@ _AFTERWARDS: Final = frozenset(
         NoticeKind.MESSAGE,
     }
 )
+_CHANGES: Final = frozenset({NoticeKind.EVENT_CHANGED, NoticeKind.DAY_MOVED, NoticeKind.DAY_CANCELLED})
 # Registrations that may be in the recipient's calendar, so that a CANCEL makes sense.
 _IN_CALENDAR: Final = frozenset({_CONFIRMED, RegistrationStatus.CANCELLED})
 
@@ -190,6 +193,7 @@ class Variant(NamedTuple):
     `visit_back`: the reader's card gets the visit back. `instead_of` is the local time of the date that they
     gave up for this one. `transferred`: the reader has transferred the tickets, and sees only their order.
     Dates have a year if they are far from `today_ms`. `amount_label` names the main amount, if there is one.
+    `day` is the key of the one day that it is about; `reduced`: the price is lower because that is cancelled.
     """
 
     kind: NoticeKind
@@ -208,6 +212,8 @@ class Variant(NamedTuple):
     ticket_count: int = 1
     amount_label: str = ""
     paid_elsewhere: bool = False
+    day: str = ""
+    reduced: bool = False
     join_url: str = ""
     """The link to join online, if the registration is valid. `has_new_join_url`: nothing else changed."""
     has_new_join_url: bool = False
@@ -284,12 +290,11 @@ class PreparedTemplate:
             paid_elsewhere=variant.paid_elsewhere,
             itemized=self._is_custom,
         )
-        method = _calendar_method(layout, variant.status, event)
-        page_url = f"{sender.base_url}/e/{event.id}"
-        organizer = (sender.name, sender.address)
+        self._day = spec.day(variant.day)
+        self._shown = spec if self._day is None else spec.on_day(self._day)
         holds_ticket = layout.link and not (variant.transferred or self._is_gone(variant))
         self._join_url = variant.join_url if holds_ticket else ""
-        self.invite = Invite(event, locale, method, organizer, page_url, self._join_url) if method else None
+        self.invite = self._invite(variant, sender)
         details = variant.details or _NO_DETAILS
         self.has_link = variant.transferred or (layout.link and (details.linked or not variant.single))
         values = self._values(variant, details)
@@ -307,14 +312,23 @@ class PreparedTemplate:
         self._before = _sender_headers(sender)
         self._after = self._headers(self._text.subject, files=self.invite is not None)
 
+    def _invite(self, variant: Variant, sender: SenderIdentity) -> Invite | DayInvites | None:
+        event, organizer, base_url = self._event, (sender.name, sender.address), sender.base_url
+        method = _calendar_method(self.layout, variant.status, event)
+        if method is None:
+            return None
+        if event.spec.days:
+            return DayInvites(event, self._day, self._locale, method, organizer, base_url, self._join_url)
+        return Invite(event, self._locale, method, organizer, f"{base_url}/e/{event.id}", self._join_url)
+
     def _values(self, variant: Variant, details: Details) -> dict[str, object]:
-        spec = self._event.spec
+        spec = self._shown
         when = spec.starts_ms(), spec.ends_ms(), spec.time_zone
         starts, ends = format_iso_local(when[0], spec.time_zone), format_iso_local(when[1], spec.time_zone)
         holds = spec.holds
         held = variant.status is RegistrationStatus.HELD
         addon = spec.category(details.addon)
-        return {
+        return self._day_values(variant) | {
             "title": clean(spec.title.best(self._locale)),
             "venue": clean(spec.venue.best(self._locale)) if spec.venue is not None else "",
             "join_url": self._join_url,
@@ -363,17 +377,29 @@ class PreparedTemplate:
             "may_take_other": spec.series is not None and not variant.single and variant.status in ACTIVE,
         }
 
+    def _day_values(self, variant: Variant) -> dict[str, object]:
+        spec, day = self._event.spec, self._day
+        is_moved = variant.kind is NoticeKind.DAY_MOVED and variant.moved_from
+        return {
+            "day_date": "" if day is None else self._fmt.day(day.starts_local, spec.time_zone),
+            "moved_from": self._in_words(variant.moved_from) if is_moved else "",
+            "is_later_day": day is not None and day.starts_local != spec.starts_local,
+            "day_is_refunded": day is not None and day.refund is not None,
+            "reduced": variant.reduced,
+        }
+
     def _card_values(self, variant: Variant) -> dict[str, object]:
         """The event for Veltrix's text. An invoice for several dates shows none of them."""
-        card = event_card(self._event.spec, self._locale, self._fmt)
-        fields = ("when", "venue", "venue_url", "month", "day")
+        lists_days = self._shown.days and (self.layout.tickets or self.layout.method == REQUEST)
+        card = (days_card if lists_days else event_card)(self._shown, self._locale, self._fmt)
+        fields = ("when", "venue", "venue_url", "month", "day", "months", "dates", "date_count", "weekday")
         values = {name: "" if variant.for_dates else getattr(card, name) for name in fields}
         return {**values, "venue": clean(values["venue"]), "venue_url": clean(values["venue_url"])}
 
     def refund_terms(self, registration: Registration, balance: Balance, now_ms: int) -> str:
         """Organizers' templates have them in `seats`. Veltrix's text has only the offer after a move."""
         spec = self._event.spec
-        if not self._is_custom and self._kind is not NoticeKind.EVENT_CHANGED:
+        if not self._is_custom and self._kind not in _CHANGES:
             return ""
         offer = spec.full_refund if may_return_moved(spec, registration, now_ms) else None
         if self._event.status is EventStatus.CANCELLED or (offer is None and now_ms >= spec.ends_ms()):
@@ -465,9 +491,11 @@ class PreparedTemplate:
             _RELATED_END if pictures else "",
             f"\r\n--{_ALTERNATIVE}--\r\n",
         ]
-        if self.invite is not None and personal.entry is not None:
-            parts.append(_CALENDAR_HEADERS[self.invite.method])
-            parts.append(self.invite.fill(personal.entry))
+        if isinstance(self.invite, DayInvites) and personal.entry is not None:
+            for file_name, method, content in self.invite.files(personal.entry):
+                parts += _calendar_headers(method, file_name), mime.base64_lines(content)
+        elif isinstance(self.invite, Invite) and personal.entry is not None:
+            parts += _calendar_headers(self.invite.method, "invite.ics"), self.invite.fill(personal.entry)
         parts += [_file(each) for each in attached]
         if invited or attached:
             parts.append(f"--{_MIXED}--\r\n")
@@ -553,6 +581,15 @@ def _part(boundary: str, subtype: str) -> str:
     )
 
 
+def _calendar_headers(method: str, name: str) -> str:
+    return (
+        f"\r\n--{_MIXED}\r\n"
+        f'Content-Type: text/calendar; charset=utf-8; method={method}; name="{name}"\r\n'
+        f'Content-Disposition: attachment; filename="{name}"\r\n'
+        f"Content-Transfer-Encoding: base64\r\n\r\n"
+    )
+
+
 def _file(file: Attachment) -> str:
     """The part with a PDF."""
     return (
@@ -571,13 +608,3 @@ _HTML_WITH_PICTURES: Final = (
     f'Content-Type: multipart/related; type="text/html";\r\n boundary="{RELATED}"\r\n\r\n'
 ) + _part(RELATED, "html")
 _RELATED_END: Final = f"\r\n--{RELATED}--\r\n"
-
-_CALENDAR_HEADERS: Final = {
-    method: (
-        f"\r\n--{_MIXED}\r\n"
-        f'Content-Type: text/calendar; charset=utf-8; method={method}; name="invite.ics"\r\n'
-        f'Content-Disposition: attachment; filename="invite.ics"\r\n'
-        f"Content-Transfer-Encoding: base64\r\n\r\n"
-    )
-    for method in (REQUEST, CANCEL)
-}

@@ -208,6 +208,8 @@ class TemplatePreviews:
         variant = Variant(
             kind, status_of(kind), False, locale_of(event, draft.locale), _MADE_MS, ticket_count=2
         )
+        if kind is NoticeKind.DAY_MOVED:
+            variant = variant._replace(moved_from=event.spec.starts_local)
         return PreparedTemplate(self.texts, event, variant, self.sender, custom, branding)
 
 

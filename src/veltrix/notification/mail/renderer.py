@@ -14,10 +14,10 @@ from veltrix.domain.account import RefundStatus
 from veltrix.domain.codes import find_code
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventSpec, EventStatus
-from veltrix.domain.facts import APPROVED, LATE_PAYMENT, Fact, FactKind
+from veltrix.domain.facts import APPROVED, DAY_REFUND, LATE_PAYMENT, Fact, FactKind
 from veltrix.domain.money.invoicing import other_lines
 from veltrix.domain.money.orders import buyer_link
-from veltrix.domain.notices import NoticeKind, changes_only_join_url, choice_in, with_new_codes
+from veltrix.domain.notices import NoticeKind, changes_only_join_url, choice_in, day_of, with_new_codes
 from veltrix.domain.passes import cards_of, has_visit
 from veltrix.domain.registration import (
     SEATED,
@@ -291,7 +291,17 @@ def _variant(
         variant = variant._replace(details=_details(kind, data))
     if kind is NoticeKind.EVENT_CHANGED:
         variant = variant._replace(moved_from=_moved_from(data.fact))
-    return variant
+    return _with_day(variant, data) if data.event.spec.days else variant
+
+
+def _with_day(variant: Variant, data: NoticeData) -> Variant:
+    fact, spec = data.fact, data.event.spec
+    day = day_of(fact, spec)
+    if day is None:
+        return variant
+    as_moved = day_of(fact, fact.event_after.spec) if fact.event_after else None
+    moved_from = as_moved.moved_from if as_moved and variant.kind is NoticeKind.DAY_MOVED else None
+    return variant._replace(day=day.key, moved_from=moved_from or "", reduced=fact.reason == DAY_REFUND)
 
 
 def _pays_later_online(data: NoticeData, balance: Balance) -> bool:
@@ -358,6 +368,8 @@ def _payment_details(kind: NoticeKind, data: NoticeData) -> Details:
         refunds = statement_of(data.event, data.registration).refunds
         if sources := [refund.source for refund in refunds if refund.status is status]:
             by_online, by_transfer = sources[-1] is MoneySource.PROVIDER, sources[-1] is MoneySource.TRANSFER
+    elif kind is NoticeKind.DAY_CANCELLED:
+        by_online = any(line.automatic_minor for line in statement_of(data.event, data.registration).payments)
     return Details(by_transfer=by_transfer, by_online=by_online, practises=data.registration.is_practice)
 
 

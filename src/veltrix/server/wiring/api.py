@@ -63,6 +63,7 @@ from veltrix.printing.print_data import AttendeePrintData
 from veltrix.printing.print_operations import PrintOperations
 from veltrix.printing.report_files import ReportFileOperations
 from veltrix.registrations.applications import ApplicationOperations
+from veltrix.registrations.attendance import AttendanceOperations
 from veltrix.registrations.history import HistoryOperations
 from veltrix.registrations.lists import RegistrationListOperations
 from veltrix.registrations.note_operations import NoteOperations
@@ -483,6 +484,8 @@ def _jobs(base: Foundation, features: Features) -> list[object]:
             jobs.runner,
             bulk.actions.job_kind,
         ),
+        bulk.days,
+        AttendanceOperations(base.ports.queries, base.ports.vault, base.event_cache),
         bulk.exports,
         SeriesExportOperations(
             base.ports.queries, base.event_cache, base.stores.series, features.exports, base.isolation

@@ -24,6 +24,7 @@ from veltrix.messaging.message_sending import MessageSender
 from veltrix.messaging.past_attendees import PastAttendees
 from veltrix.messaging.record_webhooks import RecordWebhooks
 from veltrix.organizers.bulk.actions import BulkActions
+from veltrix.organizers.bulk.day_operations import DayOperations
 from veltrix.organizers.bulk.exports import ExportJobs
 from veltrix.organizers.bulk.job_reports import JobReports
 from veltrix.organizers.bulk.tags import TagChanges
@@ -385,6 +386,15 @@ class BulkParts:
             TicketDiscontinuation(base.ports.clock, jobs.requests),
             TagChanges(base.ports.clock, base.stores.notes, base.actors),
         )
+        self.days = DayOperations(
+            base.ports.queries,
+            base.ports.clock,
+            base.settings,
+            base.event_cache,
+            base.submitter,
+            base.system_commands,
+            jobs.runner,
+        )
         self.exports = ExportJobs(
             base.ports.queries,
             base.settings,
@@ -518,6 +528,7 @@ class Features:
             series.pass_sales.job_kind,
             series.pass_sync.job_kind,
             bulk.actions.job_kind,
+            bulk.days.job_kind,
             bulk.exports.job_kind,
             bulk.imports.job_kind,
             *([] if bulk.messages is None else [bulk.messages.job_kind]),

@@ -8,7 +8,7 @@ no longer in the feed.
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from datetime import timedelta
 from functools import partial
 from typing import Final, NamedTuple
@@ -20,7 +20,7 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.event import EventStatus, Text
 from veltrix.domain.identifiers import EVENT, is_id
-from veltrix.formatting.ical import build_calendar_entry, new_calendar, utc_datetime
+from veltrix.formatting.ical import build_calendar_entry, calendar_days, new_calendar, utc_datetime
 from veltrix.formatting.markdown import markdown_to_text
 from veltrix.organizers.websites import WebsiteOperations
 from veltrix.ports.branding import Branding
@@ -229,7 +229,7 @@ class PublicEventListPages:
         calendar.add("x-published-ttl", "PT1H")
         for view in views:
             if view.event.spec.ends_ms() > oldest_ms:
-                calendar.add_component(self._calendar_entry(request, view))
+                calendar.subcomponents += self._calendar_entries(request, view)
         return _calendar_response(calendar)
 
     async def _single_event_calendar(self, request: HttpRequest, event: str) -> HttpResponse:
@@ -238,23 +238,26 @@ class PublicEventListPages:
         if view is None or view.event.status not in _PUBLIC_STATUSES:
             raise Problem("unknown_event")
         calendar = new_calendar("PUBLISH")
-        calendar.add_component(self._calendar_entry(request, view))
+        calendar.subcomponents += self._calendar_entries(request, view)
         return _calendar_response(calendar)
 
-    def _calendar_entry(self, request: HttpRequest, view: EventView) -> icalendar.Event:
+    def _calendar_entries(self, request: HttpRequest, view: EventView) -> Iterator[icalendar.Event]:
         event = self._pages.translated(request, view.event)
         spec, language = event.spec, self._pages.language(request)
-        venue = spec.venue.best(language) if spec.venue else None
+        title, venue = spec.title.best(language), spec.venue.best(language) if spec.venue else None
         url = self._links.event_page(event.id)
-        times = spec.starts_ms(), spec.ends_ms()
-        entry = build_calendar_entry(spec.title.best(language), venue, times, url, cancelled=False)
-        if spec.description:
-            entry.add("description", markdown_to_text(spec.description.best(language)))
-        entry.add("uid", event.id)
-        entry.add("sequence", event.version)
-        entry.add("dtstamp", utc_datetime(event.changed_ms))
-        entry.add("last-modified", utc_datetime(event.changed_ms))
-        return entry
+        description = markdown_to_text(spec.description.best(language)) if spec.description else None
+        for uid, day, cancelled in calendar_days(spec, event.id):
+            entry = build_calendar_entry(
+                title, venue, (day.starts_ms(), day.ends_ms()), url, cancelled=cancelled
+            )
+            if description is not None:
+                entry.add("description", description)
+            entry.add("uid", uid)
+            entry.add("sequence", event.version)
+            entry.add("dtstamp", utc_datetime(event.changed_ms))
+            entry.add("last-modified", utc_datetime(event.changed_ms))
+            yield entry
 
     async def _series_rows(self, request: HttpRequest, organizer: str) -> list[SeriesListRow]:
         """One row for each listed, open series with upcoming occurrences."""

@@ -9,7 +9,7 @@ from veltrix.commands.calendar_sequence import entry_identity, latest_sequence
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.formatting.formats import format_event_time
-from veltrix.formatting.ical import build_calendar_entry, new_calendar, utc_datetime
+from veltrix.formatting.ical import build_calendar_entry, calendar_days, new_calendar, utc_datetime
 from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.formatting.venues import join_url_for
 from veltrix.observability.logging import get_logger
@@ -66,21 +66,22 @@ class TicketDownloads:
         calendars are often shared."""
         tickets = await self._tickets.load_valid_tickets(request)
         spec, subject, language = tickets.event.spec, tickets.subject, self._pages.language(request)
-        entry = build_calendar_entry(
-            sanitize_multiline(spec.title.best(language)),
-            sanitize_multiline(spec.venue.best(language)) if spec.venue else None,
-            (spec.starts_ms(), spec.ends_ms()),
-            self._links.event_page(tickets.event.id),
-            cancelled=False,
-            join_url=join_url_for(tickets.event, subject.registration),
-        )
         latest = await latest_sequence(self._queries, subject.entry)
         uid, sequence = entry_identity(subject.registration.id, subject.seat, tickets.person, latest)
-        entry.add("uid", uid)
-        entry.add("sequence", sequence)
-        entry.add("dtstamp", utc_datetime(self._clock.now_ms()))
         calendar = new_calendar("PUBLISH")
-        calendar.add_component(entry)
+        for day_uid, day, cancelled in calendar_days(spec, uid):
+            entry = build_calendar_entry(
+                sanitize_multiline(spec.title.best(language)),
+                sanitize_multiline(spec.venue.best(language)) if spec.venue else None,
+                (day.starts_ms(), day.ends_ms()),
+                self._links.event_page(tickets.event.id),
+                cancelled=cancelled,
+                join_url=join_url_for(tickets.event, subject.registration),
+            )
+            entry.add("uid", day_uid)
+            entry.add("sequence", sequence)
+            entry.add("dtstamp", utc_datetime(self._clock.now_ms()))
+            calendar.add_component(entry)
         return HttpResponse(200, calendar.to_ical(), _attachment_headers(f"{spec.slug}.ics"), _CALENDAR)
 
     @html_page("GET", "/r/{link}/tickets.pdf", "ticketFile", Audience.HOLDER)
@@ -134,7 +135,14 @@ class TicketDownloads:
             raise Problem("not_found")
         registration, language = tickets.subject.registration, self._pages.language(request)
         return pass_content(
-            self._links, registration, tickets.event, tickets.view, seat, request.branding, language
+            self._links,
+            registration,
+            tickets.event,
+            tickets.view,
+            seat,
+            request.branding,
+            language,
+            self._clock.now_ms(),
         )
 
     def _pdf_data(self, request: HttpRequest, tickets: ValidTickets) -> dict[str, Any]:

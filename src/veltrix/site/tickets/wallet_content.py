@@ -20,9 +20,12 @@ def pass_content(
     seat: SeatView,
     branding: Branding,
     language: str,
+    now_ms: int,
 ) -> WalletPassContent:
-    """The content for one ticket. `event` has its texts in the reader's language."""
-    spec = event.spec
+    """The content for one ticket. `event` has its texts in the reader's language. Of several days, it
+    starts with the one that is on or next."""
+    spec, day = event.spec, event.spec.current_day(now_ms)
+    starts_ms = spec.starts_ms() if day is None else day.starts_ms(spec.time_zone)
     return WalletPassContent(
         registration=registration.id,
         seat=seat.number,
@@ -31,7 +34,7 @@ def pass_content(
         title=sanitize_multiline(spec.title.best(language)),
         organizer=sanitize_multiline(branding.name) or event.organizer,
         venue=sanitize_multiline(spec.venue.best(language)) if spec.venue else "",
-        starts_at=format_iso_local(spec.starts_ms(), spec.time_zone),
+        starts_at=format_iso_local(starts_ms, spec.time_zone),
         ends_at=format_iso_local(spec.ends_ms(), spec.time_zone),
         name=sanitize_multiline(seat.attendee or view.name),
         category=sanitize_multiline(seat.title),

@@ -150,7 +150,9 @@ class WalletUpdates:
         if seat is None:
             return None
         branding = await self._brandings.find(event.organizer, event.id)
-        content = pass_content(self._links, registration, event, view, seat, branding, language)
+        content = pass_content(
+            self._links, registration, event, view, seat, branding, language, self._ports.clock.now_ms()
+        )
         if content.holder != serial.holder:
             content = content._replace(holder=serial.holder, name="", code="", ticket="")
         return content

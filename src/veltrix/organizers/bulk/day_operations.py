@@ -1,0 +1,225 @@
+"""Moves or cancels one day of an event, and lowers everybody's price for a cancelled one in a background job.
+
+The job is stored before the day is cancelled, and sends that command too. So no crash leaves a refund
+undone. The decider lowers each price only once, however many jobs ask.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from functools import partial
+from typing import Any, Final
+
+import msgspec
+
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
+from veltrix.domain import limits
+from veltrix.domain.commands import CancelDay, MoveDay, RefundDay
+from veltrix.domain.event import Day, DayRefund, Event, EventStatus
+from veltrix.domain.event_validation import Fault
+from veltrix.domain.money.day_refunds import pending_reductions, reduced
+from veltrix.domain.notices import NoticeKind, concerned, everyone, has_ticket_for
+from veltrix.domain.outcomes import Refusal
+from veltrix.domain.registration import ACTIVE, Registration
+from veltrix.domain.rules.events import with_changed_day
+from veltrix.domain.statement import if_changed, statement_of
+from veltrix.events.operations import load_own_event
+from veltrix.jobs.runner import JobContext, JobKind, JobRunner
+from veltrix.jobs.system_commands import SystemCommands
+from veltrix.ports.access import Scope
+from veltrix.ports.queries import Filter, Queries
+from veltrix.ports.system import Clock
+from veltrix.schemas.days import CancelDayBody, DayImpact, MoveDayBody
+from veltrix.schemas.events import EventOut
+from veltrix.schemas.plausibility import is_skipped_time
+from veltrix.web.operations import EVENTS, BodySchema, Idempotency, Operation
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
+
+_PATH: Final = "/v1/events/{event}/days/{day}"
+_PAGE: Final = 100  # small, because other requests wait meanwhile
+_POINTERS: Final = {"starts_local": "/starts_at", "ends_local": "/ends_at", "refund": "/refund"}
+_COMMAND: Final[dict[str, Any]] = {
+    "scope": Scope.WRITE,
+    "idempotency": Idempotency.COMMAND,
+    "waits": True,
+    "etag": True,
+    "answers": {200: BodySchema(EventOut, meaning="The event after the change")},
+    "problems": (
+        "unknown_event",
+        "not_found",
+        Refusal.EVENT_CANCELLED,
+        Refusal.EVENT_ENDED,
+        Refusal.INVALID_CHANGE,
+    ),
+}
+_move_decoder = msgspec.json.Decoder(MoveDayBody)
+_cancel_decoder = msgspec.json.Decoder(CancelDayBody)
+
+
+class DayRefundParams(msgspec.Struct):
+    day: str
+
+
+class DayRefundProgress(msgspec.Struct):
+    """`after` is the arrival number of the last registration that is done."""
+
+    cancelled: bool = False
+    after: int = -1
+
+
+class DayOperations:
+    def __init__(
+        self,
+        queries: Queries,
+        clock: Clock,
+        settings: LiveSettings,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        system_commands: SystemCommands,
+        jobs: JobRunner,
+    ) -> None:
+        self._queries = queries
+        self._clock = clock
+        self._settings = settings
+        self._event_cache = event_cache
+        self._submitter = submitter
+        self._system_commands = system_commands
+        self._jobs = jobs
+        self.job_kind = JobKind("day_refund", DayRefundParams, DayRefundProgress, self.step, indivisible=True)
+
+    @Operation(
+        "POST",
+        f"{_PATH}/move",
+        "moveDay",
+        "Move one day and notify everybody",
+        EVENTS,
+        "If that changes the start of a paid event, buyers can cancel for a full refund for two weeks.",
+        body=(
+            BodySchema(MoveDayBody, example={"starts_at": "2031-10-12T19:00", "ends_at": "2031-10-12T22:00"}),
+        ),
+        **_COMMAND,
+    )
+    async def move(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_move_decoder, self._settings.current.body_max_bytes)
+        return await self._submit(
+            request, "move", MoveDay(request.params["day"], body.starts_at, body.ends_at)
+        )
+
+    @Operation(
+        "POST",
+        f"{_PATH}/cancel",
+        "cancelDay",
+        "Cancel one day and notify everybody",
+        EVENTS,
+        "Tickets stay valid for the other days. With `refund`, a background job lowers the prices.",
+        body=(BodySchema(CancelDayBody, example={"refund": True}),),
+        **_COMMAND,
+    )
+    async def cancel(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_cancel_decoder, self._settings.current.body_max_bytes)
+        return await self._submit(request, "cancel", CancelDay(request.params["day"], body.refund))
+
+    async def _submit(self, request: HttpRequest, name: str, command: MoveDay | CancelDay) -> HttpResponse:
+        entry, _ = await self._load(request)
+        route = f"POST {_PATH}/{name}"
+        identity = self._submitter.request(request, route)
+        envelope = self._submitter.envelope(identity, entry, command, fingerprint_content((route,), command))
+        if earlier := await self._submitter.gateway.first_decision(envelope.id, envelope.fingerprint):
+            return await self._submitter.decided(request, earlier)
+        if entry.event.status not in (EventStatus.CANCELLED, EventStatus.ENDED):  # the decider refuses these
+            self._validate(entry.event, command)
+            if isinstance(command, CancelDay) and command.refund:
+                await self._jobs.start(
+                    request.organizer_key, self.job_kind, DayRefundParams(command.day),
+                    event=entry.event.id, once=identity.key, language=request.language,
+                )  # fmt: skip
+        return await self._submitter.submit(request, identity, envelope, entry.partition)
+
+    def _validate(self, event: Event, command: MoveDay | CancelDay) -> None:
+        fault = with_changed_day(event.spec, command, self._clock.now_ms())
+        if isinstance(fault, Fault):
+            raise invalid_body(FieldFault(_POINTERS.get(fault.field, ""), fault.code, fault.params))
+        for name in ("starts_local", "ends_local") if isinstance(command, MoveDay) else ():
+            if is_skipped_time(getattr(command, name), event.spec.time_zone):
+                raise invalid_body(FieldFault(_POINTERS[name], "skipped_time"))
+
+    @Operation(
+        "GET",
+        f"{_PATH}/impact",
+        "getDayImpact",
+        "Count whom a day concerns",
+        EVENTS,
+        "Ask before you move or cancel it. Nothing changes.",
+        scope=Scope.READ,
+        answers={200: BodySchema(DayImpact, meaning="People and money")},
+        problems=("unknown_event", "not_found"),
+    )
+    async def impact(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        entry, day = await self._load(request)
+        event, impact, after = entry.event, DayImpact(0, None, 0, 0, 0, 0), -1
+        if not day.cancelled:
+            keys = tuple(other.key for other in event.spec.scheduled_days())
+            day = Day(day.key, day.starts_local, day.ends_local, refund=DayRefund(limits.CLOCK_MAX_MS, keys))
+        notified = Filter(event.id, concerned(NoticeKind.DAY_CANCELLED))
+        while page := await self._queries.registrations(notified, after, _PAGE):
+            for registration in page:
+                _count(impact, event, day, registration)
+            after = page[-1].arrival
+            await asyncio.sleep(0)  # yield to other requests: the queries may never suspend
+        return json_response(impact)
+
+    async def _load(self, request: HttpRequest) -> tuple[CachedEvent, Day]:
+        entry = await load_own_event(self._event_cache, request)
+        day = entry.event.spec.day(request.params["day"])
+        if day is None:
+            raise Problem("not_found")
+        return entry, day
+
+    async def step(self, context: JobContext[DayRefundParams, DayRefundProgress]) -> int | None:
+        """Cancel the day, then lower the prices page by page. A ticket that is transferred meanwhile gets a
+        later registration, so it is not missed."""
+        key, progress = context.params.day, context.progress
+        entry = await self._event_cache.latest(context.event)
+        if not progress.cancelled:
+            if not await self._system_commands.submit_named(
+                entry, CancelDay(key, True), context.id, "cancel"
+            ):
+                raise Problem("unavailable")
+            progress.cancelled = True
+            return 0
+        view = await self._queries.event(context.event)
+        day = None if view is None else view.event.spec.day(key)
+        if view is None or day is None or day.refund is None:  # the cancellation was refused
+            return None
+        await context.give_way()
+        page = await self._queries.registrations(Filter(context.event, ACTIVE), progress.after, _PAGE)
+        if not page:
+            return None
+        commands = [
+            RefundDay(registration.id, key)
+            for registration in page
+            if pending_reductions(view.event.spec, day, registration)
+        ]
+        await self._system_commands.submit_all(entry, commands)
+        context.count("done", len(commands))
+        progress.after = page[-1].arrival
+        return 0
+
+
+def _count(impact: DayImpact, event: Event, day: Day, registration: Registration) -> None:
+    if not has_ticket_for(event.spec, day, registration):
+        return
+    impact.people += len(everyone(registration, NoticeKind.DAY_CANCELLED))
+    impact.paid_elsewhere += registration.has_paid_elsewhere()
+    if reductions := pending_reductions(event.spec, day, registration):
+        before = statement_of(event, registration)
+        after = statement_of(event, if_changed(event, registration, partial(reduced, reductions=reductions)))
+        refund_minor = max(0, after.refundable_minor - before.refundable_minor)
+        impact.currency = before.currency
+        impact.refund_minor += refund_minor
+        impact.refunded_registrations += bool(refund_minor)
+        impact.waived_minor += before.due_minor - after.due_minor

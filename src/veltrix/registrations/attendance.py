@@ -1,0 +1,60 @@
+"""Lists who came on which day of an event: GET /v1/events/{event}/attendance."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec import UNSET
+
+from veltrix.commands.event_cache import EventCache
+from veltrix.domain.registration import RegistrationStatus
+from veltrix.events.operations import load_own_event
+from veltrix.ports.access import Scope
+from veltrix.ports.queries import Filter, Queries
+from veltrix.ports.vault import Vault
+from veltrix.registrations.rows import days_attended
+from veltrix.schemas.days import AttendancePage, AttendanceRow
+from veltrix.schemas.personal_data import decrypt_registrations
+from veltrix.schemas.registration_responses import attendee_out
+from veltrix.web.cursors import encode_cursor, page_size, parse_cursor
+from veltrix.web.operations import CURSOR, LIMIT, ORGANIZER, BodySchema, Operation
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
+
+_CONFIRMED: Final = frozenset({RegistrationStatus.CONFIRMED})
+
+
+class AttendanceOperations:
+    def __init__(self, queries: Queries, vault: Vault, event_cache: EventCache) -> None:
+        self._queries = queries
+        self._vault = vault
+        self._event_cache = event_cache
+
+    @Operation(
+        "GET",
+        "/v1/events/{event}/attendance",
+        "listAttendance",
+        "List who came on which day",
+        ORGANIZER,
+        "A page has the tickets of up to `limit` confirmed registrations.",
+        scope=Scope.READ,
+        query=(CURSOR, LIMIT),
+        answers={200: BodySchema(AttendancePage, meaning="A page")},
+        problems=("unknown_event", "bad_cursor"),
+    )
+    async def list_attendance(self, request: HttpRequest) -> HttpResponse:
+        query = request.query("cursor", "limit")
+        event, limit = (await load_own_event(self._event_cache, request)).event, page_size(query)
+        after = parse_cursor(query, "attendance", event.id, int)
+        registrations = await self._queries.registrations(
+            Filter(event.id, _CONFIRMED), -1 if after is None else after, limit + 1
+        )
+        page, rows = registrations[:limit], []
+        for registration, decrypted in zip(page, await decrypt_registrations(self._vault, page), strict=True):
+            for index, seat in enumerate(registration.seats):
+                if seat.active and seat.addon is UNSET and not registration.is_practice:
+                    attendee = attendee_out(registration, index, decrypted)
+                    name, days = attendee.name if attendee else None, days_attended(event.spec, seat)
+                    rows.append(AttendanceRow(registration.id, seat.number, name, seat.category, days))
+        has_more = len(registrations) > limit
+        next_cursor = encode_cursor("attendance", event.id, page[-1].arrival) if has_more else None
+        return json_response(AttendancePage(rows, next_cursor))

@@ -1,0 +1,264 @@
+"""An event with several days in the API: its list, changes, check-ins, attendance and refunds."""
+
+import csv
+import io
+import re
+from datetime import timedelta
+
+import icalendar
+import pytest
+
+from tests.support.house import EVENT, a_house, person, strong_key
+from tests.support.payments.refunds import BO, give_back, paid, refund_recorded
+from tests.support.payments.shop import a_shop, bought, eventually
+from veltrix.domain.notices import addressees, buyer_notices
+from veltrix.events.copies import copy_request_body, shift_event
+from veltrix.texts import texts
+
+pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+RULE = {"starts_at": "2031-03-13T18:00", "ends_at": "2031-03-13T20:00", "rule": "FREQ=WEEKLY;COUNT=8"}
+COURSE = {
+    "days": RULE,
+    "starts_at": "2031-03-13T18:00",
+    "ends_at": "2031-05-01T20:00",
+    "pools": [{"key": "main", "capacity": 12}],
+    "categories": [{"key": "std", "price": {"amount_minor": 18_000}}],
+}
+CODES = (
+    "days_in_series", "day_order", "day_overlap", "ends_before_start", "day_twice", "skipped_time",
+    "follows_days", "day_cancelled_fixed", "many_days", "no_rule", "day_missing", "day_refund_decided",
+    "no_local_time", "no_time_zone", "missing",
+)  # fmt: skip
+WITHOUT_TIMES = {name: value for name, value in EVENT.items() if name not in ("starts_at", "ends_at")}
+
+
+def evening(date, starts="18:00", ends="20:00", **more):
+    return {"starts_at": f"2031-{date}T{starts}", "ends_at": f"2031-{date}T{ends}", **more}
+
+
+def faults(response):
+    assert response.status_code == 422, response.text
+    return [(error["field"], _code_of(error)) for error in response.json()["errors"]]
+
+
+def _code_of(error):
+    """The one of these tests' faults whose English words the error has."""
+    words = texts("en", "faults")
+    patterns = {code: re.sub(r"\\\{.*?\\\}", ".*", re.escape(words[code][0])) for code in CODES}
+    return next(code for code in CODES if re.search(patterns[code], " ".join(error.values())))
+
+
+async def change_day(house, event, key, action, body, **headers):
+    return await house.organizer.post(f"/v1/events/{event}/days/{key}/{action}", json=body, headers=headers)
+
+
+async def jobs_done(house):
+    async def are_done():
+        return all(job["status"] == "done" for job in (await house.organizer.get("/v1/jobs")).json()["items"])
+
+    await eventually(are_done)
+
+
+async def balance(house, registration):
+    response = await house.organizer.get(f"/v1/registrations/{registration}")
+    payment = response.json()["registration"]["payment"]
+    return payment["total_minor"], payment["paid_minor"]
+
+
+async def notices_since_cancellation(house):
+    facts = [numbered.fact for numbered in await house.ledger.facts(0, 0, 1_000)]
+    facts = facts[[fact.kind for fact in facts].index("event.day_cancelled") :]
+    holders = [addressee.kind for fact in facts for addressee in addressees(fact)]
+    return holders, [notice.kind for fact in facts for notice in buyer_notices(fact)]
+
+
+async def test_a_rule_becomes_a_list_with_the_same_local_times():
+    """Also across a clock change. The event spans its days, and a copy has them shifted."""
+    async with a_house() as house:
+        await house.adopted()
+        body = WITHOUT_TIMES | {"days": RULE | {"without": ["2031-03-20"]}}
+        event = (await house.organizer.post("/v1/events", json=body)).json()
+        assert [day["key"] for day in event["days"]] == [f"day-{number}" for number in range(1, 8)]
+        assert event["days"][1] == evening("03-27", key="day-2", cancelled=False)
+        assert (event["start_time"], event["end_time"]) == (
+            "2031-03-13T18:00:00+01:00",
+            "2031-05-01T20:00:00+02:00",
+        )
+        await change_day(house, event["id"], "day-1", "cancel", {})
+        event = (await house.organizer.get(f"/v1/events/{event['id']}")).json()
+        body = shift_event(copy_request_body(event), timedelta(days=7)) | {"slug": "again"}
+        copy = (await house.organizer.post("/v1/events", json=body)).json()
+        assert (len(copy["days"]), copy["starts_at"]) == (6, "2031-04-03T18:00")
+        series = await house.organizer.post("/v1/series", json={"event": copy["id"], "rule": "FREQ=YEARLY"})
+        assert faults(series) == [("/event", "days_in_series")]
+
+
+async def test_wrong_days_are_explained():
+    """Each fault points into the request."""
+    cases = [
+        ({}, "/starts_at", "missing"),
+        ({"days": [evening("03-20"), evening("03-13")]}, "/days/1/starts_at", "day_order"),
+        (
+            {"days": [evening("03-13"), evening("03-13", "19:00", "21:00")]},
+            "/days/1/starts_at",
+            "day_overlap",
+        ),
+        ({"days": [evening("03-13", ends="17:00")]}, "/days/0/ends_at", "ends_before_start"),
+        ({"days": [evening("03-13", key="a"), evening("03-14", key="a")]}, "/days", "day_twice"),
+        ({"days": [evening("03-30", "02:30")]}, "/days/0/starts_at", "skipped_time"),
+        ({"days": [evening("13-13")]}, "/days/0/starts_at", "no_local_time"),
+        ({"days": [evening("03-13", cancelled=True)]}, "/days/0/cancelled", "day_cancelled_fixed"),
+        ({"days": RULE, "ends_at": "2031-03-13T20:00"}, "/ends_at", "follows_days"),
+        ({"days": RULE, "time_zone": "Nowhere"}, "/time_zone", "no_time_zone"),
+        ({"days": RULE | {"rule": "FREQ=WEEKLY"}}, "/days/rule", "many_days"),
+        ({"days": RULE | {"rule": "FREQ=DAILY;COUNT=61"}}, "/days/rule", "many_days"),
+        ({"days": RULE | {"rule": "often"}}, "/days/rule", "no_rule"),
+        ({"days": RULE | {"starts_at": "soon"}}, "/days/starts_at", "no_local_time"),
+        ({"days": RULE | {"ends_at": "2031-03-21T20:00"}}, "/days/rule", "day_overlap"),
+    ]
+    async with a_house() as house:
+        for changes, pointer, code in cases:
+            response = await house.organizer.post("/v1/events", json=WITHOUT_TIMES | changes)
+            assert faults(response)[0] == (pointer, code), changes
+
+
+async def test_days_need_the_current_rules():
+    """Release 0.7.0 would lose them."""
+    async with a_house(rules_version=10) as house:
+        await house.adopted()
+        response = await house.organizer.post("/v1/events", json=EVENT | COURSE)
+        assert response.json()["type"].endswith("upgrade_in_progress")
+
+
+async def test_a_day_that_people_registered_for_is_not_removed():
+    """Before that it can be. Other changes keep the days and their keys."""
+    async with a_house() as house:
+        await house.adopted()
+        event = await house.open_event(**COURSE)
+        path = f"/v1/events/{event}"
+        shorter = await house.organizer.patch(path, json={"days": RULE | {"rule": "FREQ=WEEKLY;COUNT=3"}})
+        assert shorter.json()["ends_at"] == "2031-03-27T20:00"
+        await house.register(event)
+        await change_day(house, event, "day-2", "cancel", {})
+        days = (await house.organizer.patch(path, json={"venue": "Studio"})).json()["days"]
+        assert [day["cancelled"] for day in days] == [False, True, False]
+        assert faults(await house.organizer.patch(path, json={"days": days[:2]})) == [
+            ("/days", "day_missing")
+        ]
+        longer = await house.organizer.patch(path, json={"days": [evening("03-06"), *days]})
+        assert [day["key"] for day in longer.json()["days"]] == ["day-4", "day-1", "day-2", "day-3"]
+
+
+async def test_moving_and_cancelling_change_the_span_and_the_feed():
+    """A day keeps its UID, and a changed start lets buyers withdraw."""
+    async with a_shop(**COURSE) as (house, _, event):
+        await bought(house, event)
+
+        async def feed():
+            text = (await house.public.get(f"/e/{event}/calendar.ics")).text
+            return {str(entry["uid"]): entry for entry in icalendar.Calendar.from_ical(text).events}
+
+        before = await feed()
+        overlap = await change_day(house, event, "day-2", "move", evening("03-27", "19:00", "21:00"))
+        assert faults(overlap) == [("/starts_at", "day_overlap")]
+        assert (await change_day(house, event, "day-9", "cancel", {})).status_code == 404
+        moved = (await change_day(house, event, "day-2", "move", evening("05-08"))).json()
+        assert (moved["days"][-1]["key"], moved["ends_at"]) == ("day-2", "2031-05-08T20:00")
+        assert moved["full_refund_until"] is None
+        cancelled = (await change_day(house, event, "day-1", "cancel", {})).json()
+        assert cancelled["starts_at"] == "2031-03-27T18:00"
+        assert cancelled["full_refund_until"]
+        late = await change_day(house, event, "day-1", "cancel", {"refund": True})
+        assert faults(late) == [("/refund", "day_refund_decided")]
+        after, uid = await feed(), f"{event}.day-2"
+        assert after.keys() == before.keys()
+        assert len(after) == 8
+        assert after[uid].sequence > before[uid].sequence
+        assert (after[uid].start.day, after[event]["status"]) == (8, "CANCELLED")
+
+
+async def test_attendance_is_listed_and_exported_by_day():
+    """A scan without a list counts for the next day; a day's list is only open on that day."""
+    async with a_house() as house:
+        await house.adopted()
+        event = await house.open_event(**COURSE)
+        path = f"/v1/events/{event}"
+        ticket = (await house.register(event)).json()["registration"]["seats"][0]["ticket"]
+        await house.register(event, person("Bo"))
+
+        async def scan(**more):
+            body = {"ticket": ticket, "scan_id": strong_key(), **more}
+            response = await house.organizer.post(f"{path}/check-ins", json=body)
+            return "admitted" if response.is_success else response.json()["refusal"]
+
+        assert [await scan(), await scan(), await scan(list="day-2")] == [
+            "admitted", "already_checked_in", "list_not_open",
+        ]  # fmt: skip
+        await change_day(house, event, "day-1", "move", evening("05-08"))
+        assert await scan() == "admitted"
+        first = (await house.organizer.get(f"{path}/attendance", params={"limit": 1})).json()
+        assert [(row["name"], [*row["days"]]) for row in first["items"]] == [("Ada", ["day-1", "day-2"])]
+        second = (
+            await house.organizer.get(f"{path}/attendance", params={"cursor": first["next_cursor"]})
+        ).json()
+        assert ([(row["name"], row["days"]) for row in second["items"]], second["next_cursor"]) == (
+            [("Bo", {})],
+            None,
+        )
+        export = await house.organizer.get(f"{path}/export", params={"by": "seat", "format": "csv"})
+        ada, bo = csv.DictReader(io.StringIO(export.text))
+        assert (ada["days.day-2"], ada["days.day-3"], bo["days.day-2"]) == (
+            first["items"][0]["days"]["day-2"],
+            "",
+            "",
+        )
+        for file_format in "xlsx", "readable":
+            assert (
+                await house.organizer.get(f"{path}/export", params={"by": "seat", "format": file_format})
+            ).is_success
+
+
+async def test_each_cancelled_day_refunds_its_share_once_with_one_mail():
+    """Unpaid orders owe less, later buyers pay the price, and a cancellation refunds only the rest."""
+    async with a_shop(**COURSE, refund_steps=[{"hours": 24, "percent": 100}]) as (house, provider, event):
+        ada, link, payment = await paid(house, provider, event, "Ada", 2)
+        bo, _ = await bought(house, event, "Bo")
+        impact = (await house.organizer.get(f"/v1/events/{event}/days/day-3/impact")).json()
+        assert impact == {
+            "people": 2, "currency": "EUR", "refund_minor": 4_500, "refunded_registrations": 1,
+            "waived_minor": 2_250, "paid_elsewhere": 0,
+        }  # fmt: skip
+        for _ in range(2):
+            assert (await change_day(house, event, "day-3", "cancel", {"refund": True})).status_code == 200
+        await jobs_done(house)
+        await refund_recorded(house, provider, payment, 4_500)
+        assert await notices_since_cancellation(house) == (["day_cancelled"] * 2, [])
+        cy, _ = await bought(house, event, "Cy")
+        for key in "day-3", "day-4":
+            await change_day(house, event, key, "cancel", {"refund": True})
+        await jobs_done(house)
+        await refund_recorded(house, provider, payment, 9_000)
+        assert [await balance(house, buyer) for buyer in (ada, bo, cy)] == [
+            (27_000, 27_000),
+            (13_500, 0),
+            (15_428, 0),
+        ]
+        assert (await give_back(house, link)).is_success
+        await refund_recorded(house, provider, payment, 36_000)
+        assert (await notices_since_cancellation(house))[0][-2:] == ["cancelled", "refunded"]
+
+
+async def test_the_payer_gets_the_share_of_a_ticket_that_was_passed_on():
+    """And it is not refunded again in the new holder's registration."""
+    async with a_shop(**COURSE) as (house, provider, event):
+        ada, _, payment = await paid(house, provider, event, "Ada", 2)
+        await house.organizer.post(f"/v1/registrations/{ada}/transfer", json=BO | {"seat": 1})
+        await change_day(house, event, "day-3", "cancel", {"refund": True})
+        await jobs_done(house)
+        await refund_recorded(house, provider, payment, 4_500)
+        assert await notices_since_cancellation(house) == (["day_cancelled"] * 2, ["refunded"])
+        await house.organizer.post(f"/v1/registrations/{ada}/transfer", json=BO | {"seat": 2})
+        await change_day(house, event, "day-3", "cancel", {"refund": True})
+        await jobs_done(house)
+        rows = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        assert sorted(row["payment"]["total_minor"] for row in rows) == [0, 15_750, 15_750]
