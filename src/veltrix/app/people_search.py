@@ -23,7 +23,15 @@ from veltrix.app.process import child_environment
 from veltrix.config import Config
 from veltrix.domain import limits
 from veltrix.ports.errors import PortError, Unavailable
-from veltrix.ports.people_search import Counts, Movements, PeopleFound, PeopleQuery, ReportQuery, Totals
+from veltrix.ports.people_search import (
+    Counts,
+    GuestList,
+    Movements,
+    PeopleFound,
+    PeopleQuery,
+    ReportQuery,
+    Totals,
+)
 from veltrix.ports.queries import Queries
 from veltrix.ports.vault import Vault
 from veltrix.records.notes import NoteStore
@@ -41,6 +49,7 @@ class _Question(msgspec.Struct):
     totals_of: str = ""
     report: ReportQuery | None = None
     money_of: str = ""
+    guests_of: str = ""
     offset: int = 0
     limit: int = 0
 
@@ -50,6 +59,7 @@ class _Reply(msgspec.Struct):
     totals: Totals | None = None
     counts: Counts | None = None
     money: Movements | None = None
+    guests: GuestList | None = None
     error: str = ""
 
 
@@ -84,6 +94,12 @@ class PeopleSearchProcess:
         reply = await self._answer(_Question(money_of=event, offset=offset, limit=limit))
         assert reply.money is not None, "payments were asked for"
         return reply.money
+
+    async def guest_list(self, event: str) -> GuestList:
+        """Raises `Unavailable`."""
+        reply = await self._answer(_Question(guests_of=event))
+        assert reply.guests is not None, "it was asked for"
+        return reply.guests
 
     async def close(self) -> None:
         """End the process."""
@@ -166,6 +182,8 @@ async def _reply(index: PeopleIndex, question: _Question) -> _Reply:
         return _Reply(await index.find(question.query))
     if question.report is not None:
         return _Reply(counts=await index.counts(question.report))
+    if question.guests_of:
+        return _Reply(guests=await index.guest_list(question.guests_of))
     if question.money_of:
         return _Reply(money=await index.money(question.money_of, question.offset, question.limit))
     return _Reply(totals=await index.totals(question.totals_of))

@@ -63,6 +63,7 @@ def registration_settings(
         body_max_bytes=http.body_max_bytes,
         mail_leaves=config.notification.channel != "spool",
         limit_per_recipient=config.notification.limit_per_recipient,
+        invitations_per_day=config.notification.invitations_per_day,
         wait_default_s=http.wait_default_s,
         held_requests_max=http.held_requests_max,
         stream_clients_max=http.streams_max,

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import AbstractAsyncContextManager
 from typing import Protocol
 
 from veltrix.domain.event import Event
 from veltrix.domain.registration import Registration
+from veltrix.ports.access import ApiKey
 
 
 class SeriesReader(Protocol):
@@ -43,3 +45,10 @@ class OrderInvoices(Protocol):
 
     async def is_invoiced_elsewhere(self, registration: Registration) -> bool:
         """Whether another registration has an open invoice for the order of this one's holder."""
+
+
+class EventRecords(Protocol):
+    """Implemented by `invitations.removal.InvitationRemoval`."""
+
+    def deleting(self, key: ApiKey, event: Event) -> AbstractAsyncContextManager[None]:
+        """Surrounds the command that deletes an event. If it is accepted, the event's records are deleted."""

@@ -29,6 +29,7 @@ class Settings:
     """Whether mails are sent, and not only written to files."""
     limit_per_recipient: bool = False
     """Whether `mail_limit.py` applies. The configuration turns it on by default."""
+    invitations_per_day: int = limits.INVITATIONS_PER_DAY
     processes: int = 1
     """The number of registration processes on this machine."""
     line_shown_after_s: float = 1.0

@@ -232,6 +232,12 @@ class Notification:
         "Limit the mails that visitors can cause to one mailbox in a day. Turn it off only where all "
         "visitors are trusted.",
     )
+    invitations_per_day: int = setting(
+        Integer(1, 10_000_000),
+        limits.INVITATIONS_PER_DAY,
+        "Invitations and their reminders that one organizer can send in a day (UTC). The rest waits for the "
+        "next day.",
+    )
     private_domains: tuple[str, ...] = setting(
         MailDomains(),
         (),

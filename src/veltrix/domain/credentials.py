@@ -30,6 +30,7 @@ RECEIPT_PREFIX: Final = "d1"
 CHOICE_PREFIX: Final = "u1"
 BOUNCE_PREFIX: Final = "b1"
 PAYER_PREFIX: Final = "m1"
+INVITATION_PREFIX: Final = "i1"
 
 
 class Link(NamedTuple):
@@ -66,6 +67,14 @@ class Preview(NamedTuple):
     """The content of the link to a draft. The tag must still be verified."""
 
     event: str
+    tag: bytes
+
+
+class InvitationLink(NamedTuple):
+    """The content of the link of an invitation. The tag must still be verified."""
+
+    event: str
+    number: int
     tag: bytes
 
 
@@ -137,8 +146,18 @@ class Signer:
     """Creates and verifies all of these strings with one secret of at least 32 bytes."""
 
     __slots__ = (
-        "_bounces", "_choices", "_links", "_offers", "_order_links", "_payers", "_previews", "_receipts",
-        "_seat_links", "_tickets", "secret",
+        "_bounces",
+        "_choices",
+        "_invitations",
+        "_links",
+        "_offers",
+        "_order_links",
+        "_payers",
+        "_previews",
+        "_receipts",
+        "_seat_links",
+        "_tickets",
+        "secret",
     )  # fmt: skip
 
     def __init__(self, secret: bytes) -> None:
@@ -153,6 +172,7 @@ class Signer:
         self._choices = _Tags(secret, b"choice")
         self._bounces = _Tags(secret, b"bounce")
         self._payers = _Tags(secret, b"payer")
+        self._invitations = _Tags(secret, b"invitation")
 
     def link(self, registration: str, holder: int) -> str:
         """The link of a registration for its current holder."""
@@ -261,6 +281,24 @@ class Signer:
     def preview_holds(self, preview: Preview, number: int) -> bool:
         """Whether the link has this number."""
         return hmac.compare_digest(preview.tag, self._previews.of(raw_of(preview.event), number))
+
+    def invitation(self, event: str, number: int, person: str) -> str:
+        """The link of an invitation. It is bound to the hash of the address, because a restore can give its
+        number to somebody else."""
+        raw = raw_of(event) + number.to_bytes(4, "big")
+        return INVITATION_PREFIX + _encode(raw + self._invitations.of(raw + person.encode())).lower()
+
+    def read_invitation(self, text: str) -> InvitationLink | None:
+        """The content of such a link, or None if the text does not have the format of one."""
+        raw = _decode(text, INVITATION_PREFIX, _ID_BYTES + 4 + _TAG_BYTES)
+        if raw is None:
+            return None
+        number = int.from_bytes(raw[_ID_BYTES:-_TAG_BYTES], "big")
+        return InvitationLink(EVENT + raw[:_ID_BYTES].hex(), number, raw[-_TAG_BYTES:])
+
+    def invitation_holds(self, link: InvitationLink, person: str) -> bool:
+        raw = raw_of(link.event) + link.number.to_bytes(4, "big")
+        return hmac.compare_digest(link.tag, self._invitations.of(raw + person.encode()))
 
     def ticket(self, event: str, seat: int, holder: int) -> str:
         """The ticket code of a seat for its current holder."""

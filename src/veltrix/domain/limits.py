@@ -643,6 +643,19 @@ SERIES_RULE_MAX_CHARS: Final = 4_000  # with pasted EXDATE lines; also of one su
 SERIES_SEARCHED_MAX: Final = 10_000  # occurrences of a rule among which an exception's one is looked up
 SERIES_WARN_DAYS_MAX: Final = 90
 
+# -- invitations to events -----------------------------------------------------------------------
+INVITATIONS_AT_ONCE_MAX: Final = 5_000
+INVITATIONS_PER_EVENT_MAX: Final = 100_000  # numbers; those of revoked invitations are not used again
+INVITATIONS_PER_DAY: Final = 10_000  # of an organizer, with reminders; the others wait for the next day
+INVITATIONS_PER_BLOCK: Final = 250  # never changes: the number of an invitation names its stored block
+INVITATIONS_PER_STEP: Final = 100
+INVITATION_JOB_DELAY_MS: Final = 60_000  # after which a job begins although its request has died
+INVITATION_LIST_MAX_BYTES: Final = 1024 * 1024
+INVITATION_MESSAGE_MAX_CHARS: Final = 2_000
+INVITATION_PREVIEW_ROWS: Final = 20  # of the people, and of those left out for each reason
+INVITATION_REMINDERS_MAX: Final = 2
+INVITATION_REMINDER_GAP_MS: Final = 24 * 3_600_000
+
 # -- messages of organizers ----------------------------------------------------------------------
 MESSAGE_MAX_CHARS: Final = 20_000  # less than a template's, which has room for the footer
 MESSAGE_LANGUAGES_MAX: Final = 10

@@ -258,6 +258,10 @@ _CATEGORIES: Final[Mapping[str, str]] = {
 }
 CATEGORIES: Final = tuple(dict.fromkeys(_CATEGORIES.values()))
 """The categories of notices that people can unsubscribe from."""
+EVENT_INVITATION: Final = "event_invitation"
+"""The kind of the direct mails that invite to an event."""
+INVITATIONS: Final = "invitation"
+"""Their category. It is apart from `CATEGORIES`, because only people who were invited are offered it."""
 
 # Changes of these fields matter to attendees.
 TOLD_CHANGES: Final = frozenset({"starts_local", "ends_local", "time_zone", "venue", "join_url", "days"})
@@ -569,7 +573,7 @@ def is_receipt(kind: str, fact: Fact) -> bool:
 
 def category_of(kind: str) -> str:
     """The category of a kind of notice that people can unsubscribe from; empty for required notices."""
-    return _CATEGORIES.get(kind, "")
+    return INVITATIONS if kind == EVENT_INVITATION else _CATEGORIES.get(kind, "")
 
 
 def choice_in(kind: str) -> str:

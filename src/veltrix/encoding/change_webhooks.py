@@ -1,4 +1,5 @@
-"""Webhooks about invoices, refunds, passes, series and disputes, which an endpoint gets only by name.
+"""Webhooks about invoices, refunds, passes, series, disputes and invitations, which an endpoint gets only by
+name.
 
 Most are derived from a fact, and one fact can have several. Series and disputes are records outside the log,
 so their changes have no fact (`messaging/record_webhooks.py`). All these types are part of the API.
@@ -45,6 +46,9 @@ class ChangeKind(StrEnum):
     SERIES_DELETED = "series.deleted"
     OCCURRENCE_CHANGED = "series.date_changed"
     PASS_CHANGED = "card.changed"  # noqa: S105 - a pass for several visits
+    INVITATION_SENT = "invitation.sent"
+    INVITATION_ACCEPTED = "invitation.accepted"
+    INVITATION_DECLINED = "invitation.declined"
 
 
 CHANGE_KINDS: Final = frozenset(kind.value for kind in ChangeKind)
@@ -95,6 +99,7 @@ class ChangeData(msgspec.Struct, omit_defaults=True):
     dispute: PublicDispute | UnsetType = UNSET
     series: str | UnsetType = UNSET
     reason: str | UnsetType = UNSET
+    invitation: int | UnsetType = UNSET
 
 
 class ChangeEvent(msgspec.Struct, omit_defaults=True):
@@ -125,7 +130,7 @@ class RecordChange(msgspec.Struct):
 class FactChange(NamedTuple):
     kind: ChangeKind
     subject: str
-    detail: Invoice | Refund | None = None
+    detail: Invoice | Refund | int | None = None
 
 
 def changes_of(numbered: NumberedFact) -> list[FactChange]:
@@ -144,7 +149,17 @@ def changes_of(numbered: NumberedFact) -> list[FactChange]:
             changes.append(FactChange(kind, invoice.name, invoice))
     if fact.reason in (CARD_USED, CARD_CORRECTED):
         changes.append(FactChange(ChangeKind.PASS_CHANGED, registration.id))
+    if registration.invitation is not UNSET:
+        subject = invitation_subject(fact.event, registration.invitation)
+        if registration.version == 1:
+            changes.append(FactChange(ChangeKind.INVITATION_ACCEPTED, subject, registration.invitation))
+        elif fact.kind is FactKind.REGISTRATION_CANCELLED:
+            changes.append(FactChange(ChangeKind.INVITATION_DECLINED, subject, registration.invitation))
     return changes
+
+
+def invitation_subject(event: str, number: int) -> str:
+    return f"{event}/{number}"
 
 
 def _refunds(numbered: NumberedFact, account: Account) -> Iterator[FactChange]:
@@ -177,6 +192,8 @@ def encode_fact_change(numbered: NumberedFact, position: int, base_url: str) -> 
         data.invoice = _public_invoice(registration, change.detail, base_url)
     elif isinstance(change.detail, Refund):
         data.refund = _public_refund(registration, change.detail)
+    elif isinstance(change.detail, int):
+        data.invitation = change.detail
     event = _event(f"{fact.id}-{position}", change.kind, change.subject, fact.time, data, base_url)
     event.partitionkey, event.sequence, event.traceparent = fact.partitionkey, fact.sequence, fact.traceparent
     return msgspec.json.encode(event)

@@ -14,7 +14,7 @@ from typing import Any, Final, Protocol
 import msgspec
 
 from veltrix.commands.event_cache import CachedEvent, EventCache
-from veltrix.commands.feature_interfaces import SeriesReader
+from veltrix.commands.feature_interfaces import EventRecords, SeriesReader
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
 from veltrix.domain import limits
@@ -156,6 +156,7 @@ class EventOperations:
         submitter: CommandSubmitter,
         series_reader: SeriesReader,
         occurrences: OccurrenceListener,
+        records: EventRecords,
     ) -> None:
         self._log = log
         self._queries = queries
@@ -166,6 +167,7 @@ class EventOperations:
         self._submitter = submitter
         self._series_reader = series_reader
         self._occurrences = occurrences
+        self._records = records
 
     @Operation(
         "POST",
@@ -435,7 +437,9 @@ class EventOperations:
         problems=("unknown_event", Refusal.NOT_DELETABLE, "upgrade_in_progress"),
     )
     async def delete(self, request: HttpRequest) -> HttpResponse:
-        return await self._submit_action(request, "delete", DeleteEvent())
+        event = (await load_own_event(self._event_cache, request)).event
+        async with self._records.deleting(request.organizer_key, event):
+            return await self._submit_action(request, "delete", DeleteEvent())
 
     @Operation(
         "GET",

@@ -33,6 +33,7 @@ class DirectMail:
     language: str
     calendar: Sequence[CalendarEntry] = field(default=(), kw_only=True)
     event: str = field(default="", kw_only=True)
+    unsubscribe: str = field(default="", kw_only=True)
 
 
 def render_mail(mail: DirectMail, name: str, branding: Branding = NO_BRANDING, base_url: str = "") -> Letter:
@@ -52,6 +53,7 @@ def render_mail(mail: DirectMail, name: str, branding: Branding = NO_BRANDING, b
         name,
         mail.calendar,
         branding,
+        mail.unsubscribe,
     )
 
 

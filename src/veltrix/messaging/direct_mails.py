@@ -3,6 +3,8 @@ actions from which notification delivers them."""
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import msgspec
 
 from veltrix.commands.submitter import RandomBytes
@@ -104,9 +106,35 @@ class DirectMailer:
         the keyed hashes `address` and `by`. No second mail is stored for the same `request`, unless that is
         empty.
         """
-        recipient, previews = mailable_email(email), self._notification.previews
-        if recipient is None or previews is None:
+        if mailable_email(email) is None or self._notification.previews is None:
             return None
+        action = replace(
+            self._action(organizer, email, rendered, kind, id_prefix, address, request),
+            wanted=Wanted(registration=thread_of(order)) if order else None,
+            by=by,
+        )
+        return await self._notification.notification_settings.add_action(action)
+
+    async def prepare(
+        self, organizer: str, email: str, name: str, mail: DirectMail, kind: str, once: str
+    ) -> AdminAction:
+        """Like `send` to a valid address, for a caller who stores many mails in one transaction."""
+        rendered = await self._render(organizer, mail, name)
+        address = email_hashes(self._signer, organizer, email)[0]
+        return self._action(organizer, email, rendered, kind, "ltr", address, f"{once} {organizer} {address}")
+
+    def _action(
+        self,
+        organizer: str,
+        email: str,
+        rendered: Letter,
+        kind: str,
+        id_prefix: str,
+        address: str,
+        request: str,
+    ) -> AdminAction:
+        recipient, previews = mailable_email(email), self._notification.previews
+        assert recipient is not None and previews is not None
         now_ms = self._clock.now_ms()
         message_id = f"{id_prefix}_{self._entropy.token(16).hex()}"
         message = previews.letter(rendered, recipient, message_id, now_ms)
@@ -117,18 +145,14 @@ class DirectMailer:
             organizer,
             AdminActionKind.DIRECT_MAIL,
         )
-        return await self._notification.notification_settings.add_action(
-            AdminAction(
-                AdminActionKind.DIRECT_MAIL,
-                organizer,
-                now_ms,
-                wanted=Wanted(registration=thread_of(order)) if order else None,
-                target=kind,
-                addresses=(address,),
-                payload=encrypted,
-                by=by,
-                request=request,
-            )
+        return AdminAction(
+            AdminActionKind.DIRECT_MAIL,
+            organizer,
+            now_ms,
+            target=kind,
+            addresses=(address,),
+            payload=encrypted,
+            request=request,
         )
 
     async def _render(self, organizer: str, mail: DirectMail, name: str) -> Letter:

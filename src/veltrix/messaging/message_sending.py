@@ -24,6 +24,7 @@ from veltrix.domain.notices import NoticeKind, everyone
 from veltrix.domain.registration import Registration
 from veltrix.encoding.encryption import NONCE_BYTES, decrypt_secret, encrypt_secret
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner, JobStatus
+from veltrix.messaging.mail_backlog import MailBacklog
 from veltrix.messaging.message_schemas import (
     Message,
     MessageStatus,
@@ -42,7 +43,7 @@ from veltrix.ports.notification.admin_actions import (
     MessageText,
 )
 from veltrix.ports.notification.notice_partitions import MESSAGE_PARTITION
-from veltrix.ports.notification.notices import EMAIL, Wanted, account_target
+from veltrix.ports.notification.notices import Wanted
 from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.ports.system import Entropy
@@ -54,8 +55,6 @@ from veltrix.web.problems import Problem
 
 KIND: Final = "message"
 _PAUSE_MS: Final = 1_000
-_BACKLOG_AGE_MS: Final = 1_000
-"""The mail queue has a backlog if a mail has been due for this long."""
 _READS_BETWEEN_PAUSES: Final = 20
 _POLLS_MAX: Final = 60
 
@@ -105,7 +104,8 @@ class MessageSender:
         self._jobs = jobs
         self.past_attendees = earlier
         self.records = RecordStore(ports.documents, links.signer, ports.entropy, KIND, Message)
-        self._mail_accounts = MailAccountStore(ports.documents, links.signer, ports.entropy, ports.clock)
+        accounts = MailAccountStore(ports.documents, links.signer, ports.entropy, ports.clock)
+        self.backlog = MailBacklog(ports.clock, notification, accounts)
         self.job_kind = JobKind(KIND, MessageParams, MessageProgress, self.step)
 
     async def schedule(self, key: ApiKey, message_id: str, message: Message, event: Event) -> Message:
@@ -297,19 +297,8 @@ class MessageSender:
     async def _has_backlog(self, context: _Context) -> bool:
         """Whether the last batch is still unprocessed, or a mail in the same queue is overdue. If so, the
         batch size is halved."""
-        progress, carried_out = context.progress, self._notification.carried_out
-        assert carried_out is not None, "messages are only offered with it"
-        busy = (await carried_out.progress()).seq < progress.last_action
-        if not busy:
-            since_ms = self._ports.clock.now_ms() - _BACKLOG_AGE_MS
-            has_account = await self._mail_accounts.find(context.organizer) is not None
-            target = account_target(context.organizer) if has_account else EMAIL
-            busy = any(
-                backlog.target == target
-                and backlog.oldest_due_ms is not None
-                and backlog.oldest_due_ms < since_ms
-                for backlog in await self._notification.deliveries.backlog()
-            )
+        progress = context.progress
+        busy = await self.backlog.exists(context.organizer, progress.last_action)
         if busy and progress.portion:  # a slow mail server gets smaller batches
             progress.portion = max(progress.portion // 2, limits.MESSAGE_PORTION_MIN)
         return busy

@@ -20,9 +20,9 @@ from veltrix.domain.registration import ACTIVE, Registration
 from veltrix.encoding.encryption import AddressHashes
 from veltrix.formatting.email_addresses import stored_email_forms
 from veltrix.formatting.formats import format_time_span, language_of
+from veltrix.messaging.suppressions import suppressed_categories
 from veltrix.ports.access import ApiKey
 from veltrix.ports.notification.previews import Draft
-from veltrix.ports.notification.settings import EVERY_CATEGORY
 from veltrix.ports.people_search import PeopleQuery, PeopleSearch
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.registration import NotificationPorts
@@ -39,10 +39,12 @@ _COUNT_CACHE_SIZE: Final = 100
 
 
 class OptedInContact(NamedTuple):
-    """A registration whose contact opted in to news, with the contact's address."""
+    """A registration whose contact opted in to news, with the contact's data."""
 
     registration: Registration
     email: str
+    name: str
+    locale: str
 
 
 class PastAttendees:
@@ -111,7 +113,7 @@ class PastAttendees:
                 continue
             others = (event, *past_events[:event_index])
             if not [other for other in others if await self._is_registered(other, person.email)]:
-                contacts.append(OptedInContact(registration, person.email))
+                contacts.append(OptedInContact(registration, person.email, person.name, person.locale))
         return contacts
 
     async def count(self, event: CachedEvent, past_events: Sequence[CachedEvent]) -> tuple[int, bool]:
@@ -149,17 +151,12 @@ class PastAttendees:
 
     async def _deliverable_hashes(self, organizer: str, contacts: Sequence[OptedInContact]) -> set[str]:
         """The hashes of the addresses that have not bounced and are not suppressed for messages."""
-        pairs = [
-            (organizer, self._hashes.of(organizer, stored_email_forms(contact.email)[0]))
-            for contact in contacts
-        ]
-        suppressed = await self._notification.notification_settings.suppressed(pairs) if pairs else {}
-        bounced = await self._notification.deliveries.bounced(pairs) if pairs else set()
-        blocking_categories = {EVERY_CATEGORY, category_of(NoticeKind.MESSAGE)}
+        addresses = [self._hashes.of(organizer, stored_email_forms(contact.email)[0]) for contact in contacts]
+        suppressed = await suppressed_categories(self._notification, organizer, addresses)
         return {
-            pair[1]
-            for pair in pairs
-            if pair not in bounced and blocking_categories.isdisjoint(suppressed.get(pair, frozenset()))
+            address
+            for address, categories in zip(addresses, suppressed, strict=True)
+            if category_of(NoticeKind.MESSAGE) not in categories
         }
 
 

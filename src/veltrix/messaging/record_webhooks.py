@@ -1,4 +1,4 @@
-"""Queues webhooks about records outside the log, which have no facts: series and disputes.
+"""Queues webhooks about records outside the log, which have no facts: series, disputes and invitations.
 
 They are stored as admin actions, from which notification delivers them like any other. A record remembers
 what it has yet to announce and stays due until then, so a crash only repeats `queue`.
@@ -6,6 +6,7 @@ what it has yet to announce and stays due until then, so a crash only repeats `q
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from hashlib import blake2b
 
 import msgspec
@@ -26,23 +27,27 @@ class RecordWebhooks:
 
     async def queue(self, kind: ChangeKind, subject: str, once: str, data: ChangeData) -> None:
         """Queue a change for the endpoints that name its kind. `once` tells a subject's changes apart."""
-        if self._settings is None:
+        await self.queue_all(data.organizer, kind, {subject: data}, once)
+
+    async def queue_all(
+        self, organizer: str, kind: ChangeKind, changes: Mapping[str, ChangeData], once: str = ""
+    ) -> None:
+        """The same for the changes of several subjects."""
+        if self._settings is None or not changes:
             return
-        endpoints = await self._settings.endpoints(data.organizer)
+        endpoints = await self._settings.endpoints(organizer)
         targets = [endpoint.id for endpoint in endpoints if endpoint.enabled and kind in endpoint.kinds]
         head = await self._queries.head(0) if targets else None
         if head is None or head.rules_version < JOURNAL_RULES:  # release 0.7.0 could not read the actions
             return
-        identity = blake2b(f"{kind} {subject} {once}".encode(), digest_size=16).hexdigest()
-        payload, now_ms = (
-            msgspec.json.encode(RecordChange(identity, kind, subject, data)),
-            self._clock.now_ms(),
-        )
-        await self._settings.add_actions(
-            [
+        actions, now_ms = list[AdminAction](), self._clock.now_ms()
+        for subject, data in changes.items():
+            identity = blake2b(f"{kind} {subject} {once}".encode(), digest_size=16).hexdigest()
+            payload = msgspec.json.encode(RecordChange(identity, kind, subject, data))
+            actions += [
                 AdminAction(
                     AdminActionKind.WEBHOOK,
-                    data.organizer,
+                    organizer,
                     now_ms,
                     target=target,
                     payload=payload,
@@ -50,4 +55,4 @@ class RecordWebhooks:
                 )
                 for target in targets
             ]
-        )
+        await self._settings.add_actions(actions)

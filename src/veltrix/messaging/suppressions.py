@@ -14,7 +14,7 @@ from msgspec import Meta
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.notices import CATEGORIES
+from veltrix.domain.notices import CATEGORIES, INVITATIONS
 from veltrix.encoding.encryption import AddressHashes
 from veltrix.formatting.email_addresses import stored_email_forms
 from veltrix.ports.access import Scope
@@ -29,7 +29,7 @@ from veltrix.web.operations import CURSOR, LIMIT, MAIL, BodySchema, Operation, Q
 from veltrix.web.problems import FieldFault, Problem, invalid_body, invalid_query
 from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
-SUPPRESSION_CATEGORIES: Final = (EVERY_CATEGORY, *CATEGORIES)
+SUPPRESSION_CATEGORIES: Final = (EVERY_CATEGORY, *CATEGORIES, INVITATIONS)
 
 
 class SuppressBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -304,6 +304,23 @@ async def suppressions_of(
             if suppression.address == address and (address == addresses[0] or suppression.reason in OF_PEOPLE)
         ]
     return suppressions
+
+
+async def suppressed_categories(
+    notification_ports: NotificationPorts, organizer: str, addresses: Sequence[str]
+) -> list[frozenset[str]]:
+    """For each hash of an address, the categories that it does not get; all if mail to it has bounced."""
+    if not addresses:
+        return []
+    pairs = [(organizer, address) for address in addresses]
+    suppressed = await notification_ports.notification_settings.suppressed(pairs)
+    bounced = await notification_ports.deliveries.bounced(pairs)
+    return [
+        frozenset(SUPPRESSION_CATEGORIES)
+        if pair in bounced or EVERY_CATEGORY in suppressed.get(pair, ())
+        else suppressed.get(pair, frozenset())
+        for pair in pairs
+    ]
 
 
 def suppression_out(suppression: Suppression) -> SuppressionOut:

@@ -31,7 +31,7 @@ ALLOWED_KEYS: Final = frozenset(
 # A full-width @ counts as @ (addresses.py).
 _EMAIL = re.compile(r"[^\s@\uff20<>\"'(),:;]{1,64}[@\uff20][^\s@\uff20<>\"'(),:;]{1,255}")
 # Links, ticket codes, receipts and API keys, as domain/credentials.py and registration write them.
-_CREDENTIAL = re.compile(r"\b(?:[rdp]1[a-z2-7]{20,}|T1[A-Z2-7]{16,}|vk_[A-Za-z0-9]+_[A-Za-z0-9_-]{8,})")
+_CREDENTIAL = re.compile(r"\b(?:[rdpi]1[a-z2-7]{20,}|T1[A-Z2-7]{16,}|vk_[A-Za-z0-9]+_[A-Za-z0-9_-]{8,})")
 
 
 def mask_text(text: str) -> str:

@@ -5,6 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import ClassVar, Protocol
 
+from msgspec import UNSET
+
+from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.ports.queries import Filter
 
 
@@ -151,6 +154,30 @@ class Movements:
     complete: bool
 
 
+@dataclass(frozen=True, slots=True)
+class GuestList:
+    """Who is registered, by the hashes of contacts and guests and by the numbers of invitations, as text.
+    `active` has the id of a registration, and `cancelled_ms` the log time at which a cancelled one changed
+    last. `complete` is as in `PeopleFound`."""
+
+    active: dict[str, str] = field(default_factory=dict)
+    cancelled_ms: dict[str, int] = field(default_factory=dict)
+    complete: bool = True
+
+    def add(self, registration: Registration) -> None:
+        names = [
+            registration.person,
+            *(seat.person for seat in registration.seats if seat.active and seat.person),
+        ]
+        if registration.invitation is not UNSET:
+            names.append(str(registration.invitation))
+        for name in names:
+            if registration.status in ACTIVE:
+                self.active[name] = registration.id
+            elif registration.status is RegistrationStatus.CANCELLED:
+                self.cancelled_ms[name] = max(registration.changed_ms, self.cancelled_ms.get(name, 0))
+
+
 class PeopleSearch(Protocol):
     """An index in memory, which is never written to disk. Erased people are gone from it at once."""
 
@@ -171,6 +198,10 @@ class PeopleSearch(Protocol):
 
     async def money(self, event: str, offset: int, limit: int) -> Movements:
         """An event's payments and refunds. Raises `Unavailable`."""
+        ...
+
+    async def guest_list(self, event: str) -> GuestList:
+        """Raises `Unavailable`."""
         ...
 
     async def close(self) -> None:

@@ -44,6 +44,7 @@ _TARGET_PARAMS: Final = (
     "notice",
     "job",
     "batch",
+    "invitee",
     "secret",
     "key",
     "member",

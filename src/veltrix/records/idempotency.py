@@ -169,7 +169,7 @@ class IdempotencyKeys:
         if operation.body[0].type is None:
             max_bytes = operation.upload_max_bytes or self._upload_max_bytes
             return await request.peek_body(max_bytes, limits.UPLOAD_TIMEOUT_S)
-        body = await request.peek_body(self._body_max_bytes)
+        body = await request.peek_body(operation.upload_max_bytes or self._body_max_bytes)
         try:
             value: Any = msgspec.json.decode(body.removeprefix(codecs.BOM_UTF8).strip() or b"null")
             return msgspec.json.encode(

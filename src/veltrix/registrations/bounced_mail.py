@@ -14,6 +14,7 @@ from veltrix.ports.notification.notices import Delivery, NoticeStatus, Wanted
 from veltrix.ports.notification.settings import Reason
 from veltrix.ports.people_search import (
     Counts,
+    GuestList,
     Movements,
     PeopleFound,
     PeopleQuery,
@@ -52,6 +53,9 @@ class BounceAwarePeopleSearch:
 
     async def money(self, event: str, offset: int, limit: int) -> Movements:
         return await self._people.money(event, offset, limit)
+
+    async def guest_list(self, event: str) -> GuestList:
+        return await self._people.guest_list(event)
 
     async def close(self) -> None:
         await self._people.close()

@@ -27,7 +27,15 @@ from veltrix.domain.statement import Statement, statement_of
 from veltrix.encoding.encryption import Answer, Person
 from veltrix.formatting.email_addresses import mailbox_of
 from veltrix.formatting.name_matching import fold_name, phonetic_key, search_words
-from veltrix.ports.people_search import Counts, Movements, PeopleFound, PeopleQuery, ReportQuery, Totals
+from veltrix.ports.people_search import (
+    Counts,
+    GuestList,
+    Movements,
+    PeopleFound,
+    PeopleQuery,
+    ReportQuery,
+    Totals,
+)
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.vault import Vault
 from veltrix.records.notes import NoteStore
@@ -193,6 +201,13 @@ class PeopleIndex:
         )
         movements.sort(key=lambda movement: (movement.at_ms, movement.registration), reverse=True)
         return Movements(tuple(movements[offset:][:limit]), len(movements), complete)
+
+    async def guest_list(self, event: str) -> GuestList:
+        index, complete = await self._updated_index(event)
+        guests = GuestList(complete=complete)
+        for entry in index.entries.values():
+            guests.add(entry.registration)
+        return guests
 
     async def close(self) -> None:
         for index in self._events.values():

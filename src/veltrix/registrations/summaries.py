@@ -13,6 +13,7 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
 from veltrix.ports.people_search import PeopleSearch
+from veltrix.records.invitations import InvitationStore
 from veltrix.registrations.event_totals import HOUR_MS
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.operations import ORGANIZER, BodySchema, Operation
@@ -74,10 +75,12 @@ class EventSummary(msgspec.Struct):
     registered_twice: int
     suspicious_orders: int
     suspicious_seats: int
+    has_invitations: bool = False
 
 
 class SummaryOperations:
-    def __init__(self, event_cache: EventCache, people: PeopleSearch) -> None:
+    def __init__(self, event_cache: EventCache, people: PeopleSearch, invitations: InvitationStore) -> None:
+        self._invitations = invitations
         self._event_cache = event_cache
         self._people = people
 
@@ -119,4 +122,6 @@ class SummaryOperations:
             totals.tags, totals.mail_returned, totals.twice,
             totals.suspicious_orders, totals.suspicious_seats,
         )  # fmt: skip
+        event = cached_event.event
+        summary.has_invitations = await self._invitations.last_number(event.organizer, event.id) > 0
         return json_response(summary)

@@ -139,6 +139,7 @@ class RegisterBody(msgspec.Struct, forbid_unknown_fields=True):
     payment: PaymentMethod | UnsetType | None = UNSET
     invoice: Buyer | UnsetType | None = UNSET
     arrangement: Arrangement | UnsetType = UNSET
+    invitation: Annotated[str, Meta(min_length=1, max_length=100)] | UnsetType = UNSET
     paid: bool | UnsetType = UNSET
     mail: bool | UnsetType = UNSET
 

@@ -103,6 +103,14 @@ _PATH_PARAMETERS: Final[dict[str, dict[str, Any]]] = {
         "description": "The key of the batch.",
         "schema": {"type": "string", "minLength": 1, "maxLength": 64},
     },
+    "invitation": {
+        "description": "The last part of an invitation's link.",
+        "schema": {"type": "string", "pattern": "^i1[a-z2-7]{48}$"},
+    },
+    "invitee": {
+        "description": "The invitation's number.",
+        "schema": {"type": "integer", "minimum": 1, "maximum": limits.INVITATIONS_PER_EVENT_MAX},
+    },
     "offer": {
         "description": "An offer of a ticket.",
         "schema": {"type": "string", "pattern": "^o1[a-z2-7]{55}$"},

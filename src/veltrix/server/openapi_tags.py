@@ -27,6 +27,7 @@ TAG_DESCRIPTIONS: Final = {
     "Privacy": "Export and erasure of a person's data.",
     "Team": "Members, who may use the console, and API keys.",
     "Messages": "Messages that you write to people of an event.",
+    "Invitations": "Invitations to an event, and their answers.",
     "Mail": "Suppressed addresses, and bounces.",
     "Templates": "Your own texts for mails.",
     "Webhooks": "Endpoints that facts are sent to.",

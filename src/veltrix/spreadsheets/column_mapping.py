@@ -95,6 +95,11 @@ def normalize_heading(text: str) -> str:
     return "".join(filter(str.isalnum, text))
 
 
+def standard_field_of(heading: str) -> str | None:
+    """The field of a well-known heading, such as `email` or `first`."""
+    return _FIELD_BY_HEADING.get(layout_key(heading))
+
+
 def column_letters(index: int) -> str:
     """A spreadsheet's name of the column with this index: A, B, … Z, AA."""
     name = ""
@@ -149,7 +154,7 @@ class HeadingMatcher:
                 key = heading[len(prefix) :]
                 return prefix + (self._keys.get(key.casefold(), key) if prefix == "answers." else key)
         name = normalize_heading(heading)
-        standard_field = _FIELD_BY_HEADING.get(layout_key(heading))
+        standard_field = standard_field_of(heading)
         if standard_field is None and (question := self._questions.get(name)) is not None:
             return f"answers.{question}"
         return standard_field

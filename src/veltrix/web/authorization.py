@@ -57,6 +57,9 @@ class Audience(Flag):
     """The payment QR code that a helper shows at the door. It shows the amount due, but no personal data."""
     WALLET = auto()
     """The token of an Apple Wallet pass. It shows this wallet pass."""
+    INVITEE = auto()
+    """The link of an invitation to an event, until it is revoked. It answers for the invited address. Mails
+    are forwarded, so it never shows an order or a ticket."""
 
 
 AUDIENCE_DESCRIPTIONS: Final = {
@@ -67,6 +70,7 @@ AUDIENCE_DESCRIPTIONS: Final = {
     Audience.SENDER: "whoever sent the request",
     Audience.RECEIVER: "whoever has the link of the offer",
     Audience.ADDRESSEE: "whoever has the link from the mail",
+    Audience.INVITEE: "whoever has the link of the invitation",
 }
 """How the OpenAPI description names each audience."""
 

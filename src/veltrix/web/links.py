@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from typing import Final, NamedTuple
+from urllib.parse import quote
 
 from veltrix.domain.credentials import Link, Receipt, Signer, read_short_event, ticket_url
 from veltrix.domain.event import Event
@@ -84,6 +85,14 @@ class Links:
     def offer_page(self, offer: str) -> str:
         """The URL of the page on which the new holder accepts a ticket transfer."""
         return f"{self.base_url}/o/{offer}"
+
+    def invitation_page(self, event: str, number: int, person: str) -> str:
+        return f"{self.base_url}/i/{self.signer.invitation(event, number, person)}"
+
+    def unsubscribe_page(self, organizer: str, address: str, category: str) -> str:
+        """`address` is the hash of the recipient's."""
+        token = self.signer.choice(organizer, address, category)
+        return f"{self.base_url}/u/{quote(organizer, safe='')}/{category}/{token}"
 
     def event_page(self, event: str) -> str:
         return f"{self.base_url}/e/{event}"

@@ -24,6 +24,7 @@ TEMPLATES: Final = "Templates"
 WEBHOOKS: Final = "Webhooks"
 NOTICES: Final = "Notices"
 MESSAGES: Final = "Messages"
+INVITATIONS: Final = "Invitations"
 WEBSITE: Final = "Website"
 PROBES: Final = "Probes"
 
@@ -117,7 +118,7 @@ class Operation:
     - `replay`: answers a repetition for `Idempotency.RECORD`, with the result's current state. It is a
       function, or the name of a method; that of the handler itself only if this can have no second effect. By
       default it is GET of the first response's `Location`, or else of the same path. A 204 needs none.
-    - `upload_max_bytes`: the limit of a body that is a file, if not that of imports.
+    - `upload_max_bytes`: the limit of a body that is a file, if not that of imports, or a long list in JSON.
     - `waits`: waits for a decision as `Prefer` says, or answers 202.
     - `answers`: the body of each successful status. `problems`: problem codes beside those that follow from
       the other fields.

@@ -101,6 +101,8 @@ REJECTIONS: Final[dict[str, int]] = {
     "unknown_message": 404,
     "message_sent": 409,
     "too_many_messages": 409,
+    "unknown_invitation": 404,
+    "too_many_invitations": 409,
     "unknown_file": 404,
     "unknown_payment": 404,
     "unknown_job": 404,

@@ -11,7 +11,7 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequen
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, NamedTuple, Protocol, TypeVar
 from urllib.parse import parse_qsl, unquote
 
 import msgspec
@@ -129,6 +129,15 @@ class StreamingResponse:
 Handler = Callable[["HttpRequest"], Awaitable[Sendable]]
 
 
+class Invitee(NamedTuple):
+    """Somebody who orders through the link of their invitation, up to so many `tickets`."""
+
+    link: str
+    name: str
+    email: str
+    tickets: int
+
+
 class HttpRequest:
     """An HTTP request as a handler sees it.
 
@@ -158,6 +167,7 @@ class HttpRequest:
         "few_dates",
         "headers",
         "in_process",
+        "invitee",
         "invoices",
         "is_resumed",
         "key",
@@ -207,6 +217,7 @@ class HttpRequest:
         self.course: Course | None = None
         self.few_dates: int | None = None
         self.last_order: Registration | None = None
+        self.invitee: Invitee | None = None
         self.series_path = ""
         self.series: OfSeries | None = None
         pairs: list[tuple[bytes, bytes]] = scope["headers"]

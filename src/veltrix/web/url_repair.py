@@ -17,7 +17,7 @@ from veltrix.domain.languages import TAG_MAX_CHARS, tag_of
 from veltrix.formatting.sanitizing import code_spellings
 
 API: Final = "/v1/"
-_PAGES: Final = frozenset({"d", "docs", "e", "embed", "o", "r", "t", "tickets", "u"})
+_PAGES: Final = frozenset({"d", "docs", "e", "embed", "i", "o", "r", "t", "tickets", "u"})
 """The first segments of all pages but the start page."""
 
 _QUERY_STARTS: Final = re.compile(r"[?&#]")

@@ -134,6 +134,21 @@ async def message(house):
     assert [sent["status"] for sent in (await house.organizer.get(path)).json()["items"]] == ["sent"]
 
 
+async def invitations(house):
+    path = f"/v1/events/{await house.open_event()}/invitations"
+    yield house.organizer.post(path, json={"addresses": "ada@example.org"})
+    assert (await house.organizer.get(path)).json()["counts"]["unsent"] == 0
+    assert len(await house.notification_settings.actions(0, 10)) == 1
+
+
+async def invitation_deletion(house):
+    event = await house.open_event()
+    await house.organizer.post(f"/v1/events/{event}/invitations", json={"addresses": "ada@example.org"})
+    await house.organizer.post(f"/v1/events/{event}/cancel")
+    yield house.organizer.delete(f"/v1/events/{event}")
+    assert await house.service.base.stores.invitations.last_number("acme", event) == 0
+
+
 async def new_series(house):
     body = {"event": await house.open_event(**EVENINGS), "rule": "FREQ=WEEKLY;COUNT=3"}
     yield house.organizer.post("/v1/series", json=body)
@@ -179,6 +194,8 @@ CASES = {
     "export": export,
     "import": list_import,
     "invoice_books": invoice_books,
+    "invitation_deletion": invitation_deletion,
+    "invitations": invitations,
     "message": message,
     "series": new_series,
     "series-card": pass_offer,

@@ -23,6 +23,7 @@ from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.messaging.message_schemas import Message, MessageIn, MessageStatus
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 from veltrix.ports.notification.settings import NoticeTemplate
+from veltrix.records.invitations import Invitation
 from veltrix.records.restores import Restore
 from veltrix.records.store import RecordStore
 from veltrix.server.openapi import problem_codes
@@ -50,6 +51,7 @@ NOT_BY_REQUEST = {
     "card_used_up",  # of a card: test_passes.py
     "card_too_early",
     "invitation_used",  # tests/fast/invitations/test_answers.py
+    "unknown_invitation",
     "unknown_choice",  # of a page: test_suppressions.py
     "form_expired",  # of the console: tests/fast/console/people/test_people.py
     "single_events_only",  # of the console: tests/fast/console/access/test_single_events.py
@@ -172,6 +174,16 @@ async def access_code_used_up(house):
     event = await house.open_event(access_codes=[{"code": "summer", "uses": 1}])
     await house.register(event, person("Ada", access_code="Summer"))
     return await house.register(event, person("Eve", access_code="summer"))
+
+
+async def too_many_invitations(house):
+    event = await house.open_event()
+    stored = (await house.ledger.event(event)).event
+    last = [Invitation("bob@example.org", "", "en", "bob")]
+    await house.service.base.stores.invitations.add(stored, limits.INVITATIONS_PER_EVENT_MAX + 1, last, "")
+    return await house.organizer.post(
+        f"/v1/events/{event}/invitations", json={"addresses": "ada@example.org"}
+    )
 
 
 async def not_invited(house):

@@ -165,6 +165,18 @@ async def messaging(walk):
     await walk("stopMessage")
 
 
+async def invitations(walk):
+    walk.params["event"] = event = await walk.house.open_event()
+    await walk.read("previewInvitations")
+    await walk("invite")
+    await walk("remindInvitees")
+    await walk.read("listInvitations", "exportInvitations")
+    (newest, _) = (await walk.house.organizer.get(f"/v1/events/{event}/invitations")).json()["items"]
+    await walk("declineInvitation", public=True, invitation=newest["url"].rpartition("/")[2])
+    await walk.read("getInvitation")
+    await walk("revokeInvitation", invitee="1")
+
+
 async def bounces(walk):
     walk.params["event"] = event = await walk.house.open_event()
     stored = await walk.house.ledger.registration((await walk.register("Ada"))["registration"]["id"])
@@ -287,6 +299,7 @@ async def online_payments(walk):
 SCENARIOS = (
     events, days, registrations, applications, holders, door, jobs, organizers, messaging, bounces, series,
     bank_statements, bank_refunds, mail_account, legal_texts, online_payments,
+    invitations,
 )  # fmt: skip
 """Those that make changes."""
 

@@ -207,6 +207,7 @@ async def conference(platform: Platform) -> str:
     await _changes(platform, made, ben, door)
     await _at_the_door(platform, made, door)
     await _messages(platform, made)
+    await _invitations(platform, made)
     await _jobs(platform, made)
     await _series(platform)
     platform.ask("", "/e/acme/devdays", f"/embed/{made}", has=["Dev Days"])
@@ -403,6 +404,19 @@ async def _at_the_door(platform: Platform, event: str, guest: dict[str, Any]) ->
     platform.ask("phone", f"/door/{event}/tickets", f"/door/{event}/settings")
     platform.ask("phone", f"/door/{event}", has=["Dev Days"])
     platform.ask("", link[link.index("/door/") :], f"/t/{shown['short']}/{one}", has=["Dev Days"])
+
+
+async def _invitations(platform: Platform, event: str) -> None:
+    """One invitation that was declined, and one without an answer."""
+    path = f"/v1/events/{event}/invitations"
+    addresses = "Ines Roth <ines@example.org>, ivo@example.org"
+    await platform.api("acme", "POST", path, {"addresses": addresses, "message": "Do come.", "companions": 1})
+    silent, declined = (
+        item["url"].rpartition("/")[2] for item in (await platform.api("acme", "GET", path))["items"]
+    )
+    await platform.api("", "POST", f"/v1/invitations/{declined}/decline")
+    platform.example("", invitation=silent)
+    platform.ask("", f"/i/{silent}", f"/i/{silent}/order", f"/i/{declined}", has=["Dev Days"])
 
 
 async def _messages(platform: Platform, event: str) -> None:

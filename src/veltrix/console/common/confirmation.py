@@ -23,6 +23,7 @@ _HARMLESS: Final = (
     "approve_person",
     "confirm_person",
     "remind_person",
+    "remind_invited",
     "enough_person",
     "move_person",
     "catch_up",

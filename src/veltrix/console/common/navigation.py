@@ -32,6 +32,8 @@ _TAB_OF_PAGE: Final = {
     "add": "people",
     "files": "people",
     "guests": "people",
+    "invitations": "people",
+    "invite": "people",
     "jobs": "people",
     "lists": "people",
     "print": "people",

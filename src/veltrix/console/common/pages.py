@@ -50,7 +50,7 @@ from veltrix.web.routing import InProcessRouter
 from veltrix.web.url_repair import lenient_query
 
 HTML: Final = b"text/html; charset=utf-8"
-_MAILED: Final = ("sent", "message_sent", "link_mailed")
+_MAILED: Final = ("invited", "invited_reminded", "sent", "message_sent", "link_mailed")
 _FIELDS_MAX: Final = 5_000
 _WANTED: Final = "veltrix_wanted"
 """Cookie with the page that somebody asked for before they signed in."""

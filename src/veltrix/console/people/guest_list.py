@@ -8,6 +8,7 @@ from veltrix.console.common.events import read_event, takes_applications
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page, signed_in
 from veltrix.console.people.applications import APPLIED, read_applications
+from veltrix.console.people.invitations import read_invited
 from veltrix.console.people.people_list import shortcuts_of, ticked_orders
 from veltrix.organizers.bulk.job_operations import JobOut
 from veltrix.ports.access import Scope
@@ -60,6 +61,7 @@ async def guest_list_page(visitor: Visitor, problem: Problem | None = None) -> H
     applications, applied = None, totals.registrations.get("applied", 0)
     if applied or takes_applications(event):
         applications = await read_applications(visitor, event, applied, query.get("cursor", ""))
+    invites = event.invited_only or totals.has_invitations or applications is None
     return visitor.page(
         "guests.html",
         problem,
@@ -67,4 +69,5 @@ async def guest_list_page(visitor: Visitor, problem: Problem | None = None) -> H
         key=new_key(visitor),
         shortcuts=list(shortcuts_of(visitor, event, totals, None)),
         applications=applications,
+        invited=await read_invited(visitor, event) if invites else None,
     )

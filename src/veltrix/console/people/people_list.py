@@ -101,7 +101,8 @@ def ticked_orders(fields: Fields) -> Fields:
 
 
 def has_guest_list(event: EventOut, totals: EventSummary) -> bool:
-    return takes_applications(event) or bool(totals.registrations.get("applied"))
+    has_applications = takes_applications(event) or bool(totals.registrations.get("applied"))
+    return has_applications or event.invited_only or totals.has_invitations
 
 
 def _with_extra(event: EventOut, selection: Fields) -> Fields:

@@ -65,6 +65,7 @@ def fields_of(event: _EVENT) -> Fields:
         "attendee_names": _check(event["attendee_names"]),
         "needs_approval": _check(event["needs_approval"]),
         "approval_days": str(event["approval_days"]),
+        "invited_only": _check(event["invited_only"]),
         "passing_on": _check(event["passing_on"]),
         "returning": _check(event["returning"]),
         "returning_until": hours_of(event["returning_until"]),
@@ -137,7 +138,7 @@ def _rules(fields: Fields, event: _EVENT) -> Patch:
         ],
         "answers_kept_days": parse_count(fields.get("kept_days", "")) if fields.get("delete") else None,
     }
-    for name in ("attendee_names", "needs_approval", "passing_on", "returning"):
+    for name in ("attendee_names", "needs_approval", "invited_only", "passing_on", "returning"):
         if bool(fields.get(name)) != event[name]:
             body[name] = not event[name]
     places = {"/windows/0/opens_at": "opens", "/windows/0": "closes", "/answers_kept_days": "kept_days"}

@@ -51,6 +51,7 @@ PARTS: Final[Mapping[str, Part]] = {
     "period": Part("opens|closes"),
     "waitlist": Part("waitlist"),
     "approval": Part("needs_approval|approval_days"),
+    "invited": Part("invited_only"),
     "methods": Part("online|transfer|at_door|account_holder|iban|days"),
     "refunds": Part(r"returning|returning_until|back\..*"),
     "reminders": Part(r"reminder\..*"),

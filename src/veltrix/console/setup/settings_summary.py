@@ -47,6 +47,8 @@ class SettingsSummary:
         }
         if not (self._is_series or self._event.series):
             sections["sale"].append(self._part("approval", says.approval()))
+            who = self._visitor.text["invitations"]["only" if self._event.invited_only else "everybody"]
+            sections["sale"].append(self._part("invited", who))
         if says.is_paid or says.payment_methods():
             sections["payment"] = await self._payment()
         if not says.is_paid:

@@ -122,7 +122,12 @@ class MailSender:
             )
         if mail is None:
             return NoMessage(NoticeStatus.DEAD, "the order's mail cannot be opened")
-        return PreparedMessage(partial(routes.get(notice.id, self.transport.send), mail))
+        send = partial(routes.get(notice.id, self.transport.send), mail)
+        if self.stores is None or not category_of(notice.kind):  # the recipient asked for it
+            return PreparedMessage(send)
+        addresses = [self._hashes.of(notice.organizer, form) for form in stored_email_forms(mail.recipient)]
+        (why,) = await self._suppressed(self.stores, [notice], [addresses])
+        return PreparedMessage(send, addresses[0]) if why is None else NoMessage(NoticeStatus.SUPPRESSED, why)
 
     def _message(
         self, data: NoticeData | NoMessage, address: str, routes: _Routes
@@ -192,7 +197,9 @@ async def _categories(
     for organizer, address in pairs[1:]:
         if (organizer, address) in suppressed:
             kept = await stores.notification_settings.suppressions(
-                organizer, (address, ""), len(CATEGORIES) + 1
+                organizer,
+                (address, ""),
+                len(CATEGORIES) + 2,  # and those of all mail and of invitations
             )
             found |= {each.category for each in kept if each.address == address and each.reason in OF_PEOPLE}
     return frozenset(found)

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 import msgspec
 
 from veltrix.domain import limits
+from veltrix.domain.notices import EVENT_INVITATION
 from veltrix.encoding.encryption import DecryptionError, decrypt_secret
 from veltrix.formatting.email_addresses import mailable_email
 from veltrix.ports.notification.admin_actions import TEST_MAIL, AdminAction, AdminActionKind, one_off_mail_id
@@ -26,6 +27,7 @@ def is_test_mail(notice: Notice) -> bool:
         SIGN_IN,
         INVITATION,
         TRANSACTIONAL,
+        EVENT_INVITATION,
     )
 
 

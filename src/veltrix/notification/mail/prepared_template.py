@@ -481,7 +481,7 @@ class PreparedTemplate:
             f"To: {mime.mailbox(name, personal.email)}\r\n",
             f"Date: {mime.date_header(personal.created_ms // 1000)}\r\n",
             f"Message-ID: <{personal.notice}@{self._domain}>\r\n",
-            _unsubscribe_headers(personal.unsubscribe) if self._optional and personal.unsubscribe else "",
+            unsubscribe_headers(personal.unsubscribe) if self._optional and personal.unsubscribe else "",
             headers,
             _PLAIN,
             self._text.text.fill(plain),
@@ -568,7 +568,7 @@ def _sender_headers(sender: SenderIdentity) -> str:
     return f"From: {mime.mailbox(sender.name, sender.address)}\r\n{reply_to}"
 
 
-def _unsubscribe_headers(url: str) -> str:
+def unsubscribe_headers(url: str) -> str:
     """Headers for the unsubscribe button of mail programs (RFC 2369, RFC 8058)."""
     return f"List-Unsubscribe: <{url}>\r\nList-Unsubscribe-Post: List-Unsubscribe=One-Click\r\n"
 

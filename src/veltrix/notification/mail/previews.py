@@ -39,6 +39,7 @@ from veltrix.notification.mail.prepared_template import (
     SenderIdentity,
     Variant,
     locale_of,
+    unsubscribe_headers,
 )
 from veltrix.notification.mail.renderer import Renderer
 from veltrix.notification.mail.seat_lines import SeatLine
@@ -199,6 +200,8 @@ class TemplatePreviews:
         head = f"From: {mailbox(sender.name, sender.address)}\r\nSubject: {unstructured(letter.subject)}\r\n"
         if sender.reply_to is not None:
             head += f"Reply-To: {sender.reply_to}\r\n"
+        if letter.unsubscribe:
+            head += unsubscribe_headers(letter.unsubscribe)
         return head.encode() + mail.as_bytes()
 
     def _template(

@@ -125,12 +125,13 @@ class PersonalDataExportOperations:
         email = email_spellings("query:email", query["email"])[0]
         organizer = request.organizer_key.organizer
         exports, presences = list[KeptEvent](), list[Presence]()
-        async for entry in self._events(organizer, query.get("event")):
+        searched = [entry async for entry in self._events(organizer, query.get("event"))]
+        for entry in searched:
             export, in_event = await self._export_address(entry, email)
             if export.registrations or export.decisions or export.seats:
                 exports.append(export)
                 presences += in_event
-        subject = DataSubject(organizer, email, presences)
+        subject = DataSubject(organizer, email, presences, searched=searched)
         return await self._response(subject, exports)
 
     @Operation(

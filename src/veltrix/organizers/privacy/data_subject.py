@@ -87,6 +87,8 @@ class DataSubject:
     presences: Sequence[Presence]
     by_link: bool = False
     earlier_emails: Sequence[str] = ()
+    searched: Sequence[CachedEvent] = ()
+    """The events that an export by address covers, also those without a presence."""
 
 
 async def find_presence(queries: Queries, entry: CachedEvent, person: str, only: str = "") -> Presence:

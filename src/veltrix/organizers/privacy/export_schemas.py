@@ -165,6 +165,19 @@ class KeptMail(msgspec.Struct):
     created_at: str
 
 
+class KeptInvitation(msgspec.Struct):
+    """The person's invitation to the event. If they accepted it, they have a registration."""
+
+    name: str
+    email: str
+    locale: str
+    message: str
+    companions: int
+    invited_at: str
+    reminders: int
+    declined_at: str | None
+
+
 class KeptEvent(msgspec.Struct):
     """What one event stores about the person. `person` is the keyed hash of their address there; `seats` are
     theirs in other people's registrations. Only organizers see `notes`."""
@@ -178,6 +191,7 @@ class KeptEvent(msgspec.Struct):
     seats: list[KeptSeat] = []
     notes: list[KeptNote] = []
     invoices: list[PersonInvoice] = []
+    invitation: KeptInvitation | UnsetType = UNSET
 
 
 class PersonExport(msgspec.Struct):

@@ -76,6 +76,8 @@ class Letter:
     name: str = ""
     calendar: Sequence[CalendarEntry] = ()
     branding: Branding = NO_BRANDING
+    unsubscribe: str = ""
+    """The URL for the unsubscribe button of mail programs."""
 
 
 class Previews(Protocol):

@@ -105,6 +105,7 @@ def all_handlers(base: Foundation, features: Features, pages: Pages, probes: Pro
         *_mail_accounts(base, features),
         *address_pages(base, features, pages),
         *_messages(base, features),
+        *features.invitations.handlers,
         *_jobs(base, features),
         *_online_payments(base, features),
         *_invoices(features),
@@ -125,6 +126,7 @@ def _events(base: Foundation, features: Features, pages: Pages) -> list[object]:
             base.submitter,
             base.stores.series,
             series.generator,
+            features.invitations.removal,
         ),
         SeriesOperations(
             base.ports.queries,
@@ -286,7 +288,7 @@ def _lists(base: Foundation, features: Features) -> list[object]:
             features.jobs.runner.create_throttle,
         ),
         PrintPreviewOperations(base.settings, base.event_cache, isolation, printed, layouts),
-        SummaryOperations(base.event_cache, people),
+        SummaryOperations(base.event_cache, people, base.stores.invitations),
         reports,
         ReportFileOperations(base.ports.clock, base.event_cache, isolation, reports),
         ImportOperations(

@@ -49,6 +49,7 @@ from veltrix.console.organization.webhooks import WebhookPages
 from veltrix.console.organization.website import WebsitePages
 from veltrix.console.people.add_person import AddPersonPages
 from veltrix.console.people.guest_list import GuestListPages
+from veltrix.console.people.invitations import InvitationPages
 from veltrix.console.people.people_list import PeoplePages
 from veltrix.console.people.person import PersonPages
 from veltrix.console.people.personal_data import PersonalDataPages
@@ -73,6 +74,7 @@ _Mailer = DirectMailer | None
 _PAGES: Final = (
     # people
     PeoplePages, GuestListPages, AddPersonPages, PersonPages, PersonalDataPages, TicketEndingPages,
+    InvitationPages,
     # setting events up
     RecurrencePages, SeriesTabs, SeriesOptionPages,
     NewEventPages, CopyPages, LaterDatePages, OpeningPages, SettingsPages, TicketPages,

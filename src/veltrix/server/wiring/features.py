@@ -73,6 +73,7 @@ from veltrix.series.update_mails import SeriesUpdateMails
 from veltrix.series.updates import SeriesUpdates
 from veltrix.server.wiring.console import Console
 from veltrix.server.wiring.foundation import Foundation
+from veltrix.server.wiring.invitations import InvitationParts
 from veltrix.site.tickets.resend_tickets import queue_ticket_resend
 from veltrix.site.tickets.wallet_updates import WalletUpdates
 
@@ -139,6 +140,7 @@ class RegistrationParts:
             base.typed_codes,
             base.stores.series,
             base.stores.payment_accounts,
+            base.stores.invitations,
             invoices.wish,
         )
         self.decisions = DecisionOperations(
@@ -154,6 +156,7 @@ class RegistrationParts:
             base.typed_codes,
             base.stores.series,
             base.stores.payment_accounts,
+            base.stores.invitations,
             wish=None,
         )
         self.offers = TransferOfferOperations(
@@ -511,6 +514,7 @@ class Features:
         self.bulk = BulkParts(
             base, self.jobs, self.exports, self.online_payments, self.registrations.register_without_invoice
         )
+        self.invitations = InvitationParts(base, self.jobs.runner, self.mails.mailer, self.bulk.messages)
         self.invoice_handlers = InvoiceHandlers(
             base, self.jobs, self.registrations, self.invoices, self.images
         )
@@ -533,6 +537,7 @@ class Features:
             bulk.imports.job_kind,
             *([] if bulk.messages is None else [bulk.messages.job_kind]),
             self.answer_deletion.job_kind,
+            *self.invitations.job_kinds,
             self.invoice_handlers.exports.job_kind,
         ]
 

@@ -60,6 +60,7 @@ from veltrix.records.actors import ActorDirectory
 from veltrix.records.audit_log import AuditLog
 from veltrix.records.brandings import BrandingStore
 from veltrix.records.idempotency import IdempotencyKeys
+from veltrix.records.invitations import InvitationStore
 from veltrix.records.legal_texts import LegalTextStore
 from veltrix.records.locks import Locks
 from veltrix.records.mail_accounts import MailAccountStore
@@ -113,6 +114,7 @@ class Stores:
         )
         self.unaccounted = UnaccountedStore(ports.documents, ports.queries, signer, ports.entropy)
         self.notes = NoteStore(ports.documents, ports.vault, signer, ports.entropy)
+        self.invitations = InvitationStore(ports.documents, signer, ports.entropy)
         self.refund_accounts = RefundAccountStore(ports.documents, ports.vault, signer, ports.entropy)
         self.unmatched_payments = UnmatchedPaymentStore(
             ports.documents, ports.queries, ports.vault, signer, ports.entropy

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from veltrix.invitations.personal_data import InvitationData
 from veltrix.invoices.personal_data import InvoiceData
 from veltrix.organizers.privacy.stores import (
     DirectMailData,
@@ -32,6 +33,7 @@ def personal_data_stores(base: Foundation, features: Features) -> list[PersonalD
         UnmatchedPaymentData(base.stores.unmatched_payments, accounts),
         UnaccountedPaymentData(base.stores.unaccounted),
         WalletData(features.wallet_updates),
+        InvitationData(base.stores.invitations, features.invitations.removal),
     ]
     if base.notification is not None:
         stores.append(MessageData(base.ports, base.signer, base.notification))

@@ -21,6 +21,7 @@ from veltrix.site.registration.checkout_redirect import CheckoutRedirect
 from veltrix.site.registration.door_pay_page import DoorPayPages
 from veltrix.site.registration.edit_page import EditRegistrationPages
 from veltrix.site.registration.email_change import AddressProofs, EmailChangeOperations
+from veltrix.site.registration.invitation_page import InvitationPages
 from veltrix.site.registration.invoice_pages import InvoicePages, InvoicePart
 from veltrix.site.registration.mail_preferences import MailPreferencePages
 from veltrix.site.registration.pay_page import PayPages, PracticeCheckoutPages
@@ -144,6 +145,7 @@ def _event_pages(base: Foundation, features: Features, pages: Pages) -> list[obj
         lists,
         events,
         EmbeddedPages(pages, events),
+        InvitationPages(pages, features.invitations.answers, events),
         LegalPages(pages, base.stores.legal_texts),
         EventPreviewOperations(
             base.ports,

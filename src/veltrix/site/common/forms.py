@@ -214,6 +214,8 @@ def register_body_from_form(
         "form_version": int(version) if re.fullmatch(r"[0-9]{1,9}", version) else None,
         "access_code": values.get("code", "").strip() or None,
     }
+    if values.get("invitation"):
+        body["invitation"] = values["invitation"]
     if values.get("payment"):
         body["payment"] = values["payment"]
     if values.get("invoice"):

@@ -1,8 +1,8 @@
 """The start page, and an organizer's public events as a page and as an iCalendar feed.
 
-Events that are open, closed or ended are public, unless the organizer has unlisted them. Drafts never are.
-Cancelled events are left out too, because they may have been drafts until then; calendar apps remove what is
-no longer in the feed.
+Events that are open, closed or ended are public, unless they are unlisted or for invited people only.
+Drafts never are. Cancelled events are left out too, because they may have been drafts until then; calendar
+apps remove what is no longer in the feed.
 """
 
 from __future__ import annotations
@@ -284,7 +284,9 @@ class PublicEventListPages:
         if not loaded.events and not single:
             raise Problem("unknown_event")
         unlisted = set((await self._websites.find(organizer)).unlisted)
-        return [view for view in loaded.events if view.event.id not in unlisted]
+        return [
+            view for view in loaded.events if not (view.event.id in unlisted or view.event.spec.invited_only)
+        ]
 
     async def _loaded_events(self, organizer: str, *, single: bool) -> _CachedEventList:
         now_s, key = self._clock.monotonic_s(), (organizer, single)

@@ -98,7 +98,7 @@ from veltrix.web.links import Links
 from veltrix.web.operations import Operation, html_page
 from veltrix.web.problem_codes import STATUS, problem_text
 from veltrix.web.problems import Problem
-from veltrix.web.requests import HttpRequest, HttpResponse, json_response, require_media_type
+from veltrix.web.requests import HttpRequest, HttpResponse, Invitee, json_response, require_media_type
 from veltrix.web.url_repair import lenient_query
 
 _CODE_MAX_CHARS: Final = 200
@@ -174,7 +174,8 @@ class EventPages:
             if value and (name in _SELECTION_FIELDS or name.startswith(QUANTITY_PREFIX))
         }
         step = _DETAILS if values.get("step") == _DETAILS else _TICKETS
-        if _PERSONAL_FIELDS.isdisjoint(values) and (step == _TICKETS or query.get("js") == "1"):
+        is_public = request.invitee is None and _PERSONAL_FIELDS.isdisjoint(values)
+        if is_public and (step == _TICKETS or query.get("js") == "1"):
             return await self._public_page(request, values, step)
         view = await (
             self._view(request, values, recent=True) if "step" in values else self._views.view(request)
@@ -507,6 +508,7 @@ class EventPages:
         """Render a step with `values` in its form; the tickets instead of the details if those cannot be
         ordered. `everybody`: render for the cache, without a key."""
         event, fmt = self._pages.translated(request, view.event), self._pages.formatter(request)
+        values = _with_invitee(values, request.invitee)
         may_wait = event.spec.waitlist is not None and view.waiting < event.spec.waitlist.size
         page_view = event_view(
             event, fmt.language, fmt.now_ms, view.pools, view.waiting, code.applied, may_wait=may_wait
@@ -560,6 +562,8 @@ class EventPages:
         )
         if is_framed(request):
             public_path = EMBED_PATH_PREFIX + event.id
+        elif request.invitee is not None:
+            public_path = f"/i/{request.invitee.link}/order"
         language, branding = self._pages.language(request), request.branding
         return {
             "spec": event.spec,
@@ -639,6 +643,9 @@ def _adjust_view(
             for ticket in page_view.tickets
         ]
         page_view = page_view._replace(closed=closed, returning=cancellation_policy, tickets=tickets)
+    if spec.invited_only and (page_view.full or page_view.opens or not page_view.closed):
+        closed = texts(language, "pages")["invitation"]["only"]
+        page_view = page_view._replace(closed=closed, full=False, opens="", opens_in_ms=0)
     if request.few_dates == 0:
         page_view = page_view._replace(closed=texts(language, "pages")["card_no_more"])
     if request.caution == NOT_SET_UP:
@@ -651,6 +658,19 @@ def _adjust_view(
     if any(_ATTENDEE_FIELD.fullmatch(name) and text for name, text in values.items()):
         page_view = page_view._replace(names=True)  # typed before the organizer stopped asking
     return page_view
+
+
+def _with_invitee(values: dict[str, str], invitee: Invitee | None) -> dict[str, str]:
+    """An invitation is accepted only once, so its form never asks about ordering `again`."""
+    if invitee is None:
+        return values
+    return {
+        "name": invitee.name,
+        **values,
+        "email": invitee.email,
+        "invitation": invitee.link,
+        "again": "yes",
+    }
 
 
 def _shows_seats_only(request: HttpRequest) -> bool:

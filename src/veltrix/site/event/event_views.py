@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import OrderedDict
+from dataclasses import replace
 from typing import NamedTuple
 
 from veltrix.commands.feature_interfaces import SeriesReader
@@ -20,7 +21,7 @@ from veltrix.site.common.pages import (
 )
 from veltrix.site.event.event_list import PublicEventListPages
 from veltrix.web.problems import Problem
-from veltrix.web.requests import HttpRequest
+from veltrix.web.requests import HttpRequest, Invitee
 
 
 class _RecentView(NamedTuple):
@@ -105,7 +106,21 @@ class EventViews:
             request.caution = await self._accounts.caution(view.event.organizer)
         if is_framed(request):
             request.sites = tuple(await self._lists.sites(view.event.organizer))
+        return as_invited(view, request.invitee)
+
+
+def as_invited(view: EventView, invitee: Invitee | None) -> EventView:
+    """The event as the decider treats this invitation, if there is one."""
+    if invitee is None:
         return view
+    spec = replace(
+        view.event.spec,
+        invited_only=False,
+        seats_per_registration=invitee.tickets,
+        needs_approval=False,
+        categories=tuple(replace(category, needs_approval=False) for category in view.event.spec.categories),
+    )
+    return replace(view, event=replace(view.event, spec=spec))
 
 
 def event_address(request: HttpRequest) -> str:

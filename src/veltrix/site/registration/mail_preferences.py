@@ -17,7 +17,7 @@ from msgspec import Meta
 
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain.credentials import Signer
-from veltrix.domain.notices import CATEGORIES
+from veltrix.domain.notices import CATEGORIES, INVITATIONS
 from veltrix.encoding.encryption import AddressHashes
 from veltrix.formatting.email_addresses import stored_email_forms
 from veltrix.messaging.suppressions import address_hashes, suppressions_of
@@ -42,6 +42,7 @@ _FORM_MEDIA_TYPES: Final = ("application/x-www-form-urlencoded", "multipart/form
 _ONE_CLICK: Final = b"One-Click"
 _ONE_CLICK_FIELD: Final = b"List-Unsubscribe"
 STOP, RECEIVE = "stop", "receive"
+_CHOICES: Final = (*CATEGORIES, INVITATIONS)
 
 
 class Preferences(msgspec.Struct, forbid_unknown_fields=True):
@@ -172,7 +173,7 @@ class MailPreferencePages:
         """The organizer and address hash of an unsubscribe link. Raises `Problem` unknown_choice."""
         organizer, category = request.params["organizer"], request.params["category"]
         address = self._signer.read_choice(request.params["token"], organizer, category)
-        if address is None or category not in CATEGORIES:
+        if address is None or category not in _CHOICES:
             raise Problem("unknown_choice")
         return organizer, [address]
 
@@ -193,7 +194,7 @@ class MailPreferencePages:
     ) -> HttpResponse:
         values = read_form(raw)
         category, choice = values.get("category", ""), values.get("choice", "")
-        if category not in CATEGORIES or choice not in (STOP, RECEIVE):
+        if category not in _CHOICES or choice not in (STOP, RECEIVE):
             raise invalid_body()
         await self._set_subscription(organizer, addresses, category, subscribed=choice == RECEIVE)
         return self._pages.redirect(request, path, f"&done={choice}")
@@ -257,7 +258,9 @@ class MailPreferencePages:
             said=texts(language, "pages").get(f"mail_done_{done}", ""),
             categories=[
                 {"key": category, "on": category not in suppressed, "fixed": category in locked}
-                for category in CATEGORIES
+                for category in (
+                    (INVITATIONS,) if request.params.get("category") == INVITATIONS else CATEGORIES
+                )
             ],
         )
 

@@ -39,6 +39,7 @@ GUEST_ADDRESS_RULES: Final = 8
 ORDER_INVOICE_RULES: Final = 9
 """The decider no longer corrects an invoice for several occurrences on its own."""
 REBOOKING_RULES: Final = 10
+INVITATION_RULES: Final = 11
 RESTORE_RULES: Final = 11
 """A restore begins a new range of invoice numbers, and skips seat numbers."""
 

@@ -1,0 +1,167 @@
+"""Inviting people to an event, and the list of their answers."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+from urllib.parse import quote, urlencode
+
+from veltrix.console.common.confirmation import ask, confirmed
+from veltrix.console.common.events import read_event
+from veltrix.console.common.forms import new_key
+from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
+from veltrix.domain import limits
+from veltrix.formatting.formats import language_of
+from veltrix.formatting.number_parsing import parse_count
+from veltrix.invitations.schemas import InvitationAnswer, InvitationCounts, InvitationPage, InvitationPreview
+from veltrix.kit.parts import Link
+from veltrix.messaging.past_attendee_operations import EarlierReach
+from veltrix.ports.access import Scope
+from veltrix.schemas.events import EventOut
+from veltrix.texts import LANGUAGES, language_names
+from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpResponse, Sendable
+from veltrix.web.url_repair import lenient_query
+
+_EARLIER: Final = "earlier."
+_FORM_MAX_BYTES: Final = len("%40") * limits.INVITATION_LIST_MAX_BYTES
+_NEWEST_SHOWN: Final = 5
+_OWN_FIELDS: Final = ("csrf", "lang", "sure")
+_TONES: Final = {InvitationAnswer.YES: "good", InvitationAnswer.NO: "plain", InvitationAnswer.NONE: "warn"}
+
+
+@dataclass(frozen=True, slots=True)
+class Invited:
+    """A page of invitations, with the numbers of all."""
+
+    page: InvitationPage
+    may_remind: bool
+
+    @property
+    def counts(self) -> InvitationCounts:
+        return self.page.counts
+
+    @property
+    def total(self) -> int:
+        return self.counts.yes + self.counts.no + self.counts.none
+
+    @staticmethod
+    def tone(answer: InvitationAnswer) -> str:
+        return _TONES[answer]
+
+
+async def read_invited(
+    visitor: Visitor, event: EventOut, limit: int = _NEWEST_SHOWN, **query: str
+) -> Invited:
+    page = await visitor.api.read(InvitationPage, f"/v1/events/{event.id}/invitations", limit=limit, **query)
+    has_silent = page.counts.to_remind > 0 and event.status == "open"
+    return Invited(page, has_silent and visitor.api.may(Scope.WRITE))
+
+
+class InvitationPages:
+    def __init__(self, console: ConsolePages) -> None:
+        self.console = console
+
+    @console_page("GET", "/events/{event}/invite", "invitePeople", Scope.WRITE)
+    @signed_in
+    async def form(self, visitor: Visitor) -> HttpResponse:
+        return await _form(visitor, await read_event(visitor), {})
+
+    @console_page("POST", "/events/{event}/invite", "invitePeopleForm", Scope.WRITE)
+    @signed_in
+    async def invite(self, visitor: Visitor) -> HttpResponse:
+        """Show who would be invited; then invite them, or go back to the form."""
+        fields, event = await visitor.form(_FORM_MAX_BYTES), await read_event(visitor)
+        if fields.pop("change", ""):
+            return await _form(visitor, event, fields)
+        base, body = f"/v1/events/{event.id}", _body(fields)
+        try:
+            if confirmed(fields):
+                await visitor.api.post(f"{base}/invitations", body, key=fields["sure"])
+                return visitor.go(f"/console/events/{event.id}/guests", "invited")
+            preview = await visitor.api.call(InvitationPreview, "POST", f"{base}/invitation-preview", body)
+        except Problem as problem:
+            return await _form(visitor, event, fields, problem)
+        return visitor.page(
+            "invite_preview.html",
+            event=event,
+            preview=preview,
+            sent=[(name, value) for name, value in fields.items() if name not in _OWN_FIELDS],
+            key=new_key(visitor),
+        )
+
+    @console_page("GET", "/events/{event}/invitations", "invitations", Scope.READ)
+    @signed_in
+    async def listed(self, visitor: Visitor) -> Sendable:
+        event, query = await read_event(visitor), lenient_query(visitor.call.scope)
+        if query.get("format") == "csv":
+            return await visitor.api.send("GET", f"/v1/events/{event.id}/invitation-export")
+        selection = {name: query[name] for name in ("answer", "q") if query.get(name)}
+        cursor = query.get("cursor", "")
+        invited = await read_invited(visitor, event, limits.PAGE_DEFAULT_ROWS, cursor=cursor, **selection)
+        words, count, wanted = visitor.text["invitations"], visitor.fmt.count, selection.get("answer", "")
+        filters = [Link(f"{words['all']} {count(invited.total)}", "?", current=not wanted)] + [
+            Link(
+                f"{label} {count(getattr(invited.counts, answer))}",
+                f"?answer={answer}",
+                current=answer == wanted,
+            )
+            for answer, label in words["answers"].items()
+        ]
+        next_cursor = invited.page.next_cursor
+        return visitor.page(
+            "invitations.html",
+            event=event,
+            invited=invited,
+            selection=selection,
+            filters=filters,
+            next_page=next_cursor and f"?{urlencode(selection | {'cursor': next_cursor})}",
+        )
+
+    @console_page("POST", "/events/{event}/invitations", "changeInvitations", Scope.WRITE)
+    @signed_in
+    async def change(self, visitor: Visitor) -> HttpResponse:
+        """Revoke an invitation, or remind those without an answer."""
+        fields, event = await visitor.form(), await read_event(visitor)
+        base, here = f"/v1/events/{event.id}", f"/console/events/{event.id}/invitations"
+        if "revoke" in fields:
+            if not confirmed(fields):
+                return ask(visitor, event, fields, "revoke_invitation", 0, fields.get("who", ""))
+            await visitor.api.ask("DELETE", f"{base}/invitations/{quote(fields['revoke'], safe='')}")
+            return visitor.go(here, "invitation_revoked")
+        if not confirmed(fields):
+            people = (await read_invited(visitor, event, 1)).counts.to_remind
+            return ask(visitor, event, fields | {"key": new_key(visitor)}, "remind_invited", people)
+        await visitor.api.post(f"{base}/invitation-reminders", key=fields.get("key", ""))
+        return visitor.go(here, "invited_reminded")
+
+
+def _body(fields: Fields) -> dict[str, object]:
+    return {
+        "addresses": fields.get("addresses", ""),
+        "earlier": [name.removeprefix(_EARLIER) for name in fields if name.startswith(_EARLIER)],
+        "message": fields.get("message", "").replace("\r\n", "\n"),
+        "companions": parse_count(fields.get("companions", "").strip() or "0"),
+        "locale": fields.get("locale") or None,
+    }
+
+
+async def _form(
+    visitor: Visitor, event: EventOut, fields: Fields, problem: Problem | None = None
+) -> HttpResponse:
+    earlier = (await visitor.api.read(EarlierReach, f"/v1/events/{event.id}/earlier-people")).events
+    faults = {} if problem is None else visitor.faults(problem)
+    tickets = min(event.seats_per_registration, event.seats_per_person or event.seats_per_registration)
+    return visitor.page(
+        "invite_people.html",
+        problem,
+        event=event,
+        earlier=earlier,
+        companions_most=tickets - 1,
+        message_most=limits.INVITATION_MESSAGE_MAX_CHARS,
+        locales=[
+            (tag, name) for tag, name in language_names().items() if tag in (event.languages or LANGUAGES)
+        ],
+        fields={"locale": language_of(event.title.default)} | fields,
+        faults={pointer.split("/")[1]: text for pointer, text in faults.items() if "/" in pointer},
+    )

@@ -1,0 +1,1 @@
+"""Invitations to events: choosing and mailing the invitees, and their answers."""

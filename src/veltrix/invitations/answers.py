@@ -1,0 +1,177 @@
+"""The answers to invitations. Yes is a registration, so answers are derived and cannot disagree with the
+guest list. Only a no without a registration is stored."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.gateway import DecidedCommand
+from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
+from veltrix.domain import limits
+from veltrix.domain.codes import is_invitation_used
+from veltrix.domain.commands import Actor, Cancel
+from veltrix.domain.credentials import Signer
+from veltrix.domain.outcomes import Outcome, Refusal
+from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
+from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, invitation_subject
+from veltrix.invitations.schemas import InvitationAnswer
+from veltrix.messaging.record_webhooks import RecordWebhooks
+from veltrix.ports.people_search import GuestList, PeopleSearch
+from veltrix.ports.queries import EventView, Filter, Queries
+from veltrix.ports.system import Clock
+from veltrix.records.invitations import Block, Invitation, InvitationStore
+from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpRequest
+
+_ANSWERING: Final = ACTIVE | {RegistrationStatus.CANCELLED}
+
+
+class OpenedInvitation(NamedTuple):
+    """An invitation that was opened by its link. `registrations` are the active ones of the invited address.
+    `is_used`: it cannot be accepted again, even if its tickets have another holder by now."""
+
+    entry: CachedEvent
+    view: EventView
+    link: str
+    invitation: Invitation
+    message: str
+    answer: InvitationAnswer
+    registrations: list[Registration]
+    is_used: bool
+
+    @property
+    def cancellable(self) -> Registration | None:
+        """The registration that a no cancels. Whoever the mail was forwarded to can say no, so it is only a
+        free one that this link made. All others are cancelled on their own page."""
+        if len(self.registrations) != 1:
+            return None
+        (own,) = self.registrations
+        is_from_link = own.invitation == self.invitation.number and own.person == self.invitation.person
+        return own if is_from_link and not own.has_price() and not own.is_passed_on else None
+
+
+def answer_of(invitation: Invitation, guests: GuestList) -> InvitationAnswer:
+    if registration_of(invitation, guests) is not None:
+        return InvitationAnswer.YES
+    cancelled_ms = guests.cancelled_ms
+    last_ms = max(cancelled_ms.get(invitation.person, 0), cancelled_ms.get(str(invitation.number), 0))
+    has_cancelled = last_ms >= invitation.invited_ms
+    return InvitationAnswer.NO if invitation.declined_ms or has_cancelled else InvitationAnswer.NONE
+
+
+def registration_of(invitation: Invitation, guests: GuestList) -> str | None:
+    return guests.active.get(str(invitation.number)) or guests.active.get(invitation.person)
+
+
+def may_remind(invitation: Invitation, now_ms: int) -> bool:
+    """Whether it gets a reminder if it has no answer."""
+    has_one_left = invitation.reminders < limits.INVITATION_REMINDERS_MAX and not invitation.is_suppressed
+    return has_one_left and now_ms >= invitation.reminded_ms + limits.INVITATION_REMINDER_GAP_MS
+
+
+class InvitationAnswers:
+    def __init__(
+        self,
+        queries: Queries,
+        clock: Clock,
+        signer: Signer,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        people: PeopleSearch,
+        store: InvitationStore,
+        webhooks: RecordWebhooks,
+    ) -> None:
+        self._queries = queries
+        self._clock = clock
+        self._signer = signer
+        self._event_cache = event_cache
+        self._submitter = submitter
+        self._people = people
+        self._store = store
+        self._webhooks = webhooks
+
+    async def guest_list(self, event: str) -> GuestList:
+        """For the answers of all invitations."""
+        while not (guests := await self._people.guest_list(event)).complete:
+            pass  # each call waits briefly while the search index is loading
+        return guests
+
+    async def is_unanswered(self, event: str, invitation: Invitation, uses: Mapping[str, int]) -> bool:
+        """For a single invitation. `uses` are the event's counters."""
+        if invitation.declined_ms or is_invitation_used(uses, invitation.number):
+            return False
+        return (await self._look_up(event, invitation))[0] is InvitationAnswer.NONE
+
+    async def counters(self, event: str) -> Mapping[str, int]:
+        view = await self._queries.event(event)
+        return {} if view is None else view.code_uses or {}
+
+    async def open(self, link: str) -> OpenedInvitation:
+        """Raises `Problem` unknown_invitation."""
+        content = self._signer.read_invitation(link)
+        view = None if content is None else await self._queries.event(content.event)
+        if view is None:
+            raise Problem("unknown_invitation")
+        invitation, message = await self._store.by_link(view.event, link)
+        answer, active = await self._look_up(view.event.id, invitation)
+        is_used = is_invitation_used(view.code_uses or {}, invitation.number)
+        if is_used and answer is InvitationAnswer.NONE:
+            answer = InvitationAnswer.YES
+        entry = await self._event_cache.find(view.event.id)
+        link = self._signer.invitation(view.event.id, invitation.number, invitation.person)
+        return OpenedInvitation(entry, view, link, invitation, message, answer, active, is_used)
+
+    async def decline(self, request: HttpRequest, opened: OpenedInvitation) -> None:
+        """Say no. Raises `Problem` if that would have to cancel a registration, and cannot."""
+        if opened.cancellable is not None:
+            await self._cancel(request, opened, opened.cancellable)
+        elif opened.answer is InvitationAnswer.YES:
+            raise Problem(Refusal.INVITATION_USED.value)
+        elif opened.answer is InvitationAnswer.NONE:
+            event, number, now_ms = opened.entry.event, opened.invitation.number, self._clock.now_ms()
+
+            def mark(block: Block) -> None:
+                if (invitation := block.get(number)) is not None:
+                    invitation.declined_ms = now_ms
+
+            # The webhook comes first: after a failure in between, the repeated request sends no second one.
+            data = ChangeData(event.organizer, event.id, invitation=number)
+            await self._webhooks.queue(
+                ChangeKind.INVITATION_DECLINED, invitation_subject(event.id, number), "", data
+            )
+            await self._store.update(event.organizer, event.id, number, mark)
+
+    async def _look_up(
+        self, event: str, invitation: Invitation
+    ) -> tuple[InvitationAnswer, list[Registration]]:
+        guests, registrations = GuestList(), dict[str, Registration]()
+        for query in (
+            Filter(event, _ANSWERING, person=invitation.person),
+            Filter(event, _ANSWERING, guest=invitation.person),
+        ):
+            for registration in await self._queries.registrations(query, -1, limits.PAGE_MAX_ROWS):
+                guests.add(registration)
+                registrations[registration.id] = registration
+        answer = answer_of(invitation, guests)
+        active = [registration for registration in registrations.values() if registration.status in ACTIVE]
+        return answer, active if answer is InvitationAnswer.YES else []
+
+    async def _cancel(
+        self, request: HttpRequest, opened: OpenedInvitation, registration: Registration
+    ) -> None:
+        entry, submitter = opened.entry, self._submitter
+        key = f"{registration.id} version {registration.version} of {entry.event.version}"
+        identity = RequestIdentity("POST /i/{invitation} no", opened.link, key, False, Actor.REGISTRANT)
+        envelope = submitter.envelope(identity, entry, Cancel(registration.id), key.encode())
+        envelope.holder, envelope.version = registration.holder, registration.version
+        await submitter.mail_limit.check_change(envelope, entry.event, registration)
+        gateway = submitter.gateway
+        outcome = await gateway.append_and_wait(
+            envelope, entry.partition, gateway.wait_default_s, request.trace
+        )
+        if not isinstance(outcome, DecidedCommand):
+            raise Problem("overloaded").retry_after(1)
+        if outcome.decision.outcome is not Outcome.ACCEPTED:
+            raise submitter.refused(request, outcome)

@@ -1,0 +1,70 @@
+"""The API operations of invited people. They say yes by registering with their `invitation`."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from veltrix.commands.settings import LiveSettings
+from veltrix.domain.outcomes import Refusal
+from veltrix.invitations.answers import InvitationAnswers
+from veltrix.invitations.schemas import OwnInvitation
+from veltrix.invitations.sending import companions_allowed
+from veltrix.web.authorization import Audience
+from veltrix.web.operations import INVITATIONS, BodySchema, Operation
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
+
+_RESPONSE: Final = {200: BodySchema(OwnInvitation, meaning="The invitation")}
+
+
+class InviteeOperations:
+    def __init__(self, settings: LiveSettings, answers: InvitationAnswers) -> None:
+        self._settings = settings
+        self._answers = answers
+
+    @Operation(
+        "GET",
+        "/v1/invitations/{invitation}",
+        "getInvitation",
+        "Read an invitation",
+        INVITATIONS,
+        "To accept it, register its address with `invitation`.",
+        open_to=Audience.INVITEE,
+        answers=_RESPONSE,
+        problems=("unknown_invitation",),
+    )
+    async def read(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        opened = await self._answers.open(request.params["invitation"])
+        event, invitation = opened.view.event, opened.invitation
+        companions = companions_allowed(event, invitation)
+        return json_response(
+            OwnInvitation(
+                event.id, invitation.name, invitation.email, opened.message, companions, opened.answer
+            )
+        )
+
+    @Operation(
+        "POST",
+        "/v1/invitations/{invitation}/decline",
+        "declineInvitation",
+        "Decline an invitation",
+        INVITATIONS,
+        "Cancels a free registration that was made with it. Any other must be cancelled by its own link. The"
+        " invitation can still be accepted later.",
+        open_to=Audience.INVITEE,
+        replay="read",
+        answers=_RESPONSE,
+        problems=(
+            "unknown_invitation",
+            Refusal.INVITATION_USED,
+            Refusal.EVENT_CANCELLED,
+            Refusal.ORGANIZER_MUST_CHANGE,
+            Refusal.SEAT_CHECKED_IN,
+            Refusal.VERSION_CONFLICT,
+        ),
+    )
+    async def decline(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        await request.discard_body(self._settings.current.body_max_bytes)
+        await self._answers.decline(request, await self._answers.open(request.params["invitation"]))
+        return await self.read(request)

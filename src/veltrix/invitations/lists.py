@@ -1,0 +1,186 @@
+"""The API operations that list, export and revoke the invitations to an event."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, Callable
+from typing import Final
+
+from veltrix.commands.event_cache import EventCache
+from veltrix.domain import limits
+from veltrix.domain.event import Event
+from veltrix.events.operations import load_own_event
+from veltrix.formatting.name_matching import fold_name
+from veltrix.invitations.answers import InvitationAnswers, answer_of, may_remind, registration_of
+from veltrix.invitations.removal import InvitationRemoval
+from veltrix.invitations.schemas import InvitationAnswer, InvitationCounts, InvitationOut, InvitationPage
+from veltrix.ports.access import Scope
+from veltrix.ports.people_search import GuestList
+from veltrix.ports.system import Clock
+from veltrix.records.invitations import Invitation, InvitationStore
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.spreadsheets.csv_writer import csv_line
+from veltrix.web.authentication import has_scope
+from veltrix.web.cursors import encode_cursor, page_size, parse_cursor
+from veltrix.web.links import Links
+from veltrix.web.operations import CURSOR, INVITATIONS, LIMIT, BodySchema, Operation, QueryParam
+from veltrix.web.problems import Problem, invalid_query
+from veltrix.web.requests import HttpRequest, HttpResponse, StreamingResponse, json_response
+
+_ANSWERS: Final = [answer.value for answer in InvitationAnswer]
+_ANSWER: Final = QueryParam("answer", "Only those with this answer.", {"type": "string", "enum": _ANSWERS})
+_SEARCH: Final = QueryParam(
+    "q",
+    "Only those with this text in the name or address.",
+    {"type": "string", "maxLength": limits.NAME_MAX_CHARS},
+)
+_COLUMNS: Final = tuple(name for name in InvitationOut.__struct_fields__ if name != "url")
+
+
+async def count_invitations(
+    store: InvitationStore,
+    event: Event,
+    guests: GuestList,
+    now_ms: int,
+    visit: Callable[[Invitation, InvitationAnswer], None] | None = None,
+) -> InvitationCounts:
+    """`visit` gets each invitation with its answer, the newest first."""
+    counts = InvitationCounts()
+    async for block in store.blocks(event.organizer, event.id):
+        for invitation in reversed(block.invitations):
+            answer = answer_of(invitation, guests)
+            if answer is InvitationAnswer.NONE:
+                counts.none += 1
+                counts.unsent += not (invitation.sent_ms or invitation.is_suppressed)
+                counts.to_remind += may_remind(invitation, now_ms)
+            elif answer is InvitationAnswer.YES:
+                counts.yes += 1
+            else:
+                counts.no += 1
+            if visit is not None:
+                visit(invitation, answer)
+    return counts
+
+
+class InvitationListOperations:
+    def __init__(
+        self,
+        clock: Clock,
+        links: Links,
+        event_cache: EventCache,
+        store: InvitationStore,
+        answers: InvitationAnswers,
+        removal: InvitationRemoval,
+    ) -> None:
+        self._clock = clock
+        self._links = links
+        self._event_cache = event_cache
+        self._store = store
+        self._answers = answers
+        self._removal = removal
+
+    @Operation(
+        "GET",
+        "/v1/events/{event}/invitations",
+        "listInvitations",
+        "List invitations and count their answers",
+        INVITATIONS,
+        "Whoever has an active registration under the invited address has said yes, also without the link.",
+        scope=Scope.READ,
+        query=(_ANSWER, _SEARCH, CURSOR, LIMIT),
+        answers={200: BodySchema(InvitationPage, meaning="A page, the newest first")},
+        problems=("unknown_event", "bad_cursor"),
+    )
+    async def list_invitations(self, request: HttpRequest) -> HttpResponse:
+        query = request.query("answer", "q", "cursor", "limit")
+        event = (await load_own_event(self._event_cache, request)).event
+        limit, wanted, words = page_size(query), query.get("answer"), fold_name(query.get("q", "")).split()
+        if wanted is not None and wanted not in _ANSWERS:
+            raise invalid_query("answer", "wrong_value", expected=", ".join(_ANSWERS))
+        before, page = parse_cursor(query, "invitations", event.id, int), list[Invitation]()
+
+        def collect(invitation: Invitation, answer: InvitationAnswer) -> None:
+            if (
+                len(page) <= limit
+                and wanted in (None, answer)
+                and (before is None or invitation.number < before)
+            ):
+                text = fold_name(f"{invitation.name} {invitation.email}") if words else ""
+                if all(word in text for word in words):
+                    page.append(invitation)
+
+        guests = await self._guest_list(event)
+        counts = await count_invitations(self._store, event, guests, self._clock.now_ms(), collect)
+        items = [_invitation_out(invitation, guests) for invitation in page[:limit]]
+        if has_scope(request.organizer_key, Scope.WRITE):
+            for item, invitation in zip(items, page, strict=False):
+                item.url = self._links.invitation_page(event.id, invitation.number, invitation.person)
+        next_cursor = encode_cursor("invitations", event.id, items[-1].number) if len(page) > limit else None
+        return json_response(InvitationPage(items, next_cursor, counts))
+
+    @Operation(
+        "GET",
+        "/v1/events/{event}/invitation-export",
+        "exportInvitations",
+        "Export invitations",
+        INVITATIONS,
+        scope=Scope.READ,
+        answers={200: BodySchema(None, "text/csv", "A row for each invitation, the newest first")},
+        problems=("unknown_event",),
+    )
+    async def export(self, request: HttpRequest) -> StreamingResponse:
+        request.query()
+        event = (await load_own_event(self._event_cache, request)).event
+        guests = await self._guest_list(event)
+
+        async def chunks() -> AsyncGenerator[bytes, None]:
+            yield csv_line(_COLUMNS).encode("utf-8-sig")
+            async for block in self._store.blocks(event.organizer, event.id):
+                rows = (_invitation_out(invitation, guests) for invitation in reversed(block.invitations))
+                yield "".join(csv_line(getattr(row, name) for name in _COLUMNS) for row in rows).encode()
+
+        name = f'attachment; filename="{event.spec.slug}-invitations.csv"'
+        return StreamingResponse(
+            chunks, b"text/csv; charset=utf-8", [(b"content-disposition", name.encode())]
+        )
+
+    @Operation(
+        "DELETE",
+        "/v1/events/{event}/invitations/{invitee}",
+        "revokeInvitation",
+        "Revoke an invitation",
+        INVITATIONS,
+        "Its link stops working, and nobody is notified. A registration that was made with it stays.",
+        scope=Scope.WRITE,
+        answers={204: None},
+        problems=("unknown_event", "unknown_invitation"),
+    )
+    async def revoke(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        event, number = (await load_own_event(self._event_cache, request)).event, request.params["invitee"]
+        is_number = (
+            number.isascii()
+            and number.isdecimal()
+            and len(number) <= len(str(limits.INVITATIONS_PER_EVENT_MAX))
+        )
+        if not (is_number and await self._removal.remove(event, int(number))):
+            raise Problem("unknown_invitation")
+        return HttpResponse(204)
+
+    async def _guest_list(self, event: Event) -> GuestList:
+        """It is not read for an event without invitations."""
+        has_invitations = await self._store.last_number(event.organizer, event.id)
+        return await self._answers.guest_list(event.id) if has_invitations else GuestList()
+
+
+def _invitation_out(invitation: Invitation, guests: GuestList) -> InvitationOut:
+    return InvitationOut(
+        invitation.number,
+        invitation.name,
+        invitation.email,
+        answer_of(invitation, guests),
+        registration_of(invitation, guests),
+        invitation.companions,
+        format_timestamp(invitation.invited_ms),
+        format_timestamp(invitation.sent_ms) if invitation.sent_ms else None,
+        invitation.reminders,
+    )

@@ -1,0 +1,192 @@
+"""The API operations that invite people to an event, and remind those who have not answered."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.feature_interfaces import SeriesReader
+from veltrix.commands.gateway import CommandGateway
+from veltrix.commands.settings import LiveSettings
+from veltrix.domain import limits
+from veltrix.domain.event import EventStatus
+from veltrix.domain.outcomes import Refusal
+from veltrix.domain.rules.bridge.versions import INVITATION_RULES
+from veltrix.events.operations import load_own_event
+from veltrix.formatting.sanitizing import has_encoding_error, sanitize_multiline
+from veltrix.invitations.answers import InvitationAnswers
+from veltrix.invitations.lists import count_invitations
+from veltrix.invitations.quota import InvitationQuota
+from veltrix.invitations.recipients import RecipientSelector
+from veltrix.invitations.schemas import InvitationPreview, InvitationsIn, Invitee
+from veltrix.invitations.sending import InvitationSender, SendingParams
+from veltrix.jobs.runner import Job, JobRunner
+from veltrix.organizers.bulk.job_operations import JobOut, job_out
+from veltrix.ports.access import Scope
+from veltrix.ports.system import Clock
+from veltrix.records.invitations import InvitationStore
+from veltrix.records.locks import Locks
+from veltrix.records.store import Record
+from veltrix.web.operations import INVITATIONS, BodySchema, Idempotency, Operation
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
+
+_decoder = msgspec.json.Decoder(InvitationsIn)
+_BODY: Final = BodySchema(
+    InvitationsIn, example={"addresses": "Ada Lovelace <ada@example.org>, grace@example.org", "companions": 1}
+)
+_JOB: Final = {201: BodySchema(JobOut, meaning="The job that sends the mails. Its `total` is their number")}
+_NOT_INVITING: Final = (
+    "unknown_event", Refusal.EVENT_CANCELLED, Refusal.EVENT_ENDED, Refusal.NOT_OPEN, Refusal.WINDOW_OVER,
+    "only_together", "upgrade_in_progress",
+)  # fmt: skip
+_REFUSALS: Final = {EventStatus.CANCELLED: Refusal.EVENT_CANCELLED, EventStatus.ENDED: Refusal.EVENT_ENDED}
+
+
+class InvitationOperations:
+    def __init__(  # noqa: PLR0913, PLR0917 - it connects all parts of inviting
+        self,
+        clock: Clock,
+        settings: LiveSettings,
+        event_cache: EventCache,
+        gateway: CommandGateway,
+        series: SeriesReader,
+        locks: Locks,
+        jobs: JobRunner,
+        store: InvitationStore,
+        answers: InvitationAnswers,
+        selector: RecipientSelector,
+        quota: InvitationQuota,
+        sender: InvitationSender,
+    ) -> None:
+        self._clock = clock
+        self._settings = settings
+        self._event_cache = event_cache
+        self._gateway = gateway
+        self._series = series
+        self._locks = locks
+        self._jobs = jobs
+        self._store = store
+        self._answers = answers
+        self._selector = selector
+        self._quota = quota
+        self._job_kind = sender.job_kind
+
+    @Operation(
+        "POST",
+        "/v1/events/{event}/invitation-preview",
+        "previewInvitations",
+        "See who would be invited",
+        INVITATIONS,
+        "With those who are left out, and why.",
+        scope=Scope.WRITE,
+        idempotency=Idempotency.READ_ONLY,
+        body=(_BODY,),
+        answers={200: BodySchema(InvitationPreview, meaning="The numbers, and the first people")},
+        problems=_NOT_INVITING,
+    )
+    async def preview(self, request: HttpRequest) -> HttpResponse:
+        body, entry = await _read_body(request), await self._inviting_event(request)
+        recipients = await self._selector.select(request.organizer_key, entry, body)
+        first = recipients.invitations[: limits.INVITATION_PREVIEW_ROWS]
+        return json_response(
+            InvitationPreview(
+                len(recipients.invitations),
+                [Invitee(invitation.name, invitation.email) for invitation in first],
+                list(recipients.left_out.values()),
+                await self._quota.left(entry.event.organizer),
+            )
+        )
+
+    @Operation(
+        "POST",
+        "/v1/events/{event}/invitations",
+        "invite",
+        "Invite people",
+        INVITATIONS,
+        f"Up to {limits.INVITATIONS_AT_ONCE_MAX:,} at once, and each mailbox once. Each gets a mail with a"
+        " personal link. Mails beyond your daily limit wait for the next day.",
+        scope=Scope.WRITE,
+        upload_max_bytes=limits.INVITATION_LIST_MAX_BYTES,
+        body=(_BODY,),
+        answers=_JOB,
+        problems=(*_NOT_INVITING, "too_many_invitations"),
+    )
+    async def invite(self, request: HttpRequest) -> HttpResponse:
+        """The job is stored before the invitations, so that they are also sent if this process dies."""
+        body, entry = await _read_body(request), await self._inviting_event(request)
+        event, key = entry.event, request.organizer_key
+        async with self._locks.hold(event.organizer, f"invite-{event.id}") as lock:
+            invitations = (await self._selector.select(key, entry, body)).invitations
+            first, now_ms = await self._store.next_number(event, len(invitations)), self._clock.now_ms()
+            params = SendingParams(first, first + len(invitations) - 1)
+            if params.last > limits.INVITATIONS_PER_EVENT_MAX:
+                raise Problem("too_many_invitations", params={"most": limits.INVITATIONS_PER_EVENT_MAX})
+            if lock.lost:
+                raise Problem("unavailable").retry_after(1)
+            due_ms = now_ms + limits.INVITATION_JOB_DELAY_MS
+            job = await self._jobs.start(
+                key, self._job_kind, params, event=event.id, total=len(invitations), due_ms=due_ms
+            )
+            for invitation in invitations:
+                invitation.invited_ms, invitation.companions = now_ms, body.companions
+            if invitations:
+                await self._store.add(event, first, invitations, body.message)
+        return _job_response(request, await self._jobs.run_now(job, 0))
+
+    @Operation(
+        "POST",
+        "/v1/events/{event}/invitation-reminders",
+        "remindInvitees",
+        "Remind those who have not answered",
+        INVITATIONS,
+        f"Each is reminded at most {limits.INVITATION_REMINDERS_MAX} times, and once in 24 hours. Invitations"
+        " that a stopped job has left unsent are sent.",
+        scope=Scope.WRITE,
+        answers=_JOB,
+        problems=_NOT_INVITING,
+    )
+    async def remind(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        await request.discard_body(self._settings.current.body_max_bytes)
+        event = (await self._inviting_event(request)).event
+        guests = await self._answers.guest_list(event.id)
+        params = SendingParams(1, await self._store.last_number(event.organizer, event.id), remind=True)
+        counts = await count_invitations(self._store, event, guests, self._clock.now_ms())
+        job = await self._jobs.start(
+            request.organizer_key,
+            self._job_kind,
+            params,
+            event=event.id,
+            total=counts.to_remind,
+        )
+        return _job_response(request, job)
+
+    async def _inviting_event(self, request: HttpRequest) -> CachedEvent:
+        """Raises `Problem` if nobody could accept an invitation to the event."""
+        entry = await self._event_cache.latest((await load_own_event(self._event_cache, request)).event.id)
+        event, now_ms = entry.event, self._clock.now_ms()
+        if event.status is not EventStatus.OPEN:
+            raise Problem(_REFUSALS.get(event.status, Refusal.NOT_OPEN).value)
+        if event.spec.windows and all(0 < (window.closes_ms or 0) <= now_ms for window in event.spec.windows):
+            raise Problem(Refusal.WINDOW_OVER.value)
+        if not await self._series.is_sold_individually(event):
+            raise Problem("only_together")
+        await self._gateway.require_rules(entry.partition, INVITATION_RULES)
+        return entry
+
+
+async def _read_body(request: HttpRequest) -> InvitationsIn:
+    """The addresses keep their tabs and line breaks."""
+    request.query()
+    body = await request.unsanitized_json(_decoder, limits.INVITATION_LIST_MAX_BYTES)
+    if has_encoding_error(body.message):
+        raise invalid_body(FieldFault("/message", "broken_text"))
+    body.message = sanitize_multiline(body.message).strip()
+    return body
+
+
+def _job_response(request: HttpRequest, job: Record[Job]) -> HttpResponse:
+    return json_response(job_out(job, request.language), 201, [(b"location", f"/v1/jobs/{job.id}".encode())])

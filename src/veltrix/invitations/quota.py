@@ -1,0 +1,35 @@
+"""Limits how many invitations and reminders an organizer sends in a day, which begins at midnight UTC."""
+
+from __future__ import annotations
+
+from veltrix.commands.settings import LiveSettings
+from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
+from veltrix.ports.registration import Ports
+from veltrix.records.store import RecordStore
+
+
+class InvitationQuota:
+    def __init__(self, ports: Ports, signer: Signer, settings: LiveSettings) -> None:
+        self._clock = ports.clock
+        self._settings = settings
+        self._records = RecordStore(ports.documents, signer, ports.entropy, "invitation-quota", int)
+
+    def next_day_ms(self) -> int:
+        return (self._clock.now_ms() // limits.DAY_MS + 1) * limits.DAY_MS
+
+    async def left(self, organizer: str) -> int:
+        record = await self._records.get(organizer, str(self.next_day_ms()))
+        return max(0, self._settings.current.invitations_per_day - (0 if record is None else record.value))
+
+    async def take(self, organizer: str, wanted: int) -> int:
+        """Count up to so many mails, and return how many may be sent."""
+        while True:
+            end_ms = self.next_day_ms()
+            record = await self._records.get(organizer, str(end_ms))
+            used = 0 if record is None else record.value
+            granted = max(0, min(wanted, self._settings.current.invitations_per_day - used))
+            if not granted or await self._records.put(
+                organizer, str(end_ms), record, used + granted, self._clock.now_ms(), expires_ms=end_ms
+            ):
+                return granted

@@ -1,0 +1,140 @@
+"""Selects whom a request invites: pasted addresses and people of earlier events, each mailbox once."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from dataclasses import dataclass, field
+from itertools import islice
+from typing import Final, NamedTuple
+
+from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.settings import LiveSettings
+from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
+from veltrix.domain.languages import tag_of
+from veltrix.domain.notices import INVITATIONS, NoticeKind, category_of
+from veltrix.encoding.encryption import AddressHashes
+from veltrix.formatting.email_addresses import (
+    InvalidAddress,
+    accepted_email,
+    cleaned_email,
+    mailbox_of,
+)
+from veltrix.formatting.sanitizing import sanitize_line
+from veltrix.invitations.address_lists import read_people
+from veltrix.invitations.answers import InvitationAnswers
+from veltrix.invitations.schemas import InvitationsIn, LeftOut, LeftOutReason
+from veltrix.messaging.past_attendees import PastAttendees
+from veltrix.messaging.suppressions import suppressed_categories
+from veltrix.ports.access import ApiKey
+from veltrix.ports.registration import NotificationPorts
+from veltrix.records.invitations import Invitation, InvitationStore
+from veltrix.web.problems import FieldFault, invalid_body
+
+_PASTED_AT_ONCE: Final = 100  # a few milliseconds of work
+
+
+class _Candidate(NamedTuple):
+    """`categories` are those whose suppression keeps the invitation away."""
+
+    name: str
+    address: str
+    locale: str
+    categories: tuple[str, ...] = (INVITATIONS,)
+
+
+@dataclass(slots=True)
+class Recipients:
+    invitations: list[Invitation] = field(default_factory=list)
+    left_out: dict[LeftOutReason, LeftOut] = field(default_factory=dict)
+
+    def leave_out(self, reason: LeftOutReason, address: str) -> None:
+        group = self.left_out.setdefault(reason, LeftOut(reason, 0, []))
+        group.count += 1
+        if len(group.examples) < limits.INVITATION_PREVIEW_ROWS:
+            group.examples.append(sanitize_line(address[: limits.EMAIL_MAX_CHARS]).strip("<>"))
+
+
+class RecipientSelector:
+    def __init__(
+        self,
+        settings: LiveSettings,
+        signer: Signer,
+        store: InvitationStore,
+        answers: InvitationAnswers,
+        notification: NotificationPorts,
+        past_attendees: PastAttendees,
+    ) -> None:
+        self._settings = settings
+        self._hashes = AddressHashes.from_secret(signer.secret)
+        self._store = store
+        self._answers = answers
+        self._notification = notification
+        self._past_attendees = past_attendees
+
+    async def select(self, key: ApiKey, entry: CachedEvent, body: InvitationsIn) -> Recipients:
+        """Raises `Problem` invalid_body."""
+        event, recipients = entry.event, Recipients()
+        registered = (await self._answers.guest_list(event.id)).active
+        taken: dict[str, LeftOutReason] = {}
+        async for block in self._store.blocks(event.organizer, event.id):
+            taken |= {mailbox_of(invitation.email): LeftOutReason.INVITED for invitation in block.invitations}
+        async for candidates in self._candidates(key, entry, body):
+            valid = [
+                (candidate, email)
+                for candidate in candidates
+                if (email := self._email(candidate, recipients))
+            ]
+            hashes = [self._hashes.of(event.organizer, email) for _, email in valid]
+            suppressed = await suppressed_categories(self._notification, event.organizer, hashes)
+            for (candidate, email), categories in zip(valid, suppressed, strict=True):
+                person, reason = entry.hashes.person(email), taken.get(mailbox_of(email))
+                if reason is None and person in registered:
+                    reason = LeftOutReason.REGISTERED
+                elif reason is None and not categories.isdisjoint(candidate.categories):
+                    reason = LeftOutReason.SUPPRESSED
+                taken.setdefault(mailbox_of(email), LeftOutReason.REPEATED)
+                typed = cleaned_email(candidate.address)
+                if reason is None:
+                    recipients.invitations.append(Invitation(typed, candidate.name, candidate.locale, person))
+                else:
+                    recipients.leave_out(reason, typed)
+            if len(recipients.invitations) > limits.INVITATIONS_AT_ONCE_MAX:
+                most = {"most": limits.INVITATIONS_AT_ONCE_MAX}
+                raise invalid_body(FieldFault("/addresses", "too_many_invitees", most))
+        return recipients
+
+    def _email(self, candidate: _Candidate, recipients: Recipients) -> str:
+        """The canonical address; empty if it is left out as invalid."""
+        try:
+            return accepted_email(candidate.address, self._settings.current.private_domains)
+        except InvalidAddress:
+            recipients.leave_out(LeftOutReason.INVALID, candidate.address)
+            return ""
+
+    async def _candidates(
+        self, key: ApiKey, entry: CachedEvent, body: InvitationsIn
+    ) -> AsyncIterator[list[_Candidate]]:
+        """In parts, between which other requests are served."""
+        locale = tag_of(body.locale or entry.event.spec.title.default)
+        if locale is None:
+            raise invalid_body(FieldFault("/locale", "no_locale"))
+        past_events = await self._past_attendees.load_events(key, entry.event, body.earlier)
+        pasted = read_people(body.addresses)
+        while people := list(islice(pasted, _PASTED_AT_ONCE)):
+            yield [_Candidate(person.name, person.address, locale) for person in people]
+            await asyncio.sleep(0)
+        categories = (
+            INVITATIONS,
+            category_of(NoticeKind.MESSAGE),
+        )  # they agreed to news, and may have stopped it
+        for index, past_event in enumerate(past_events):
+            ids = await self._past_attendees.opted_in_ids(past_event)
+            for start in range(0, len(ids), limits.EARLIER_READ_AT_ONCE):
+                part = ids[start : start + limits.EARLIER_READ_AT_ONCE]
+                contacts = await self._past_attendees.recipients(entry, past_events, index, part)
+                yield [
+                    _Candidate(contact.name, contact.email, contact.locale, categories)
+                    for contact in contacts
+                ]

@@ -1,0 +1,79 @@
+"""Removes invitations with their stored mails: a single one, or all of a deleted event."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Iterable
+from contextlib import asynccontextmanager
+
+import msgspec
+
+from veltrix.domain import limits
+from veltrix.domain.event import Event
+from veltrix.jobs.runner import JobContext, JobKind, JobRunner, NoProgress
+from veltrix.ports.access import ApiKey
+from veltrix.ports.queries import Queries
+from veltrix.ports.registration import NotificationPorts
+from veltrix.ports.system import Clock
+from veltrix.records.invitations import InvitationStore
+
+
+class DeletionParams(msgspec.Struct):
+    """The job's event says it all."""
+
+
+class InvitationRemoval:
+    def __init__(
+        self,
+        queries: Queries,
+        clock: Clock,
+        store: InvitationStore,
+        notification: NotificationPorts | None,
+        jobs: JobRunner,
+    ) -> None:
+        self._queries = queries
+        self._clock = clock
+        self._store = store
+        self._notification = notification
+        self._jobs = jobs
+        self.job_kind = JobKind("invitation_deletion", DeletionParams, NoProgress, self.step)
+
+    async def remove(self, event: Event, number: int) -> bool:
+        """Its link stops working, and mails that are still queued are not sent. False if there is none."""
+        block = await self._store.block_of(event.organizer, event.id, number)
+        invitation = None if block is None else block.get(number)
+        if invitation is None:
+            return False
+        await self._forget_mails(invitation.mails)
+        await self._store.update(event.organizer, event.id, number, lambda stored: stored.remove(number))
+        return True
+
+    @asynccontextmanager
+    async def deleting(self, key: ApiKey, event: Event) -> AsyncIterator[None]:
+        """The job is stored first, so that it also runs if this process dies."""
+        if not await self._store.last_number(event.organizer, event.id):
+            yield
+            return
+        due_ms = self._clock.now_ms() + limits.INVITATION_JOB_DELAY_MS
+        job = await self._jobs.start(key, self.job_kind, DeletionParams(), event=event.id, due_ms=due_ms)
+        yield
+        if await self._queries.event(event.id) is None:
+            await self._jobs.run_now(job, 0)
+
+    async def step(self, context: JobContext[DeletionParams, NoProgress]) -> int | None:
+        """Delete the last block, unless the event's deletion was refused."""
+        organizer, event = context.organizer, context.event
+        last = await self._store.last_number(organizer, event)
+        block = await self._store.block_of(organizer, event, last) if last else None
+        if block is None or await self._queries.event(event) is not None:
+            return None
+        for invitation in block.invitations:
+            await context.give_way()
+            await self._forget_mails(invitation.mails)
+        await self._store.remove_block_of(organizer, event, last)
+        context.count("deleted", len(block.invitations))
+        return 0
+
+    async def _forget_mails(self, numbers: Iterable[int]) -> None:
+        for number in numbers:
+            if self._notification is not None:
+                await self._notification.notification_settings.forget_payload(number)

@@ -1,0 +1,169 @@
+"""Stores the invitations to events, in encrypted blocks.
+
+An invitation's number names its block and its place there. So a link is one read, and 50,000 invitations are
+200. A revoked or erased invitation leaves its place empty. Who said yes is not stored here: that is a
+registration.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable, Sequence
+from typing import Final, NamedTuple
+
+import msgspec
+
+from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
+from veltrix.domain.event import Event
+from veltrix.ports.documents import Documents
+from veltrix.ports.system import Entropy
+from veltrix.records.store import Record, RecordStore
+from veltrix.web.problems import Problem
+
+KIND: Final = "invitations"
+_SIZE: Final = limits.INVITATIONS_PER_BLOCK
+_BLOCKS_PER_READ: Final = 4  # a few milliseconds of work
+
+
+class Invitation(msgspec.Struct, omit_defaults=True, gc=False):
+    """`person` is the event's hash of the address, and `message` an index into the block's messages. `mails`
+    are the numbers of the admin actions that have its mails."""
+
+    email: str
+    name: str
+    locale: str
+    person: str
+    number: int = 0
+    invited_ms: int = 0
+    companions: int = 0
+    message: int = 0
+    mails: tuple[int, ...] = ()
+    sent_ms: int = 0
+    reminders: int = 0
+    reminded_ms: int = 0
+    declined_ms: int = 0
+    is_suppressed: bool = False
+
+
+class Block(msgspec.Struct):
+    places: list[Invitation | None] = []
+    messages: list[str] = []
+
+    @property
+    def invitations(self) -> list[Invitation]:
+        return [invitation for invitation in self.places if invitation is not None]
+
+    def get(self, number: int) -> Invitation | None:
+        place = (number - 1) % _SIZE
+        return self.places[place] if place < len(self.places) else None
+
+    def append(self, invitations: Sequence[Invitation], message: str) -> None:
+        if message not in self.messages:
+            self.messages.append(message)
+        for invitation in invitations:
+            invitation.message = self.messages.index(message)
+        self.places += invitations
+
+    def remove(self, number: int) -> Invitation | None:
+        """Also removes its message if nobody else got it, because that may be about the person."""
+        removed = self.get(number)
+        if removed is not None:
+            self.places[(number - 1) % _SIZE] = None
+            if all(other.message != removed.message for other in self.invitations):
+                self.messages[removed.message] = ""
+        return removed
+
+
+class LinkedInvitation(NamedTuple):
+    invitation: Invitation
+    message: str
+
+
+class InvitationStore:
+    def __init__(self, documents: Documents, signer: Signer, entropy: Entropy) -> None:
+        self._signer = signer
+        self._records = RecordStore(documents, signer, entropy, KIND, Block)
+
+    async def by_link(self, event: Event, text: str) -> LinkedInvitation:
+        """Raises `Problem` unknown_invitation, also for the link of another event."""
+        link = self._signer.read_invitation(text)
+        if link is not None and link.event == event.id:
+            block = await self.block_of(event.organizer, event.id, link.number)
+            invitation = None if block is None else block.get(link.number)
+            if block and invitation and self._signer.invitation_holds(link, invitation.person):
+                return LinkedInvitation(invitation, block.messages[invitation.message])
+        raise Problem("unknown_invitation")
+
+    async def block_of(self, organizer: str, event: str, number: int) -> Block | None:
+        record = await self._records.get(organizer, _block_id(event, number))
+        return None if record is None else record.value
+
+    async def blocks(self, organizer: str, event: str) -> AsyncIterator[Block]:
+        """The last one first."""
+        before = None
+        while page := await self._records.page(organizer, _BLOCKS_PER_READ, event=event, before=before):
+            for record in page:
+                yield record.value
+            before = page[-1].document.created_ms, page[-1].id
+
+    async def last_number(self, organizer: str, event: str) -> int:
+        """The greatest number that was ever given out; 0 if nobody was invited."""
+        page = await self._records.page(organizer, 1, event=event)
+        return _first_number(page[0]) + len(page[0].value.places) - 1 if page else 0
+
+    async def next_number(self, event: Event, count: int) -> int:
+        """The first of so many numbers. They fit into the last block or begin a new one, so that `add` is one
+        write. Hold the event's lock until then."""
+        last = await self.last_number(event.organizer, event.id)
+        return last + 1 if count <= -last % _SIZE else first_of_next_block(last)
+
+    async def add(self, event: Event, first: int, invitations: Sequence[Invitation], message: str) -> None:
+        """Store all of them or none, numbered from `first` on."""
+        for number, invitation in enumerate(invitations, first):
+            invitation.number = number
+        if (first - 1) % _SIZE:
+            await self.update(
+                event.organizer, event.id, first, lambda block: _fill(block, invitations, message)
+            )
+            return
+        records = []
+        for start in range(0, len(invitations), _SIZE):
+            block, number = Block(), first + start
+            block.append(invitations[start : start + _SIZE], message)
+            # In place of a time, the first number orders the blocks.
+            records.append(
+                self._records.new(event.organizer, _block_id(event.id, number), block, number, event=event.id)
+            )
+        if not all(await self._records.add(*records)):
+            raise Problem("unavailable").retry_after(1)  # the lock was lost
+
+    async def update(
+        self, organizer: str, event: str, number: int, change: Callable[[Block], object]
+    ) -> None:
+        """Change the block with this invitation, if it exists. After a concurrent change, `change` is called
+        again."""
+        while (record := await self._records.get(organizer, _block_id(event, number))) is not None:
+            change(record.value)
+            if await self._records.change(record, record.value) is not None:
+                return
+
+    async def remove_block_of(self, organizer: str, event: str, number: int) -> None:
+        await self._records.remove(organizer, _block_id(event, number))
+
+
+def first_of_next_block(number: int) -> int:
+    return number + -number % _SIZE + 1
+
+
+def _fill(block: Block, invitations: Sequence[Invitation], message: str) -> None:
+    if invitations and len(block.places) != (invitations[0].number - 1) % _SIZE:
+        raise Problem("unavailable").retry_after(1)  # the lock was lost
+    block.append(invitations, message)
+
+
+def _block_id(event: str, number: int) -> str:
+    return f"{event}.{(number - 1) // _SIZE}"
+
+
+def _first_number(record: Record[Block]) -> int:
+    return record.document.created_ms

@@ -1,0 +1,74 @@
+"""Constructs what invites people to events."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from veltrix.invitations.answers import InvitationAnswers
+from veltrix.invitations.invitee_operations import InviteeOperations
+from veltrix.invitations.lists import InvitationListOperations
+from veltrix.invitations.operations import InvitationOperations
+from veltrix.invitations.quota import InvitationQuota
+from veltrix.invitations.recipients import RecipientSelector
+from veltrix.invitations.removal import InvitationRemoval
+from veltrix.invitations.sending import InvitationSender
+from veltrix.jobs.runner import JobKind, JobRunner
+from veltrix.messaging.direct_mails import DirectMailer
+from veltrix.messaging.message_sending import MessageSender
+from veltrix.messaging.record_webhooks import RecordWebhooks
+from veltrix.server.wiring.foundation import Foundation
+
+
+class InvitationParts:
+    """A process that cannot send mails invites nobody, but still takes answers."""
+
+    def __init__(
+        self, base: Foundation, jobs: JobRunner, mailer: DirectMailer | None, messages: MessageSender | None
+    ) -> None:
+        ports, store, cache = base.ports, base.stores.invitations, base.event_cache
+        webhooks = RecordWebhooks(ports.queries, ports.clock, base.notification)
+        self.removal = InvitationRemoval(ports.queries, ports.clock, store, base.notification, jobs)
+        self.answers = answers = InvitationAnswers(
+            ports.queries, ports.clock, base.signer, cache, base.submitter, base.people, store, webhooks
+        )
+        self.job_kinds: list[JobKind[Any, Any]] = [self.removal.job_kind]
+        self.handlers: list[object] = [
+            InvitationListOperations(ports.clock, base.links, cache, store, answers, self.removal),
+            InviteeOperations(base.settings, answers),
+        ]
+        notification = base.notification
+        if notification is None or mailer is None or messages is None:
+            return
+        quota = InvitationQuota(ports, base.signer, base.settings)
+        sender = InvitationSender(
+            ports.clock,
+            base.links,
+            cache,
+            store,
+            answers,
+            quota,
+            notification,
+            mailer,
+            messages.backlog,
+            webhooks,
+        )
+        selector = RecipientSelector(
+            base.settings, base.signer, store, answers, notification, messages.past_attendees
+        )
+        self.job_kinds.append(sender.job_kind)
+        self.handlers.append(
+            InvitationOperations(
+                ports.clock,
+                base.settings,
+                cache,
+                base.submitter.gateway,
+                base.stores.series,
+                base.stores.turns,
+                jobs,
+                store,
+                answers,
+                selector,
+                quota,
+                sender,
+            )
+        )

@@ -1,0 +1,134 @@
+"""The pages behind the link of an invitation: the question, and the checkout for its invitee.
+
+Opening them changes nothing, because mail scanners open all links. Mails are forwarded, so they never show an
+order or a ticket: only the browser that has just ordered, and the invited mailbox, get the order's link.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from markupsafe import Markup
+
+from veltrix.domain.event import EventSpec, EventStatus
+from veltrix.domain.registration import RegistrationStatus
+from veltrix.invitations.answers import InvitationAnswers, OpenedInvitation
+from veltrix.invitations.schemas import InvitationAnswer
+from veltrix.invitations.sending import companions_allowed
+from veltrix.site.common.cover_images import cover_svg
+from veltrix.site.common.event_view import EventPageView, event_view, paragraphs, terms_fingerprint
+from veltrix.site.common.pages import Pages
+from veltrix.site.event.event_page import EventPages
+from veltrix.site.event.event_views import as_invited
+from veltrix.site.tickets.event_facts import event_facts
+from veltrix.web.authorization import Audience
+from veltrix.web.operations import Operation, html_page
+from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpRequest, HttpResponse, Invitee
+from veltrix.web.url_repair import lenient_query
+
+_STATES: Final = {RegistrationStatus.CONFIRMED: "coming", RegistrationStatus.WAITLISTED: "waiting"}
+
+
+def _page(method: str, path: str, name: str) -> Operation:
+    return html_page(method, f"/i/{{invitation}}{path}", name, Audience.INVITEE, "unknown_invitation")
+
+
+class InvitationPages:
+    def __init__(self, pages: Pages, answers: InvitationAnswers, events: EventPages) -> None:
+        self._pages = pages
+        self._answers = answers
+        self._events = events
+
+    @_page("GET", "", "invitationPage")
+    async def show(self, request: HttpRequest) -> HttpResponse:
+        return await self._render(request, await self._open(request))
+
+    @_page("POST", "", "declineForm")
+    async def decline(self, request: HttpRequest) -> HttpResponse:
+        await self._pages.fields(request)
+        opened = await self._open(request)
+        try:
+            await self._answers.decline(request, opened)
+        except Problem as problem:
+            return await self._render(request, opened, problem)
+        return self._pages.redirect(request, f"/i/{opened.link}")
+
+    @_page("GET", "/order", "invitedOrderPage")
+    async def checkout(self, request: HttpRequest) -> HttpResponse:
+        return await self._in_checkout(request, self._events.event)
+
+    @_page("POST", "/order", "invitedOrderForm")
+    async def order(self, request: HttpRequest) -> HttpResponse:
+        return await self._in_checkout(request, self._events.register)
+
+    async def _open(self, request: HttpRequest) -> OpenedInvitation:
+        opened = await self._answers.open(request.params["invitation"])
+        event, invitation = opened.view.event, opened.invitation
+        tickets = 1 + companions_allowed(event, invitation)
+        request.invitee = Invitee(opened.link, invitation.name, invitation.email, tickets)
+        return opened
+
+    async def _in_checkout(
+        self, request: HttpRequest, handler: Callable[[HttpRequest], Awaitable[HttpResponse]]
+    ) -> HttpResponse:
+        request.params = {"event": (await self._open(request)).view.event.id}
+        return _private(await handler(request))
+
+    async def _render(
+        self, request: HttpRequest, opened: OpenedInvitation, problem: Problem | None = None
+    ) -> HttpResponse:
+        pages, view = self._pages, as_invited(opened.view, request.invitee)
+        await pages.load_branding(request, view.event.organizer, view.event.id)
+        event, fmt = pages.translated(request, view.event), pages.formatter(request)
+        page_view = event_view(event, fmt.language, fmt.now_ms, view.pools, view.waiting, may_wait=True)
+        cancellable = opened.cancellable if event.spec.may_return(fmt.now_ms) else None
+        prices = [ticket for ticket in page_view.on_sale if ticket.price_minor]
+        cheapest = min(page_view.on_sale, key=lambda ticket: ticket.price_minor, default=None)
+        response = pages.render_form(
+            request,
+            "invitation.html",
+            {"name": opened.invitation.name},
+            problem,
+            event=page_view,
+            facts=event_facts(event.spec, fmt),
+            cover=Markup(cover_svg(event.id, request.branding.colour)),  # noqa: S704 - contains no user input
+            invitee=request.invitee,
+            message=paragraphs(opened.message),
+            state=_state(opened),
+            is_over=event.status in (EventStatus.CANCELLED, EventStatus.ENDED),
+            means_no=lenient_query(request.scope).get("answer") == "no",
+            has_order=bool(opened.registrations),
+            cancels=0 if cancellable is None else len(cancellable.tickets()),
+            price=cheapest.price if cheapest and prices else "",
+            has_several_prices=len({ticket.price_minor for ticket in page_view.on_sale}) > 1,
+            is_one_button=_is_one_button(page_view, event.spec),
+            key=pages.new_idempotency_key(),
+            terms=terms_fingerprint(view.event.spec),
+        )
+        return _private(response)
+
+
+def _state(opened: OpenedInvitation) -> str:
+    """The name of the page's heading."""
+    if opened.registrations:
+        return _STATES.get(opened.registrations[0].status, "accepted")
+    if opened.is_used:
+        return "accepted"
+    return "declined" if opened.answer is InvitationAnswer.NO else "open"
+
+
+def _is_one_button(event: EventPageView, spec: EventSpec) -> bool:
+    """Whether there is nothing to choose, to answer or to pay."""
+    has_choice = len(event.on_sale) != 1 or event.addons or event.needs_code
+    has_costs = any(ticket.price_minor or ticket.choice for ticket in event.orderable)
+    return not (has_choice or has_costs or spec.form.questions or event.opens)
+
+
+def _private(response: HttpResponse) -> HttpResponse:
+    """Neither stored nor indexed."""
+    response.headers = [header for header in response.headers if header[0] != b"cache-control"]
+    response.headers.append((b"x-robots-tag", b"noindex"))
+    response.private = True
+    return response

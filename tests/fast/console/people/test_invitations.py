@@ -1,0 +1,80 @@
+"""The organizer invites people in the console, sees their answers, reminds and revokes."""
+
+from tests.support.console.browsing import a_console
+from veltrix.events.copies import copy_request_body
+from veltrix.ports.members import Role
+
+ADDRESSES = "Ada Lovelace <ada@example.org>\r\nbob@\r\nGrace\tHopper\tgrace@example.org"
+
+
+async def invitations(house, event):
+    return (await house.organizer.get(f"/v1/events/{event}/invitations")).json()["items"]
+
+
+async def test_inviting_shows_who_gets_a_mail_first():
+    """Going back keeps the form, and sending the confirmation twice invites once."""
+    async with a_console() as (house, _, sign_in):
+        event, member = await house.open_event(), await sign_in()
+        path = f"/console/events/{event}/invite"
+        assert f'href="{path}"' in await member.open(f"/console/events/{event}/people")
+        await member.open(path)
+        fields = member.hidden() | {"addresses": ADDRESSES, "message": "Do come.", "companions": "1"}
+        preview = (await member.client.post(path, data=fields)).text
+        for words in (
+            "Invite 2 people?",
+            "Grace Hopper",
+            "1 entry is no address",
+            "bob@",
+            "Send 2 invitations",
+        ):
+            assert words in preview
+        assert await invitations(house, event) == []
+        assert "Do come.</textarea>" in (await member.client.post(path, data=fields | {"change": "1"})).text
+        for _ in range(2):
+            sent = await member.client.post(path, data=fields | {"sure": "a-key"}, follow_redirects=True)
+            assert "The invitations are being sent." in sent.text
+            assert "2 invited" in sent.text
+        assert "Applied and invited" in await member.open(f"/console/events/{event}/people")
+        listed = [(item["name"], item["companions"]) for item in await invitations(house, event)]
+        assert listed == [("Grace Hopper", 1), ("Ada Lovelace", 1)]
+        wrong = await member.client.post(path, data=fields | {"companions": "many"})
+        assert (wrong.status_code, 'aria-invalid="true"' in wrong.text) == (422, True)
+
+
+async def test_the_list_filters_reminds_and_revokes():
+    """Both ask first. A viewer can do neither, and sees no personal link."""
+    async with a_console() as (house, _, sign_in):
+        event, member = await house.open_event(), await sign_in()
+        path = f"/console/events/{event}/invitations"
+        await house.organizer.post(f"/v1/events/{event}/invitations", json={"addresses": ADDRESSES})
+        await house.register(event)
+        page = await member.open(f"{path}?answer=none")
+        assert ("Grace Hopper" in page, "Ada Lovelace" in page, "Remind 1 person" in page) == (
+            True,
+            False,
+            True,
+        )
+        csrf = {"csrf": member.hidden()["csrf"]}
+        assert "1 person gets an e-mail." in (await member.client.post(path, data=csrf)).text
+        reminded = await member.client.post(path, data=csrf | {"sure": "yes"}, follow_redirects=True)
+        assert "The reminders are being sent." in reminded.text
+        assert "grace@example.org,none" in await member.open(f"{path}?format=csv")
+        viewer = await (await sign_in(Role.VIEWER)).open(path)
+        assert ("Grace Hopper" in viewer, "/i/i1" in viewer, "Remind 1" in viewer) == (True, False, False)
+        await member.open(path)
+        await member.send({"revoke": "2", "who": "Grace Hopper"})
+        assert member.asked.startswith("Withdraw the invitation of Grace Hopper?")
+        assert [item["name"] for item in await invitations(house, event)] == ["Ada Lovelace"]
+
+
+async def test_an_event_becomes_one_for_invited_people_and_so_does_its_copy():
+    """The copy has no invitations."""
+    async with a_console() as (house, _, sign_in):
+        event, member = await house.open_event(), await sign_in()
+        await house.organizer.post(f"/v1/events/{event}/invitations", json={"addresses": ADDRESSES})
+        await member.open(f"/console/events/{event}/settings/invited")
+        assert "Invited people only" in await member.send({"invited_only": "1"})
+        assert (await house.register(event)).status_code == 403
+        body = copy_request_body((await house.organizer.get(f"/v1/events/{event}")).json(), [])
+        copy = (await house.organizer.post("/v1/events", json=body | {"slug": "copy"})).json()
+        assert (copy["invited_only"], await invitations(house, copy["id"])) == (True, [])

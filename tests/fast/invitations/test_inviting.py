@@ -1,0 +1,281 @@
+"""Organizers invite people, who each get one mail, and remind those who have not answered."""
+
+from tests.support.house import person, quick
+from tests.support.invitations import ADA, GRACE, Host, a_host
+from tests.support.outages import in_simulated_time
+from veltrix.domain import limits
+from veltrix.invitations import sending
+from veltrix.ports.errors import Unavailable
+from veltrix.records.invitations import InvitationStore
+
+NEWS = {"questions": [{"key": "news", "kind": "permission", "label": "News?"}]}
+
+
+def crowd(count):
+    return "\n".join(f"Guest {number} <guest{number}@example.org>" for number in range(count))
+
+
+def left_out(preview):
+    return {group["reason"]: group["examples"] for group in preview["left_out"]}
+
+
+@in_simulated_time
+async def test_the_preview_says_who_is_left_out_and_why():
+    """It sends nothing, and inviting does what it said."""
+    async with a_host() as host:
+        await host.invite(GRACE)
+        await host.register("Alan")
+        await host.house.organizer.post("/v1/suppressions", json={"email": "eve@example.org"})
+        addresses = (
+            f"{ADA}, ADA+x@example.org, Grace@Example.org, alan@example.org, eve@example.org, bob@\nNiels"
+        )
+        preview = await host.preview(addresses)
+        assert (preview["people"], preview["first"]) == (
+            1,
+            [{"name": "Ada Lovelace", "email": "ada@example.org"}],
+        )
+        assert left_out(preview) == {
+            "repeated": ["ADA+x@example.org"],
+            "invited": ["Grace@Example.org"],
+            "registered": ["alan@example.org"],
+            "suppressed": ["eve@example.org"],
+            "invalid": ["bob@", "Niels"],
+        }
+        assert await host.answers() == {"grace": "none"}
+        await host.invite(addresses)
+        assert await host.answers() == {"grace": "none", "ada": "none"}
+        assert len(host.invitations()) == 2
+
+
+@in_simulated_time
+async def test_the_mail_has_the_message_both_answers_and_a_way_to_unsubscribe():
+    """In the chosen language, with the headers of RFC 8058."""
+    async with a_host(windows=[{"closes_at": "2031-04-30T12:00:00Z"}]) as host:
+        link = await host.invite(message="Come <b>early</b>.\n{{ name }}", companions=1, locale="de")
+        (mail,) = host.invitations()
+        assert str(mail.message["subject"]).startswith("Sie sind eingeladen: ")
+        text = mail.text.replace("\r\n", "\n")
+        assert text.startswith("Sind Sie dabei, Ada Lovelace?\n\nCome <b>early</b>.\n\n{{ name }}\n")
+        assert "Come &lt;b&gt;early" in mail.html
+        assert f"/i/{link}?lang=de\n" in text
+        assert f"/i/{link}?lang=de&answer=no\n" in text
+        assert "eine Begleitperson" in mail.text
+        assert "Bitte antworten Sie bis" in mail.text
+        assert "/tickets" not in mail.text
+        assert mail.message["list-unsubscribe-post"] == "List-Unsubscribe=One-Click"
+        assert str(mail.message["list-unsubscribe"]).strip("<> ") in mail.text
+
+
+@in_simulated_time
+async def test_unsubscribing_stops_invitations_and_reminders_but_no_tickets():
+    """Opening the link does not unsubscribe."""
+    async with a_host() as host:
+        link, house = await host.invite(), host.house
+        url = str(host.invitations()[0].message["list-unsubscribe"]).strip("<> ")
+        path, other = url[url.index("/u/") :], Host(house, await house.open_event(slug="other"))
+        page = await house.public.get(path)
+        assert "Stop invitations" in page.text
+        assert "Stop reminders" not in page.text
+        assert (await other.preview(ADA))["people"] == 1
+        assert (await house.public.post(path, data={"List-Unsubscribe": "One-Click"})).status_code == 200
+        assert left_out(await other.preview(ADA)) == {"suppressed": ["ada@example.org"]}
+        assert (await host.remind())["counts"] == {"sent": 0, "suppressed": 1}
+        assert (await host.listed())["counts"]["to_remind"] == 0
+        await host.accept(link)
+
+        async def has_ticket():
+            return len(host.mailbox.sent) == 2
+
+        await host.until(has_ticket)
+        assert len(host.invitations()) == 1
+
+
+@in_simulated_time
+async def test_a_suppression_also_stops_a_mail_that_is_already_queued():
+    """Notification checks it when it sends."""
+    async with a_host(sending=False) as host:
+        house = host.house
+        job = await host.begin(f"{ADA}, {GRACE}")
+
+        async def is_queued():
+            return (await host.job(job))["status"] == "done"
+
+        await host.until(is_queued)
+        await house.organizer.post("/v1/suppressions", json={"email": GRACE, "category": "invitation"})
+        await host.notification.start()
+        await host.delivered()
+        assert [mail.recipient for mail in host.mailbox.sent.values()] == ["ada@example.org"]
+
+
+@in_simulated_time
+async def test_people_of_earlier_events_are_invited_only_with_their_consent():
+    """Not those who said no, stopped messages or were erased. Each gets their own language."""
+    async with a_host() as host:
+        house = host.house
+        earlier = await house.open_event(slug="earlier", form=NEWS, pools=[{"key": "main", "capacity": 9}])
+        for name, agrees in (("Ada", True), ("Bob", False), ("Eve", True), ("Zoe", True)):
+            body = person(name, answers={"news": agrees})
+            body["contact"]["locale"] = "fr"
+            assert (await house.register(earlier, body)).status_code == 201
+        await house.organizer.post(
+            "/v1/suppressions", json={"email": "eve@example.org", "category": "message"}
+        )
+        await house.organizer.post(f"/v1/events/{earlier}/erasures", json={"email": "zoe@example.org"})
+        await host.invite("", earlier=[earlier])
+        assert await host.answers() == {"ada": "none"}
+        assert host.invitations()[0].message["content-language"] == "fr"
+        silent = await house.open_event(slug="silent")
+        refused = await house.organizer.post(f"{host.base}/invitations", json={"earlier": [silent]})
+        assert refused.json()["errors"][0]["field"] == "/earlier/0"
+
+
+@in_simulated_time
+async def test_only_the_silent_are_reminded_and_only_twice(monkeypatch):
+    """Not again on the same day."""
+    async with a_host() as host:
+        await host.accept(await host.invite())
+        await host.decline(await host.invite("bob@example.org"))
+        await host.invite(GRACE)
+        assert (await host.listed())["counts"] == {"yes": 1, "no": 1, "none": 1, "unsent": 0, "to_remind": 1}
+        assert [(await host.remind())["total"] for _ in range(2)] == [1, 0]
+        monkeypatch.setattr(limits, "INVITATION_REMINDER_GAP_MS", 0)
+        assert [(await host.remind())["done"] for _ in range(2)] == [1, 0]
+        subjects = [str(mail.message["subject"]).partition(" ")[0] for mail in host.invitations("grace")]
+        assert subjects == ["You’re", "Reminder,", "Reminder,"]
+        assert len(host.invitations()) == 5
+
+
+@in_simulated_time
+async def test_mails_beyond_the_daily_limit_wait_for_the_next_day(monkeypatch):
+    """The preview and the counts say so."""
+    async with a_host(quick(invitations_per_day=2)) as host:
+        assert (await host.preview(crowd(3)))["left_today"] == 2
+        job, runner = await host.begin(crowd(3)), host.house.service.features.jobs.runner
+
+        async def waits():
+            state = await host.job(job)
+            return (state["status"], state["done"]) == ("waiting", 2)
+
+        await host.until(waits)
+        record = await runner.records.get("acme", job)
+        assert record.document.due_ms % limits.DAY_MS == 0
+        assert (await host.listed())["counts"]["unsent"] == 1
+        assert (await host.preview(ADA))["left_today"] == 0
+        tomorrow_ms = record.document.due_ms + limits.DAY_MS
+        monkeypatch.setattr(sending.InvitationQuota, "next_day_ms", lambda _: tomorrow_ms)
+        await runner.run_now(record, 0)
+        await host.finished(job)
+        assert len(host.invitations()) == 3
+
+
+@in_simulated_time
+async def test_a_repeated_step_sends_nothing_twice(monkeypatch):
+    """Here it fails after the mails were queued, as if the process had been killed."""
+    update, failures = InvitationStore.update, [Unavailable("killed")]
+
+    async def failing_once(*arguments):
+        if failures:
+            raise failures.pop()
+        await update(*arguments)
+
+    monkeypatch.setattr(InvitationStore, "update", failing_once)
+    async with a_host() as host:
+        await host.invite(crowd(3))
+        assert not failures
+        assert sorted(mail.recipient for mail in host.mailbox.sent.values()) == [
+            f"guest{n}@example.org" for n in range(3)
+        ]
+
+
+@in_simulated_time
+async def test_a_list_that_spans_blocks_and_steps_is_sent_paged_and_exported():
+    """A later list that does not fit into the last block begins a new one."""
+    async with a_host() as host:
+        await host.invite()
+        await host.invite(crowd(260))
+        await host.invite("=SUM(A1) <grace@example.org>")
+        assert len({mail.recipient for mail in host.mailbox.sent.values()}) == len(host.mailbox.sent) == 262
+        first = await host.listed(limit=261)
+        rest = await host.listed(cursor=first["next_cursor"])
+        assert [item["number"] for item in first["items"] + rest["items"]] == [*range(511, 250, -1), 1]
+        assert [item["name"] for item in (await host.listed(q="LOVE ada"))["items"]] == ["Ada Lovelace"]
+        assert (await host.listed(answer="yes"))["items"] == []
+        lines = (await host.house.organizer.get(f"{host.base}/invitation-export")).text.splitlines()
+        assert len(lines) == 263
+        assert lines[1].startswith("511,'=SUM(A1,grace@example.org,none,,0,")
+
+
+@in_simulated_time
+async def test_five_thousand_fit_into_one_request_and_no_more():
+    """The body is larger than that of other requests."""
+    async with a_host(sending=False) as host:
+        house = host.house
+        too_many = await house.organizer.post(f"{host.base}/invitations", json={"addresses": crowd(5_001)})
+        assert too_many.json()["errors"][0]["fault"].startswith("has more than 5")
+        await host.begin(crowd(5_000))
+        assert (await host.listed(limit=1))["counts"]["none"] == 5_000
+
+
+@in_simulated_time
+async def test_nobody_is_invited_to_an_event_that_takes_no_registrations():
+    """Nor can a series be made of an event for invited people."""
+    async with a_host(invited_only=True) as host:
+        house = host.house
+        series = await house.organizer.post(
+            "/v1/series", json={"event": host.event, "rule": "FREQ=WEEKLY;COUNT=2"}
+        )
+        assert series.json()["errors"][0]["field"] == "/event/invited_only"
+        await house.organizer.post(f"{host.base}/close")
+        refused = await house.organizer.post(f"{host.base}/invitations", json={"addresses": ADA})
+        assert refused.json()["type"].endswith(":not_open")
+
+
+@in_simulated_time
+async def test_readers_get_no_links():
+    """A link answers for its person."""
+    async with a_host() as host:
+        await host.invite()
+        reader = host.house.client(await host.house.new_key("read"))
+        assert "/i/" not in (await reader.get(f"{host.base}/invitations")).text
+
+
+@in_simulated_time
+async def test_somebody_who_was_only_invited_is_exported_and_erased():
+    """With the stored mail, the link, and a message that nobody else got."""
+    async with a_host() as host:
+        house = host.house
+        await host.invite(GRACE)
+        link = await host.invite(message="Dear Countess")
+        export = (await house.organizer.get("/v1/people/export", params={"email": "ADA@example.org"})).json()
+        assert [(kept["event"], kept["invitation"]["message"]) for kept in export["events"]] == [
+            (host.event, "Dear Countess")
+        ]
+        assert len(export["mails"]) == 1
+        await house.organizer.post(f"{host.base}/erasures", json={"email": "ada@example.org"})
+        export = (await house.organizer.get("/v1/people/export", params={"email": "ada@example.org"})).json()
+        assert (["invitation" in kept for kept in export["events"]], export["mails"]) == ([False], [])
+        assert (await house.public.get(f"/v1/invitations/{link}")).status_code == 404
+        assert await host.answers() == {"grace": "none"}
+        assert "Countess" not in repr(
+            await house.service.base.stores.invitations.block_of("acme", host.event, 1)
+        )
+
+
+@in_simulated_time
+async def test_invitations_are_deleted_with_their_event():
+    """Not if its deletion is refused."""
+    async with a_host() as host:
+        house, runner = host.house, host.house.service.features.jobs.runner
+        await host.invite()
+        assert (await house.organizer.delete(host.base)).status_code == 409
+        (job, _) = await runner.records.page("acme", 5)
+        await runner.run_now(job, 10)
+        assert await host.answers() == {"ada": "none"}
+        await house.organizer.post(f"{host.base}/cancel")
+        assert (await house.organizer.delete(host.base)).status_code == 204
+
+        async def is_gone():
+            return not await house.service.base.stores.invitations.last_number("acme", host.event)
+
+        await host.until(is_gone)
+        assert [action.payload for action in await house.notification_settings.actions(0, 10)] == [b""]

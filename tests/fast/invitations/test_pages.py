@@ -1,0 +1,163 @@
+"""The pages behind an invitation's link, and the public page of an event for invited people."""
+
+import re
+
+import pytest
+
+from tests.support.invitations import GRACE, PAID, a_host
+from tests.support.outages import in_simulated_time
+
+FOOD = {"questions": [{"key": "food", "label": "Food?", "required": True}]}
+
+
+def hidden_fields(page):
+    return dict(re.findall(r'<input type="hidden" name="([^"]+)" value="([^"]*)"', page.text))
+
+
+def heading(page):
+    return " ".join(re.search(r"<h1[^>]*>(.*?)</h1>", page.text, re.DOTALL)[1].split())
+
+
+async def say_yes(host, link, **fields):
+    page = await host.house.public.get(f"/i/{link}")
+    return await host.house.public.post(f"/i/{link}/order", data=hidden_fields(page) | fields)
+
+
+@pytest.mark.parametrize("method", ["GET", "HEAD"])
+@in_simulated_time
+async def test_opening_links_changes_nothing_and_is_not_stored(method):
+    """Before and after a yes, as a mail scanner does."""
+    async with a_host(invited_only=True) as host:
+        link, house = await host.invite(), host.house
+        for answer in ("none", "yes"):
+            appended = await house.appended()
+            for path in ("", "?answer=no", "/order", "/order?step=details&js=1"):
+                page = await house.public.request(method, f"/i/{link}{path}")
+                assert page.status_code == 200
+                assert page.headers["cache-control"] == "no-store"
+                assert (page.headers["x-robots-tag"], page.headers["referrer-policy"]) == (
+                    "noindex",
+                    "no-referrer",
+                )
+            assert (await host.answers(), await house.appended()) == ({"ada": answer}, appended)
+            await host.accept(link)
+        public = await house.public.get(f"/e/{host.event}?step=details&js=1")
+        assert "ada@" not in public.text
+
+
+@in_simulated_time
+async def test_one_button_says_yes_and_another_takes_it_back():
+    """Only the browser that ordered gets the order's link; a forwarded invitation never shows it."""
+    async with a_host(invited_only=True) as host:
+        link, public = await host.invite(message="Do <b>come</b>.", companions=1), host.house.public
+        page = await public.get(f"/i/{link}")
+        assert heading(page) == "Will you join us, Ada Lovelace?"
+        assert "Do &lt;b&gt;come" in page.text
+        assert page.text.count("<option") == 2
+        ordered = await say_yes(host, link, **{"n.std": "2"})
+        assert ordered.headers["location"].startswith("/r/")
+        for path in ("", "?answer=no", "/order"):
+            assert "/r/" not in (await public.get(f"/i/{link}{path}")).text
+        replayed = await public.post(
+            f"/i/{link}/order", data=hidden_fields(page) | {"key": "f" * 16 + "0123456789abcdef"}
+        )
+        assert (replayed.status_code, "/r/" in replayed.text) == (409, False)
+        assert heading(await public.get(f"/i/{link}")) == "You’re coming"
+        assert "This cancels all 2 tickets." in (await public.get(f"/i/{link}?answer=no")).text
+        await public.post(f"/i/{link}", data={"answer": "no"})
+        assert heading(await public.get(f"/i/{link}")) == "Thanks for letting us know"
+        assert (await say_yes(host, link)).status_code == 303
+        assert await host.answers() == {"ada": "yes"}
+
+
+@in_simulated_time
+async def test_somebody_without_a_name_is_asked_for_it():
+    """The organizer pasted only the address."""
+    async with a_host() as host:
+        link = await host.invite(GRACE)
+        assert (await say_yes(host, link, name=" ")).status_code == 422
+        assert (await say_yes(host, link, name="Grace Hopper")).status_code == 303
+
+
+@pytest.mark.parametrize(("changes", "more"), [(PAID, {}), ({"form": FOOD}, {"q.food": "Fish"})])
+@in_simulated_time
+async def test_prices_and_questions_lead_to_the_checkout(changes, more):
+    """It has the name, and an address that cannot be changed."""
+    async with a_host(invited_only=True, **changes) as host:
+        link, public = await host.invite(), host.house.public
+        assert f'href="/i/{link}/order?lang=en"' in (await public.get(f"/i/{link}")).text
+        form = await public.get(f"/i/{link}/order?step=details&n.std=1")
+        assert 'value="Ada Lovelace"' in form.text
+        assert re.search(r'<input(?=[^>]*value="ada@example.org")[^>]* readonly', form.text)
+        fields = hidden_fields(form) | {"name": "Ada", "s0.category": "std", **more}
+        assert (
+            await public.post(f"/i/{link}/order", data=fields | {"email": "eve@example.org"})
+        ).status_code == 422
+        assert (
+            await public.post(f"/i/{link}/order", data=fields | {"email": "ada@example.org"})
+        ).status_code == 303
+        assert await host.answers() == {"ada": "yes"}
+
+
+@pytest.mark.parametrize("waitlist", [None, {"size": 2}])
+@in_simulated_time
+async def test_a_full_event_offers_its_waitlist_or_says_so(waitlist):
+    """No stays possible."""
+    async with a_host(waitlist=waitlist) as host:
+        link, public = await host.invite(), host.house.public
+        await host.register("Bob", seats=3)
+        page = await public.get(f"/i/{link}")
+        assert ("/order" in page.text, "No, I can’t come" in page.text) == (bool(waitlist), True)
+        if waitlist:
+            await say_yes(host, link)
+            assert heading(await public.get(f"/i/{link}")) == "You’re on the waitlist"
+
+
+@in_simulated_time
+async def test_the_public_finds_no_way_into_an_event_for_invited_people():
+    """No list has it, its page has no form, and a form that is sent anyway is refused."""
+    async with a_host(invited_only=True) as host:
+        public = host.house.public
+        await host.house.open_event(slug="open", title="Open day")
+        for path in ("/e/acme", "/e/acme/calendar.ics"):
+            listed = (await public.get(path)).text
+            assert ("Open day" in listed, host.event in listed) == (True, False)
+        for query in ("", "?step=details&n.std=1"):
+            page = (await public.get(f"/e/{host.event}{query}")).text
+            assert ("For invited people only." in page, 'name="email"' in page, "noindex" in page) == (
+                True,
+                False,
+                True,
+            )
+        fields = {
+            "name": "Eve",
+            "email": "eve@example.org",
+            "s0.category": "std",
+            "key": "0123456789abcdef" * 2,
+        }
+        assert (await public.post(f"/e/{host.event}", data=fields)).status_code == 403
+        assert (await public.post(f"/line/{host.event}", data=fields)).status_code == 403
+
+
+@in_simulated_time
+async def test_a_withdrawn_invitation_and_a_cancelled_event_say_so():
+    """Neither has a button."""
+    async with a_host() as host:
+        withdrawn, link, house = await host.invite(GRACE), await host.invite(), host.house
+        await house.organizer.delete(f"{host.base}/invitations/1")
+        page = await house.public.get(f"/i/{withdrawn}")
+        assert (page.status_code, "This invitation is not valid" in page.text) == (404, True)
+        await house.organizer.post(f"{host.base}/cancel")
+        page = await house.public.get(f"/i/{link}")
+        assert ("cancelled" in heading(page), "<form" in page.text) == (True, False)
+
+
+@in_simulated_time
+async def test_invited_people_need_no_approval():
+    """Their pages do not speak of applying."""
+    async with a_host(needs_approval=True) as host:
+        link, public = await host.invite(), host.house.public
+        assert "Send application" in (await public.get(f"/e/{host.event}")).text
+        assert "Send application" not in (await public.get(f"/i/{link}/order")).text
+        await say_yes(host, link)
+        assert heading(await public.get(f"/i/{link}")) == "You’re coming"
