@@ -15,7 +15,11 @@ TRANSFER = {"account_holder": "Acme", "iban": "DE02120300000000202051", "remind_
 ONLINE = {
     "join_url": LINK,
     "pools": [{"key": "main", "capacity": 4}],
-    "categories": [{"key": "std"}, {"key": "paid", "price": {"amount_minor": 900, "currency": "EUR"}}],
+    "categories": [
+        {"key": "std"},
+        {"key": "asked", "needs_approval": True},
+        {"key": "paid", "price": {"amount_minor": 900, "currency": "EUR"}},
+    ],
     "payment": {"transfer": TRANSFER},
 }
 
@@ -51,6 +55,7 @@ async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
         assert all(LINK in mails[0].text for mails in (await new_mails(office)).values())
         await act(cancelled, "cancel", {})
         await act(previous, "transfer", {"contact": {"name": "Bo", "email": "bo@example.org"}})
+        applicant = await link_of(office, "Abe", category="asked")
         unpaid = await link_of(office, "Una", category="paid", seats=2)
         waiting = await link_of(office, "Walt")
         await house.organizer.patch(f"/v1/events/{event}", json={"starts_at": "2031-05-01T11:00"})
@@ -63,7 +68,7 @@ async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
 
         await office.until(has_message)
         mails = await new_mails(office)
-        assert set(mails) == {"ada", "bo", "cy", "pia", "una", "walt"}
+        assert set(mails) == {"abe", "ada", "bo", "cy", "pia", "una", "walt"}
         for name, received in mails.items():
             assert {SECRET in whole(mail) for mail in received} == {name in ("ada", "bo")}, name
 
@@ -86,7 +91,7 @@ async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
                 paths[path] for path in paths if SECRET.encode() in (await house.public.get(path)).content
             }
 
-        assert await showing_link([cancelled, previous, unpaid, waiting]) == set()
+        assert await showing_link([applicant, cancelled, previous, unpaid, waiting]) == set()
         templates = [template for template in templates if "{event}" not in template]
         assert await showing_link([holder]) >= {"/r/{link}", "/r/{link}/tickets", "/r/{link}/calendar.ics"}
         assert (await house.public.get(f"/v1/registrations/{holder}")).json()["join_url"] == LINK

@@ -130,7 +130,7 @@ class EventSentences:
 
     def check_in(self) -> str:
         titles = (self.translated(check_in_list.title) for check_in_list in self._event.check_in_lists)
-        return self._some(titles) or self.say("check_in_once")
+        return self._some(titles) or self.say("check_in_daily" if self._event.days else "check_in_once")
 
     def _some(self, names: Iterable[str], separator: str = ", ") -> str:
         listed = list(names)

@@ -9,6 +9,7 @@ from typing import Any, Final
 import msgspec
 
 from veltrix.console.common.api import SCOPES
+from veltrix.console.common.event_days import schedule_of
 from veltrix.console.common.sale_status import sale_of
 from veltrix.console.common.whole_series import WholeSeries
 from veltrix.domain.event import Text
@@ -41,6 +42,8 @@ _TAB_OF_PAGE: Final = {
     "live": "",
     "vat": "tickets",
     "doors": "door",
+    "attendance": "door",
+    "days": "settings",
     "reports": "",
     "invoice-numbers": "payments",
     "branding": "settings",
@@ -206,7 +209,10 @@ class Navigation:
 
     def _event_header(self, event: EventOut) -> Header:
         base = f"/console/events/{event.id}"
-        days = self._fmt.days(event.start_time, event.end_time, event.time_zone)
+        schedule = schedule_of(event, self._fmt)
+        days = (
+            schedule.brief if schedule else self._fmt.days(event.start_time, event.end_time, event.time_zone)
+        )
         series = Link(self._text["series"]["of_series"], f"/console/series/{event.series}")
         parent = series if event.series and self._member.role is not Role.DOOR else None
         return Header(
@@ -254,8 +260,11 @@ class Navigation:
         if self._may_write and not self._member.events:
             yield Link(self._text["nav"]["duplicate"], f"{base}/copy", "copy", dialog=True)
             sells_passes = event.categories[0].card
-            if not (event.series or sells_passes or event.status in _FINISHED):
+            if not (event.series or event.days or sells_passes or event.status in _FINISHED):
                 yield Link(self._text["series"]["repeat"], f"{base}/repeat", "calendar", dialog=True)
+        if event.days:
+            yield Link(self._text["days"]["title"], f"{base}/days", "calendar")
+            yield Link(self._text["days"]["attendance"], f"{base}/attendance", "people")
         if event.status != "draft":
             yield Link(self._text["reports"]["title"], f"{base}/reports", "document")
         if event.status == "open":

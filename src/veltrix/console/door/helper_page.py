@@ -22,6 +22,7 @@ from veltrix.domain.event import Category, EventSpec, EventStatus
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.money.pricing import TicketChoice, is_past_step, price_lines, seats_across_steps
 from veltrix.formatting.formats import language_of
+from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.qr_codes import qr_code
 from veltrix.ports.queries import Queries
 from veltrix.schemas.registration_responses import format_timestamp
@@ -281,16 +282,18 @@ class HelperPages:
         spec, now_ms = event.spec, self.console.clock.now_ms()
         view = await self._queries.event(event.id)
         free = {} if view is None else {pool.key: pool.free for pool in view.pools}
+        dates = _day_titles(spec, Formatter(language, now_ms))
         lists = [
             {
                 "key": each.key,
-                "title": each.title.best(language),
+                "title": dates.get(each.key) or each.title.best(language),
+                "is_day": spec.day(each.key) is not None,
                 "categories": list(each.categories),
                 "times": each.times,
                 "opens_at": None if each.window is None else _iso(each.window.opens_ms),
                 "closes_at": None if each.window is None else _iso(each.window.closes_ms),
             }
-            for each in spec.check_in_lists
+            for each in spec.all_check_in_lists()
             if helper.may_use(each.key)
         ]
         sale = [
@@ -325,6 +328,16 @@ def _addresses(registration: dict[str, Any]) -> str:
     """All e-mail addresses of a registration, in small letters."""
     people = [registration["contact"], *(seat.get("attendee") for seat in registration["seats"])]
     return "\n".join((each.get("email") or "").casefold() for each in people if each)
+
+
+def _day_titles(spec: EventSpec, fmt: Formatter) -> dict[str, str]:
+    """Of the days whose list has no title from the organizer."""
+    named = {entry.key for entry in spec.check_in_lists}
+    return {
+        day.key: fmt.when(day.starts_local, spec.time_zone, short=True)
+        for day in spec.days
+        if day.key not in named
+    }
 
 
 def _without_ticket(registration: dict[str, Any], words: list[str]) -> str:

@@ -10,7 +10,8 @@ from zoneinfo import ZoneInfo
 import msgspec
 
 from veltrix.commands.event_cache import EventCache
-from veltrix.console.common.check_in_days import day_lists
+from veltrix.console.common.confirmation import ask, confirmed, people_of
+from veltrix.console.common.event_days import split_into_days
 from veltrix.console.common.events import read_event, text_of, titles_of
 from veltrix.console.common.forms import new_key, short_name, unique
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
@@ -48,12 +49,14 @@ class DoorPages:
         """`show` opens a dialog: for a ticket's code, a new link or list, or the link with this id."""
         event, shown = await read_event(visitor), lenient_query(visitor.call.scope).get("show", "")
         if shown == "ticket":
+            day = (await self._event_cache.latest(event.id)).event.spec.current_day(visitor.fmt.now_ms)
             current = (
                 entry.key
                 for entry in event.check_in_lists
                 if not is_over(entry.closes_at, visitor.fmt.now_ms)
             )
-            return _render(visitor, "check_ticket.html", event, seat=None, fields={"list": next(current, "")})
+            fields = {"list": day.key if day else next(current, "")}
+            return _render(visitor, "check_ticket.html", event, seat=None, fields=fields)
         if shown in _FORMS:
             visitor.require(Scope.WRITE)
             return _render(visitor, _FORMS[shown], event, fields={"times": "1"})
@@ -107,7 +110,7 @@ class DoorPages:
         path, action = f"/v1/events/{event.id}", fields.get("action", "")
         try:
             if action == "link":
-                lists = [entry.key for entry in event.check_in_lists if fields.get(f"list.{entry.key}")]
+                lists = [key for key in _list_titles(visitor, event) if fields.get(f"list.{key}")]
                 body, key = {"label": fields.get("label", ""), "lists": lists}, fields.get("key", "")
                 link = await visitor.api.call(DoorLinkOut, "POST", f"{path}/doors", body, key=key)
                 return _render(
@@ -115,8 +118,16 @@ class DoorPages:
                 )
             if action == "end":
                 await visitor.api.ask("DELETE", f"{path}/doors/{fields.get('door', '')}")
+            elif action == "days":
+                if (people := await people_of(visitor, event)) and not confirmed(fields):
+                    return ask(
+                        visitor, event, fields, "move_event", people, back=f"/console/events/{event.id}/door"
+                    )
+                await visitor.api.patch(
+                    path, {"days": event.days or _possible_days(event)}, version=event.version
+                )
             else:
-                changed = _changed_lists(visitor, event, fields)
+                changed = _changed_lists(event, fields)
                 await visitor.api.patch(path, {"check_in_lists": changed}, version=event.version)
         except Problem as problem:
             if action not in _FORMS or fields.get("remove"):
@@ -145,7 +156,7 @@ class DoorPages:
             doors=doors,
             reasons=RESULTS,
             rules={entry.key: " · ".join(_rules(visitor, event, entry)) for entry in event.check_in_lists},
-            offers_days=not event.check_in_lists and bool(day_lists(visitor, msgspec.to_builtins(event))),
+            offers_days=bool(_possible_days(event)),
             secure=_can_scan(self.console.settings.current.base_url),
         )
 
@@ -160,9 +171,23 @@ def _render(
         key=new_key(visitor),
         back=f"/console/events/{event.id}/door",
         titles=titles_of(visitor, msgspec.to_builtins(event)),
-        lists={entry.key: text_of(entry.title, visitor) for entry in event.check_in_lists},
+        lists=_list_titles(visitor, event),
         **values,
     )
+
+
+def _list_titles(visitor: Visitor, event: EventOut) -> dict[str, str]:
+    """The lists of the days, then the organizer's own."""
+    fmt, cancelled = visitor.fmt, {day.key for day in event.days if day.cancelled}
+    titles = {day.key: fmt.when(day.starts_at, event.time_zone, short=True) for day in event.days}
+    titles |= {entry.key: text_of(entry.title, visitor) for entry in event.check_in_lists}
+    return {key: title for key, title in titles.items() if key not in cancelled}
+
+
+def _possible_days(event: EventOut) -> list[dict[str, str]]:
+    """The days that an event could get, if its tickets would otherwise get in only once."""
+    is_settled = event.days or event.check_in_lists or event.series
+    return [] if is_settled else split_into_days(event.starts_at, event.ends_at)
 
 
 def _can_scan(base_url: str) -> bool:
@@ -182,16 +207,16 @@ def _rules(visitor: Visitor, event: EventOut, entry: CheckInListOut) -> Iterator
         yield fmt.deadline(entry.closes_at, zone)
 
 
-def _changed_lists(visitor: Visitor, event: EventOut, fields: Fields) -> list[Any]:
+def _changed_lists(event: EventOut, fields: Fields) -> list[Any]:
     """The event's check-in lists without the one to remove, or with new ones."""
     lists = event.check_in_lists
     if removed := fields.get("remove"):
         return [entry for entry in lists if entry.key != removed]
-    if fields.get("action") == "days":
-        return [*lists] or day_lists(visitor, msgspec.to_builtins(event))
     title, times = fields.get("title", "").strip(), fields.get("times", "").strip()
     added = {
-        "key": unique(short_name(title) or "list", {entry.key for entry in lists}),
+        "key": unique(
+            short_name(title) or "list", {*(entry.key for entry in lists), *(day.key for day in event.days)}
+        ),
         "title": title,
         "categories": [category.key for category in event.categories if fields.get(f"for.{category.key}")],
         "times": parse_count(times) if times else 1,

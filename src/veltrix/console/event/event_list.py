@@ -11,6 +11,7 @@ from zoneinfo import ZoneInfo
 
 import msgspec
 
+from veltrix.console.common.event_days import schedule_of
 from veltrix.console.common.events import is_paid, text_of
 from veltrix.console.common.pages import ANY_ROLE, ConsolePages, Visitor, console_page, signed_in
 from veltrix.console.common.sale_status import Room, room_of
@@ -130,7 +131,9 @@ class EventListPages:
 def _event_card(visitor: Visitor, event: EventOut, room: Room, figure: str) -> Card:
     fmt, zone = visitor.fmt, event.time_zone
     when = fmt.days(event.start_time, event.end_time, zone)
-    if when == fmt.day(event.start_time, zone):
+    if schedule := schedule_of(event, fmt):
+        when = schedule.brief
+    elif when == fmt.day(event.start_time, zone):
         when = fmt.when(event.start_time, zone, short=True)
     title, status = text_of(event.title, visitor), visitor.navigation.status(event)
     return Card(event.id, f"/console/events/{event.id}", title, status, when, room, figure)

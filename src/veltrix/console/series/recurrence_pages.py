@@ -1,13 +1,12 @@
-"""The dialogs that make a series of an event, change its recurrence, and add an occurrence."""
+"""The dialogs that make a series of an event, change its recurrence, and add an occurrence. The same form
+plans the days of a course."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any, Final, NamedTuple
-
-import msgspec
 
 from veltrix.console.common.course_prices import events_of_course, prices_for
 from veltrix.console.common.events import read_event
@@ -16,16 +15,18 @@ from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_
 from veltrix.console.common.whole_series import WholeSeries
 from veltrix.console.series.options import options_body
 from veltrix.console.series.recurrence_form import Planned, choice_groups, fields_of, planned, position_labels
+from veltrix.domain import limits
 from veltrix.formatting.formats import local_datetime
 from veltrix.ports.access import Scope
+from veltrix.schemas.days import DayIn, existing_times
 from veltrix.schemas.events import EventOut
 from veltrix.schemas.recurrence import LOCAL_TIME_FORMAT, Recurrence, parse_local_time, shift_local_time
 from veltrix.series.schemas import SeriesDateOut, SeriesOut, recurrence_of
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
-from veltrix.web.url_repair import lenient_query
 
-_DEFAULT_COUNT: Final = "10"
+_DEFAULT_COUNT: Final = 10
+_DEFAULT_DAYS: Final = 8
 _NAMED_DATES: Final = 4
 
 
@@ -48,6 +49,7 @@ class _Subject:
     known: Mapping[str, SeriesDateOut]
     event: EventOut | None = None
     series: SeriesOut | None = None
+    is_for_days: bool = False
 
     @property
     def moved_by(self) -> timedelta:
@@ -88,9 +90,42 @@ class RecurrencePages:
         if event.series:
             return visitor.go(f"/console/series/{event.series}")
         subject = _event_subject(visitor, event)
-        weekly = fields_of(subject.calendar._replace(rule="FREQ=WEEKLY"), subject.zone)
-        course = {"only_together": "1"} if lenient_query(visitor.call.scope).get("course") else {}
-        return await _form(visitor, subject, weekly | course | {"end": "count", "count": _DEFAULT_COUNT})
+        return await _form(visitor, subject, _weekly(subject, _DEFAULT_COUNT))
+
+    @console_page("GET", "/events/{event}/days/plan", "planDays", Scope.WRITE)
+    @signed_in
+    async def plan_days(self, visitor: Visitor) -> HttpResponse:
+        event = await read_event(visitor)
+        if event.status != "draft":
+            return visitor.go(f"/console/events/{event.id}/days")
+        subject = replace(_event_subject(visitor, event), is_for_days=True)
+        return await _form(visitor, subject, _weekly(subject, len(event.days) or _DEFAULT_DAYS))
+
+    @console_page("POST", "/events/{event}/days/plan", "saveDays", Scope.WRITE)
+    @signed_in
+    async def save_days(self, visitor: Visitor) -> HttpResponse:
+        """Show the days, or replace those of the draft once they have been seen. All last as long as the
+        first."""
+        fields, event = await visitor.form(), await read_event(visitor)
+        if event.status != "draft":
+            return visitor.go(f"/console/events/{event.id}/days")
+        subject = replace(_event_subject(visitor, event), is_for_days=True)
+        plan, words = subject.plan(visitor, fields), visitor.text["series"]
+        if not _is_confirmed(fields, plan):
+            return await _form(visitor, subject, fields)
+        starts = [datetime.fromisoformat(at) for at, ticked in plan.dates if ticked]
+        if not 0 < len(starts) <= limits.EVENT_DAYS_MAX:
+            too_many = visitor.text["days"]["too_many"].format(most=limits.EVENT_DAYS_MAX)
+            return await _form(visitor, subject, fields, fault=too_many if starts else words["no_dates"])
+        first = event.days[0] if event.days else event
+        length = datetime.fromisoformat(first.ends_at) - datetime.fromisoformat(first.starts_at)
+        days = [DayIn(*existing_times(start, start + length, subject.zone)) for start in starts]
+        try:
+            await visitor.api.patch(f"/v1/events/{event.id}", {"days": days}, key=fields.get("key", ""))
+        except Problem as problem:
+            fault = " ".join(dict.fromkeys(visitor.faults(problem).values()))
+            return await _form(visitor, subject, fields, problem, fault)
+        return visitor.go(f"/console/events/{event.id}", "saved")
 
     @console_page("POST", "/events/{event}/repeat", "makeSeries", Scope.WRITE)
     @signed_in
@@ -159,6 +194,11 @@ def _event_subject(visitor: Visitor, event: EventOut) -> _Subject:
     return _Subject(Recurrence(event.starts_at[:16]), event.time_zone, now, {}, event=event)
 
 
+def _weekly(subject: _Subject, count: int) -> Fields:
+    weekly = fields_of(subject.calendar._replace(rule="FREQ=WEEKLY"), subject.zone)
+    return weekly | {"end": "count", "count": str(count)}
+
+
 def _series_subject(whole: WholeSeries) -> _Subject:
     series, known = whole.series, {date.planned_at: date for date in whole.upcoming}
     now = datetime.fromisoformat(whole.now)
@@ -198,7 +238,8 @@ async def _form(
         problem,
         event=subject.event,
         series=subject.series,
-        back=visitor.call.scope["path"].rpartition("/")[0],
+        back=visitor.call.scope["path"].rpartition("/")[0].removesuffix("/days"),
+        is_for_days=subject.is_for_days,
         fields=fields,
         faults={pointer.strip("/"): text for pointer, text in faults.items()},
         rule=plan.body["rule"],
@@ -216,7 +257,7 @@ async def _form(
         count=len(wanted),
         outline=_outline(visitor, subject, wanted),
         edits_dates=bool(subject.series or plan.body.get("dates") or plan.body.get("without")),
-        submit=words["save"] if subject.series else create.format(count=len(wanted)),
+        submit=words["save"] if subject.series or subject.is_for_days else create.format(count=len(wanted)),
         removes_booked=not plan.faults and not subject.booked <= set(wanted),
         not_in_course=subject.is_booked_course and any(at not in subject.known for at in wanted),
         course=prices_for(visitor, course) if len(course) > 1 else [],
@@ -239,9 +280,8 @@ def _outline(visitor: Visitor, subject: _Subject, wanted: list[str]) -> str:
 
 async def _course_events(visitor: Visitor, subject: _Subject, wanted: list[str]) -> list[dict[str, Any]]:
     """The events that the course would consist of. The last stands for new ones."""
-    if subject.series is None:
-        return [msgspec.to_builtins(subject.event)] * len(wanted)
-    events = await events_of_course(visitor, subject.series.id) if subject.series.only_together else {}
+    series = subject.series
+    events = await events_of_course(visitor, series.id) if series and series.only_together else {}
     if not events:
         return []
     past = [event for at, event in events.items() if at <= f"{subject.now:{LOCAL_TIME_FORMAT}}"]

@@ -12,7 +12,13 @@ from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_
 from veltrix.console.setup.new_event import create, missing, times_of
 from veltrix.console.setup.question_rows import plain, worded
 from veltrix.domain import limits
-from veltrix.events.copies import copy_request_body, copy_scheduled_messages, instant_shifter, shift_instants
+from veltrix.events.copies import (
+    copy_request_body,
+    copy_scheduled_messages,
+    instant_shifter,
+    shift_event,
+    shift_instants,
+)
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem, invalid_body
 from veltrix.web.requests import HttpResponse
@@ -46,7 +52,7 @@ class CopyPages:
         try:
             made = await create(visitor, copy_of(event, fields), key)
         except Problem as problem:
-            names = {"starts_at": "begins", "ends_at": "ends", "title": "title"}
+            names = {"starts_at": "begins", "ends_at": "ends", "days": "begins", "title": "title"}
             found = {pointer.split("/")[1]: text for pointer, text in visitor.faults(problem).items()}
             faults = {names.get(name, name): text for name, text in found.items()}
             return await self._page(visitor, event, fields, problem, faults)
@@ -90,7 +96,11 @@ def copy_of(event: dict[str, Any], fields: Fields) -> dict[str, Any]:
     title = worded(event["title"], fields["title"], event)
     same = fields["title"].strip() == plain(event["title"])
     slug = event["slug"] if same else short_name(fields["title"]) or "event"
-    return body | {"title": title, "slug": slug, **times_of(fields)}
+    times: dict[str, Any] = times_of(fields)
+    if body.get("days"):
+        delta = datetime.fromisoformat(fields["begins"]) - datetime.fromisoformat(event["starts_at"])
+        times = shift_event({"days": body["days"], "time_zone": body["time_zone"]}, delta)
+    return body | {"title": title, "slug": slug, **times}
 
 
 def _mover(event: dict[str, Any], fields: Fields) -> Callable[[str], str]:

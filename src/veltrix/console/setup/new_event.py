@@ -13,7 +13,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 import msgspec
 from markupsafe import Markup
 
-from veltrix.console.common.check_in_days import day_lists
+from veltrix.console.common.event_days import split_into_days
 from veltrix.console.common.events import best
 from veltrix.console.common.forms import CURRENCIES, new_key, price_of, short_name
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
@@ -44,6 +44,7 @@ _FIELD_OF: Final = {
     "time_zone": "time_zone",
     "starts_at": "begins",
     "ends_at": "ends",
+    "days": "begins",
     "pools": "seats",
     "categories": "price",
     "payment": "pay",
@@ -98,15 +99,14 @@ class NewEventPages:
         if faults := missing(fields, visitor.text["new_event"]):
             return self._form(visitor, fields, invalid_body(), faults)
         body = event_of(fields, self._now())
-        body["check_in_lists"] = day_lists(visitor, body)
         try:
-            made = await _create_with_limit(visitor, body, fields.get("key", ""))
+            made = await _create_with_newest_rules(visitor, body, fields)
         except Problem as problem:
             return self._form(visitor, fields, problem, by_field(visitor.faults(problem)))
         if re.fullmatch(_DRAFT, fields.get("draft", "")) and not visitor.member.events:
             await visitor.api.ask("DELETE", f"/v1/drafts/{fields['draft']}")
-        if fields.get("kind") == "course" and not visitor.member.events:
-            return visitor.go(f"/console/events/{made}/repeat?course=1")
+        if fields.get("kind") == "course":
+            return visitor.go(f"/console/events/{made}/days/plan")
         return visitor.go(f"/console/events/{made}", "created")
 
     def _now(self) -> datetime:
@@ -189,10 +189,14 @@ def _card(visitor: Visitor, fields: Fields, now: datetime) -> Card:
     )
 
 
-async def _create_with_limit(visitor: Visitor, body: dict[str, Any], key: str) -> str:
-    """Create an event that limits unpaid tickets, unless the rules are pinned to a version that cannot."""
+async def _create_with_newest_rules(visitor: Visitor, body: dict[str, Any], fields: Fields) -> str:
+    """Create an event that limits unpaid tickets and, as a conference, has its days; without both if the
+    rules are pinned to a version that cannot."""
+    key, newer = fields.get("key", ""), dict[str, Any](unpaid_limit={})
+    if fields.get("kind") == "conference":
+        newer["days"] = split_into_days(body["starts_at"], body["ends_at"])
     try:
-        return await create(visitor, body | {"unpaid_limit": {}}, key)
+        return await create(visitor, body | newer, key)
     except Problem as problem:
         if problem.code != "upgrade_in_progress":
             raise

@@ -11,7 +11,6 @@ from typing import Any, Final
 
 import msgspec
 
-from veltrix.console.common.check_in_days import moved_day_lists
 from veltrix.console.common.confirmation import ask, confirmed, settings_question
 from veltrix.console.common.edit_conflicts import CHANGED, OUTDATED, faults_of
 from veltrix.console.common.events import event_of, is_paid, read_event
@@ -148,7 +147,6 @@ async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
             return question
         if "move_event" in fields.get("sure", "") and "full_refund" not in fields:
             patch.body["full_refund_until"] = event["full_refund_until"]  # else the API offers it
-        patch.body.update(moved_day_lists(visitor, event, patch.body))
         key = f"{fields.get('key', '')}{'+' * attempt}"
         try:
             if fields.get("later_dates") and event["series"]:

@@ -95,9 +95,12 @@ def row_number(fields: Fields, letter: str, key: str) -> int:
 def programme_days(visitor: Visitor, event: EventOut) -> Options:
     first, last = (date.fromisoformat(time[:10]) for time in (event.starts_at, event.ends_at))
     count = max([(last - first).days + 1, *(item.day for item in event.programme)])
+    used = {(date.fromisoformat(day.starts_at[:10]) - first).days for day in event.days}
+    used |= {item.day - 1 for item in event.programme}
     return [
         (str(day + 1), visitor.fmt.day(first + timedelta(days=day), event.time_zone, weekday=True))
         for day in range(min(count, limits.PROGRAMME_DAYS_MAX))
+        if not event.days or day in used
     ]
 
 

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+from veltrix.console.common.event_days import schedule_of
 from veltrix.console.common.event_sentences import EventSentences
 from veltrix.console.common.invoice_details import invoice_details
 from veltrix.console.common.origins import with_origin
@@ -85,7 +86,10 @@ class SettingsSummary:
         title, times = says.translated(event.title), (event.start_time, event.end_time, event.time_zone)
         yield self._part("details", title if event.description else says.say("no_description", title=title))
         hours = fmt.hours(*times)
-        yield self._part("time", hours if self._is_series else f"{fmt.days(*times)}, {hours}")
+        if schedule := schedule_of(event, fmt):
+            yield Setting("time", f"{schedule.brief}, {schedule.hours}", f"{self._base}/days", dialog=False)
+        else:
+            yield self._part("time", hours if self._is_series else f"{fmt.days(*times)}, {hours}")
         places = [says.translated(event.venue) if event.venue else "", event.join_url or ""]
         yield self._part("venue", " · ".join(filter(None, places)) or says.say("not_set"))
         yield Setting(

@@ -21,6 +21,7 @@ from veltrix.console.door.devices import Devices
 from veltrix.console.door.helper_page import HelperPages
 from veltrix.console.door.organizer_tab import DoorPages
 from veltrix.console.door.scans import Scanner
+from veltrix.console.event.days import DayPages
 from veltrix.console.event.event_list import EventListPages
 from veltrix.console.event.import_columns import ImportPages
 from veltrix.console.event.import_export import FilePages
@@ -78,7 +79,7 @@ _PAGES: Final = (
     # setting events up
     RecurrencePages, SeriesTabs, SeriesOptionPages,
     NewEventPages, CopyPages, LaterDatePages, OpeningPages, SettingsPages, TicketPages,
-    SharePages,
+    SharePages, DayPages,
     # running events
     VatPages, EventListPages, PrintPages, ReportPages, FilePages, ImportPages, NewsPages, MessagePages,
     JobPages,

@@ -22,6 +22,7 @@ from veltrix.domain.event import EventStatus, Text
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.formatting.ical import build_calendar_entry, calendar_days, new_calendar, utc_datetime
 from veltrix.formatting.markdown import markdown_to_text
+from veltrix.formatting.schedules import describe_days
 from veltrix.organizers.websites import WebsiteOperations
 from veltrix.ports.branding import Branding
 from veltrix.ports.queries import EventView, Queries
@@ -138,11 +139,14 @@ class PublicEventListPages:
         event, fmt = self._pages.translated(request, view.event), self._pages.formatter(request)
         page_view = event_view(event, fmt.language, fmt.now_ms, view.pools, view.waiting)
         waitlist = texts(fmt.language, "pages")["offer_waitlist"] if page_view.waits else ""
+        schedule = describe_days(event.spec.days, event.spec.time_zone, fmt)
         return ListedEvent(
             event.spec.starts_local,
             f"/e/{event.id}",
             page_view.title,
-            fmt.when(event.spec.starts_ms(), event.spec.time_zone, short=True),
+            schedule.brief
+            if schedule
+            else fmt.when(event.spec.starts_ms(), event.spec.time_zone, short=True),
             event_venue(event.spec, fmt.language).title,
             (page_view.closed or page_view.opens or waitlist).removesuffix("."),
             branding.picture,

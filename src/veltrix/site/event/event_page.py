@@ -35,6 +35,7 @@ from veltrix.domain.money.pricing import (
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import PaymentMethod, Source
 from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.schedules import describe_days
 from veltrix.payments.online.accounts import NOT_SET_UP
 from veltrix.ports.queries import EventView
 from veltrix.ports.registration import Ports
@@ -578,6 +579,7 @@ class EventPages:
             "few_dates": request.few_dates,
             "of_course": request.course is not None,
             "others": request.series_path,
+            "schedule": describe_days(event.spec.days, event.spec.time_zone, self._pages.formatter(request)),
             "venue": event_venue(event.spec, language),
             "programme": programme(event.spec, self._pages.formatter(request)),
             "head": event_head(event, page_view, language, branding, self._links),

@@ -6,12 +6,14 @@ from typing import NamedTuple
 
 from veltrix.domain.event import EventSpec
 from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.schedules import Schedule, describe_days
 from veltrix.site.common.event_summary import event_venue
 from veltrix.texts import texts
 
 
 class EventFacts(NamedTuple):
-    """`month` and `day` fill the calendar tile. `hours` names the time zone if people may attend remotely."""
+    """`month` and `day` fill the calendar tile. `hours` names the time zone if people may attend remotely.
+    With a `schedule`, they are about the current or next day."""
 
     month: str
     day: int
@@ -20,14 +22,25 @@ class EventFacts(NamedTuple):
     place: str
     address: str
     map: str
+    schedule: Schedule | None
 
 
 def event_facts(spec: EventSpec, fmt: Formatter) -> EventFacts:
     venue = event_venue(spec, fmt.language)
     starts_ms, ends_ms, zone = spec.starts_ms(), spec.ends_ms(), spec.time_zone
+    if day := spec.current_day(fmt.now_ms):
+        starts_ms, ends_ms = day.starts_ms(zone), day.ends_ms(zone)
     date, hours = fmt.days(starts_ms, ends_ms, zone, weekday=True), fmt.hours(starts_ms, ends_ms, zone)
     if date != fmt.day(starts_ms, zone, weekday=True):
         hours = texts(fmt.language, "pages")["first_day_from"].format(time=fmt.time(starts_ms, zone))
     if venue.is_remote:
         hours += f" {fmt.zone(starts_ms, zone)}"
-    return EventFacts(*fmt.tile(starts_ms, zone), date, hours, venue.title, venue.address, venue.map)
+    return EventFacts(
+        *fmt.tile(starts_ms, zone),
+        date,
+        hours,
+        venue.title,
+        venue.address,
+        venue.map,
+        describe_days(spec.days, zone, fmt),
+    )

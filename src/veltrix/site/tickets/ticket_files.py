@@ -11,6 +11,7 @@ from veltrix.domain import limits
 from veltrix.formatting.formats import format_event_time
 from veltrix.formatting.ical import build_calendar_entry, calendar_days, new_calendar, utc_datetime
 from veltrix.formatting.sanitizing import sanitize_multiline
+from veltrix.formatting.schedules import describe_days
 from veltrix.formatting.venues import join_url_for
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
@@ -148,11 +149,13 @@ class TicketDownloads:
     def _pdf_data(self, request: HttpRequest, tickets: ValidTickets) -> dict[str, Any]:
         language = self._pages.language(request)
         page_view = event_view(tickets.event, language, self._clock.now_ms())
+        spec = tickets.event.spec
+        schedule = describe_days(spec.days, spec.time_zone, self._pages.formatter(request))
         return {
             "title": sanitize_multiline(page_view.title),
             "language": language,
             "organizer": sanitize_multiline(request.branding.name),
-            "when": format_event_time(tickets.event.spec, language),
+            "when": f"{schedule.brief}, {schedule.hours}" if schedule else format_event_time(spec, language),
             "venue": sanitize_multiline(page_view.venue or ""),
             "people": [
                 {

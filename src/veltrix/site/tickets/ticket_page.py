@@ -6,7 +6,7 @@ from __future__ import annotations
 from typing import Final
 
 from veltrix.commands.settings import LiveSettings
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.event import Day, Event, EventStatus
 from veltrix.domain.passes import cards_of
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.formatting.formats import format_iso_local
@@ -120,8 +120,9 @@ def should_show_tickets_first(subject: RegistrationAccess, now_ms: int) -> bool:
 
 def is_today(event: Event, now_ms: int) -> bool:
     """Whether the event's first day has begun in its time zone, or it starts within a few hours, and it has
-    not ended."""
+    not ended. With `days`, the same for one of them."""
     spec = event.spec
     today = format_iso_local(now_ms, spec.time_zone)[:10]
-    begun = today >= spec.starts_local[:10] or now_ms >= spec.starts_ms() - _LEAD_TIME_MS
-    return begun and now_ms < spec.ends_ms()
+    day = spec.current_day(now_ms) or Day("", spec.starts_local, spec.ends_local)
+    begun = today >= day.starts_local[:10] or now_ms >= day.starts_ms(spec.time_zone) - _LEAD_TIME_MS
+    return begun and now_ms < day.ends_ms(spec.time_zone)

@@ -57,7 +57,9 @@ async def test_an_event_of_two_days_offers_a_list_for_each():
         assert "Check in each day" not in await owner.send(
             {"action": "days"}, f"/console/events/{event}/doors"
         )
-        lists = (await house.organizer.get(f"/v1/events/{event}")).json()["check_in_lists"]
+        phone, _ = await a_phone(house, browser, event)
+        lists = (await phone.get(f"/door/{event}/settings")).json()["lists"]
+        assert [entry["title"] for entry in lists] == ["Thu 1\xa0May 2031, 10:00", "Fri 2\xa0May 2031, 10:00"]
         assert [(entry["opens_at"][:13], entry["closes_at"][:13]) for entry in lists] == [
             ("2031-04-30T22", "2031-05-01T22"),
             ("2031-05-01T22", "2031-05-02T22"),

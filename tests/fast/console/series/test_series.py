@@ -97,7 +97,7 @@ async def test_a_series_is_made_as_the_form_says():
 
 
 async def test_the_organizer_reads_what_a_whole_course_costs():
-    """Where they choose that it is sold as a whole, and where they set the price of a date."""
+    """If a series is sold as a whole: where they change its dates, and where they set the price of one."""
     price = {"amount_minor": 20000, "currency": "EUR"}
     ticket = {"key": "std", "title": "Course", "price": price}
     async with a_console() as (house, _, browser):
@@ -105,12 +105,15 @@ async def test_the_organizer_reads_what_a_whole_course_costs():
         event = await a_course(house, categories=[ticket], payment={"at_door": True})
         await ada.open(f"/console/events/{event}/repeat")
         page = await ada.send(chosen(ada) | {"count": "8"})
-        assert "Course: €1,600 for 8 dates" in page
+        assert "only_together" not in page, "new courses are events with days"
         assert "for 8 dates" not in await ada.open(f"/console/events/{event}/tickets")
         await ada.open(f"/console/events/{event}/repeat")
         await ada.send(chosen(ada) | {"count": "8"})
-        await ada.send(chosen(ada) | {"only_together": "1", "step": "save"})
+        await ada.send(chosen(ada) | {"step": "save"})
         series = ada.page.url.path.rpartition("/")[2]
+        await settled(house, series)
+        assert "only_together" not in await ada.open(f"/console/series/{series}/options/booking")
+        await house.organizer.patch(f"/v1/series/{series}", json={"only_together": True})
         await settled(house, series)
         assert "Course: €1,600 for 8 dates" in await ada.open(f"/console/events/{event}/tickets")
         assert "Course: €1,600 for 8 dates" in await ada.open(f"/console/series/{series}/calendar")

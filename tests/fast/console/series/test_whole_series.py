@@ -159,16 +159,15 @@ async def test_pages_show_what_was_saved_while_dates_are_updated(monkeypatch, st
             assert "€120 for 4 dates" in page and "data-refresh" not in page
 
 
-async def test_a_new_course_is_priced_by_date_and_sold_as_a_whole():
-    """Its total is shown before it is created. Single dates have fields only once somebody edits them."""
+async def test_a_new_course_has_one_price_and_asks_for_its_days():
+    """Single dates have fields only once somebody edits them."""
     async with a_console() as (_, _, browser):
         ada = await browser()
-        assert "Price per date" not in await ada.open("/console/events/new")
+        assert "Price for the whole course" not in await ada.open("/console/events/new")
         course = {"kind": "course", "title": "Clay", "begins": DAY["starts_at"], "time_zone": "UTC"}
-        assert "Price per date" in await ada.send(course | {"look": "1"})
+        assert "Price for the whole course" in await ada.send(course | {"look": "1"})
         page = await ada.send(course | {"price": "18", "currency": "EUR", "at_door": "1"})
-        assert re.search(r'name="only_together"[^>]* checked', page)
-        assert "€180 for 10 dates" in page
+        assert "8 dates" in page and "only_together" not in page
         assert re.search(r'id="single-dates"[^>]*without-script', page)
         page = await ada.send({"repeat": "week", "end": "count", "count": "3", "add": "2031-05-01T10:00"})
         assert not re.search(r'id="single-dates"[^>]*without-script', page)

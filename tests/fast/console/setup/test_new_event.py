@@ -53,7 +53,7 @@ async def test_every_kind_of_event_can_be_opened(kind, language):
             await ada.open(page)
             await ada.send(FIELDS | {"kind": kind, "seats": "", "price": price}, page)
             event = ada.page.url.path.split("/")[3]
-            assert ada.page.url.path.endswith("/repeat") == (kind == "course")
+            assert ada.page.url.path.endswith("/days/plan") == (kind == "course")
             opened = await house.organizer.post(f"/v1/events/{event}/open")
             assert opened.status_code == 200, opened.text
             made = opened.json()

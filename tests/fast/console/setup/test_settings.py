@@ -8,6 +8,7 @@ from tests.support.console.forms import form_of
 from tests.support.house import person
 from veltrix.console.setup.event_patches import fields_of
 from veltrix.console.setup.settings_dialogs import PARTS
+from veltrix.encoding.public_facts import rfc3339
 from veltrix.ports.members import Role
 from veltrix.web.form_merging import field_hashes
 
@@ -238,22 +239,25 @@ async def test_the_check_in_lists_of_the_days_follow_the_event():
     async with a_console() as (house, _, browser):
         ada = await browser()
         await ada.open("/console/events/new")
-        await ada.send(
-            {"title": "Days", "begins": "2031-05-01T09:00", "ends": "2031-05-02T17:00", "time_zone": "UTC"}
-        )
+        times = {"begins": "2031-05-01T09:00", "ends": "2031-05-02T17:00", "time_zone": "UTC"}
+        await ada.send({"kind": "conference", "title": "Days"} | times)
         event = ada.page.url.path.rpartition("/")[2]
 
         async def days():
-            return [entry["opens_at"][5:10] for entry in (await read(house, event))["check_in_lists"]]
+            lists = (await house.ledger.event(event)).event.spec.all_check_in_lists()
+            return [rfc3339(entry.window.opens_ms)[5:10] for entry in lists]
 
         assert await days() == ["05-01", "05-02"]
-        for end, expected in (
-            ("06-03", ["06-01", "06-02", "06-03"]),
-            ("06-01", []),
-            ("06-02", ["06-01", "06-02"]),
+        for action, day, expected in (
+            ("new", "06-03", ["05-01", "05-02", "06-03"]),
+            ("day-1/move", "06-01", ["05-02", "06-01", "06-03"]),
+            ("day-2/cancel", "", ["06-01", "06-03"]),
         ):
-            await change(ada, event, "time", {"begins": "2031-06-01T09:00", "ends": f"2031-{end}T17:00"})
+            await ada.open(f"/console/events/{event}/days/{action}")
+            await ada.send({"starts_at": f"2031-{day}T09:00", "ends_at": f"2031-{day}T17:00"})
             assert await days() == expected
+        await change(ada, event, "time", {"time_zone": "Europe/Lisbon"})
+        assert (await read(house, event))["time_zone"] == "Europe/Lisbon"
 
 
 async def test_mistakes_are_shown_at_their_inputs_and_nothing_is_lost():

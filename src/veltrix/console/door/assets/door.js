@@ -599,7 +599,10 @@ function practise(begins) {
 
 function chooseList() {
   const select = part("list");
-  const key = select.value || localStorage.getItem(`door-list-${door.event}`) || "";
+  // The date decides which day it is, not the last visit.
+  const remembered = localStorage.getItem(`door-list-${door.event}`);
+  const key = select.value || door.lists.find((entry) => entry.key === remembered && !entry.is_day)?.key ||
+    "";
   select.replaceChildren(...door.lists.map((each) => new Option(each.title, each.key)));
   // Yesterday's list admits nobody.
   const current = door.lists.filter(({ closes_at }) => !closes_at || new Date(closes_at) > new Date());

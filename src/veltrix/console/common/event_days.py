@@ -1,0 +1,44 @@
+"""The days of an event, for the console's pages."""
+
+from __future__ import annotations
+
+from datetime import datetime, time, timedelta
+from typing import Final
+
+from veltrix.domain import limits
+from veltrix.domain.event import Day
+from veltrix.formatting.formats import is_overnight
+from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.schedules import Schedule, describe_days
+from veltrix.schemas.events import EventOut
+from veltrix.schemas.recurrence import LOCAL_TIME_FORMAT, parse_local_time
+
+_USUAL_START, _USUAL_END = time(9), time(18)
+_MINUTE: Final = timedelta(minutes=1)
+
+
+def schedule_of(event: EventOut, fmt: Formatter) -> Schedule | None:
+    days = [Day(day.key, day.starts_at, day.ends_at, day.cancelled) for day in event.days]
+    return describe_days(days, event.time_zone, fmt)
+
+
+def day_entry(starts: datetime, ends: datetime) -> dict[str, str]:
+    """A day as the API takes it."""
+    return {"starts_at": f"{starts:{LOCAL_TIME_FORMAT}}", "ends_at": f"{ends:{LOCAL_TIME_FORMAT}}"}
+
+
+def split_into_days(starts_at: str, ends_at: str) -> list[dict[str, str]]:
+    """The days of a conference; none for a single day or night. All have its hours. If it ends earlier in the
+    day than it starts, the times that are not given are the usual ones."""
+    start, end = parse_local_time(starts_at), parse_local_time(ends_at)
+    if start is None or end is None or end <= start or is_overnight(start, end):
+        return []
+    count = ((end - _MINUTE).date() - start.date()).days + 1
+    if not 1 < count <= limits.EVENT_DAYS_MAX:
+        return []
+    opens, closes = (start.time(), end.time()) if start.time() < end.time() else (_USUAL_START, _USUAL_END)
+    dates = [start.date() + timedelta(days=number) for number in range(count)]
+    days = [(datetime.combine(day, opens), datetime.combine(day, closes)) for day in dates]
+    days[0] = start, days[0][1] if start < days[0][1] else datetime.combine(dates[1], time())
+    days[-1] = days[-1][0] if days[-1][0] < end else datetime.combine(dates[-1], time()), end
+    return [day_entry(*day) for day in days]

@@ -1,0 +1,233 @@
+"""The days of an event: their list, the dialogs that add, move and cancel one, and who came when."""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+from typing import Any, Final, NamedTuple
+from urllib.parse import urlencode
+
+import msgspec
+
+from veltrix.console.common.event_days import day_entry
+from veltrix.console.common.events import read_event
+from veltrix.console.common.forms import new_key
+from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
+from veltrix.domain.event import instant_ms
+from veltrix.kit.parts import Badge
+from veltrix.ports.access import Scope
+from veltrix.schemas.days import AttendancePage, DayImpact, DayOut
+from veltrix.schemas.events import EventOut
+from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpResponse
+from veltrix.web.url_repair import lenient_query
+
+_ATTENDANCE_ROWS: Final = 50
+_WEEK: Final = timedelta(weeks=1)
+
+
+class DayRow(NamedTuple):
+    key: str
+    date: str
+    hours: str
+    badge: Badge | None
+    cancelled: bool
+
+
+class DayPages:
+    def __init__(self, console: ConsolePages) -> None:
+        self.console = console
+
+    @console_page("GET", "/events/{event}/days", "days", Scope.READ)
+    @signed_in
+    async def page(self, visitor: Visitor) -> HttpResponse:
+        event = await read_event(visitor)
+        if not event.days:
+            return visitor.go(f"/console/events/{event.id}/settings")
+        return visitor.page("days.html", event=event, rows=[_row(visitor, event, day) for day in event.days])
+
+    @console_page("GET", "/events/{event}/days/new", "newDay", Scope.WRITE)
+    @signed_in
+    async def new(self, visitor: Visitor) -> HttpResponse:
+        """Suggests the week after the last day."""
+        event = await _event_with_days(visitor)
+        last = _scheduled(event)[-1]
+        times = day_entry(*(datetime.fromisoformat(at) + _WEEK for at in (last.starts_at, last.ends_at)))
+        return await _times_dialog(visitor, event, None, times)
+
+    @console_page("POST", "/events/{event}/days/new", "addDay", Scope.WRITE)
+    @signed_in
+    async def add(self, visitor: Visitor) -> HttpResponse:
+        fields, event = await visitor.form(), await _event_with_days(visitor)
+        try:
+            await _save_days(visitor, event, [*msgspec.to_builtins(event.days), _times(fields)], fields)
+        except Problem as problem:
+            return await _times_dialog(visitor, event, None, fields, problem)
+        return visitor.go(_list_path(event), "saved")
+
+    @console_page("GET", "/events/{event}/days/{day}/move", "moveDayForm", Scope.WRITE)
+    @signed_in
+    async def move_form(self, visitor: Visitor) -> HttpResponse:
+        event, day = await _event_and_day(visitor)
+        times = {"starts_at": day.starts_at[:16], "ends_at": day.ends_at[:16]}
+        return await _times_dialog(visitor, event, day, times)
+
+    @console_page("POST", "/events/{event}/days/{day}/move", "moveDay", Scope.WRITE)
+    @signed_in
+    async def move(self, visitor: Visitor) -> HttpResponse:
+        """The day of a draft is just corrected, so that no page calls it moved."""
+        fields, (event, day) = await visitor.form(), await _event_and_day(visitor)
+        try:
+            if event.status == "draft":
+                await _save_days(
+                    visitor, event, [*_others(event, day), _times(fields) | {"key": day.key}], fields
+                )
+            else:
+                await visitor.api.post(
+                    f"{_api_path(event, day)}/move", _times(fields), key=fields.get("key", "")
+                )
+        except Problem as problem:
+            return await _times_dialog(visitor, event, day, fields, problem)
+        return visitor.go(_list_path(event), "saved")
+
+    @console_page("GET", "/events/{event}/days/{day}/cancel", "cancelDayForm", Scope.WRITE)
+    @signed_in
+    async def cancel_form(self, visitor: Visitor) -> HttpResponse:
+        return await _cancel_dialog(visitor, *await _event_and_day(visitor), {})
+
+    @console_page("POST", "/events/{event}/days/{day}/cancel", "cancelDay", Scope.WRITE)
+    @signed_in
+    async def cancel(self, visitor: Visitor) -> HttpResponse:
+        """The day of a draft is removed."""
+        fields, (event, day) = await visitor.form(), await _event_and_day(visitor)
+        try:
+            if event.status == "draft":
+                await _save_days(visitor, event, _others(event, day), fields)
+            else:
+                body = {"refund": bool(fields.get("refund"))}
+                await visitor.api.post(f"{_api_path(event, day)}/cancel", body, key=fields.get("key", ""))
+        except Problem as problem:
+            return await _cancel_dialog(visitor, event, day, fields, problem)
+        return visitor.go(_list_path(event), "saved")
+
+    @console_page("GET", "/events/{event}/attendance", "attendance", Scope.READ)
+    @signed_in
+    async def attendance(self, visitor: Visitor) -> HttpResponse:
+        event, cursor = await read_event(visitor), lenient_query(visitor.call.scope).get("cursor", "")
+        if not event.days:
+            return visitor.go(f"/console/events/{event.id}/people")
+        path = f"/v1/events/{event.id}/attendance"
+        page = await visitor.api.read(AttendancePage, path, limit=_ATTENDANCE_ROWS, cursor=cursor)
+        attended = {key for row in page.items for key in row.days}
+        return visitor.page(
+            "attendance.html",
+            event=event,
+            days=[day for day in event.days if not day.cancelled or day.key in attended],
+            begun={day.key for day in event.days if _has_passed(visitor, event, day.starts_at)},
+            rows=page.items,
+            is_first=not cursor,
+            more=f"?{urlencode({'cursor': page.next_cursor})}" if page.next_cursor else "",
+        )
+
+
+async def _event_with_days(visitor: Visitor) -> EventOut:
+    event = await read_event(visitor)
+    if not event.days:
+        raise Problem("not_found")
+    return event
+
+
+async def _event_and_day(visitor: Visitor) -> tuple[EventOut, DayOut]:
+    event = await read_event(visitor)
+    day = next((day for day in event.days if day.key == visitor.call.params["day"]), None)
+    if day is None:
+        raise Problem("not_found")
+    return event, day
+
+
+def _list_path(event: EventOut) -> str:
+    return f"/console/events/{event.id}/days"
+
+
+def _api_path(event: EventOut, day: DayOut) -> str:
+    return f"/v1/events/{event.id}/days/{day.key}"
+
+
+def _scheduled(event: EventOut) -> list[DayOut]:
+    return [day for day in event.days if not day.cancelled]
+
+
+def _others(event: EventOut, day: DayOut) -> list[dict[str, Any]]:
+    return [msgspec.to_builtins(other) for other in event.days if other is not day]
+
+
+def _times(fields: Fields) -> dict[str, str]:
+    return {name: fields.get(name, "") for name in ("starts_at", "ends_at")}
+
+
+def _has_passed(visitor: Visitor, event: EventOut, local: str) -> bool:
+    return instant_ms(local, event.time_zone) <= visitor.fmt.now_ms
+
+
+def _row(visitor: Visitor, event: EventOut, day: DayOut) -> DayRow:
+    fmt, zone, badge = visitor.fmt, event.time_zone, None
+    if day.cancelled:
+        badge = Badge(visitor.text["status"]["cancelled"], "bad")
+    elif _has_passed(visitor, event, day.ends_at):
+        badge = Badge(visitor.text["series"]["past"], "plain")
+    date, hours = fmt.day(day.starts_at, zone, weekday=True), fmt.hours(day.starts_at, day.ends_at, zone)
+    return DayRow(day.key, date, hours, badge, day.cancelled)
+
+
+async def _save_days(visitor: Visitor, event: EventOut, days: list[dict[str, Any]], fields: Fields) -> None:
+    body = {"days": sorted(days, key=lambda day: str(day["starts_at"]))}
+    await visitor.api.patch(f"/v1/events/{event.id}", body, key=fields.get("key", ""), version=event.version)
+
+
+def _mail_sentence(visitor: Visitor, people: int) -> str:
+    return visitor.promise(visitor.text["questions"]["mails"].format(count=people)) if people else ""
+
+
+async def _impact(visitor: Visitor, event: EventOut, day: DayOut) -> DayImpact | None:
+    if event.status == "draft":
+        return None
+    return await visitor.api.read(DayImpact, f"{_api_path(event, day)}/impact")
+
+
+async def _times_dialog(
+    visitor: Visitor, event: EventOut, day: DayOut | None, fields: Fields, problem: Problem | None = None
+) -> HttpResponse:
+    impact = await _impact(visitor, event, day or _scheduled(event)[-1])
+    faults = {} if problem is None else visitor.faults(problem)
+    return visitor.page(
+        "day_times.html",
+        problem,
+        event=event,
+        back=_list_path(event),
+        day=day and _row(visitor, event, day),
+        fields=fields,
+        faults={
+            "ends_at" if pointer.endswith("ends_at") else "starts_at": text
+            for pointer, text in faults.items()
+        },
+        mailed=_mail_sentence(visitor, impact.people if impact else 0),
+        key=new_key(visitor),
+    )
+
+
+async def _cancel_dialog(
+    visitor: Visitor, event: EventOut, day: DayOut, fields: Fields, problem: Problem | None = None
+) -> HttpResponse:
+    impact = await _impact(visitor, event, day)
+    return visitor.page(
+        "cancel_day.html",
+        problem,
+        event=event,
+        back=_list_path(event),
+        day=_row(visitor, event, day),
+        count=len(_scheduled(event)),
+        impact=impact,
+        fields=fields,
+        reasons=[] if problem is None else list(visitor.faults(problem).values()),
+        mailed=_mail_sentence(visitor, impact.people if impact else 0),
+        key=new_key(visitor),
+    )

@@ -1,0 +1,147 @@
+"""The pages of an event with days, for organizers and guests."""
+
+from datetime import UTC, datetime, timedelta
+from html import unescape
+
+import pytest
+
+from tests.support.console.browsing import a_console
+from tests.support.console.forms import form_of
+from tests.support.house import person
+from veltrix.console.common.event_days import split_into_days
+from veltrix.console.event import days as day_pages
+from veltrix.domain.event import Day
+from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.schedules import describe_days
+
+COURSE = {"kind": "course", "title": "Clay", "begins": "2031-01-16T18:00", "time_zone": "UTC"}
+PRICE = {"price": "180", "currency": "EUR", "at_door": "1"}
+
+
+def words(page):
+    return " ".join(unescape(page).split())
+
+
+async def a_course(house, member):
+    """Eight Thursdays, made in the console and opened."""
+    await member.open("/console/events/new")
+    await member.send(COURSE | PRICE)
+    await member.send(form_of(member.page.text) | {"step": "save"})
+    event = member.page.url.path.rpartition("/")[2]
+    assert (await house.organizer.post(f"/v1/events/{event}/open")).is_success
+    return event
+
+
+async def test_a_course_is_one_event_with_one_price():
+    """Its page, the lists, the order and a copy have its days."""
+    async with a_console() as (house, _, browser):
+        ada = await browser()
+        event = await a_course(house, ada)
+        page = words((await house.public.get(f"/e/{event}")).text)
+        for expected in ("8 Thursdays,</b> 18:00 to 20:00", ">€180<", "for all 8 dates", "Book the course"):
+            assert expected in page
+        for listed in (await ada.open("/console"), (await house.public.get("/e/acme")).text):
+            assert "8 Thursdays from 16 January 2031" in words(listed)
+        link = (await house.register(event, person(category="ticket"))).json()["link"]
+        assert "Thu 16 Jan 2031, 18:00" in words((await house.public.get(f"/r/{link}/tickets")).text)
+        await ada.open(f"/console/events/{event}/copy")
+        await ada.send({"title": "More clay", "begins": "2031-09-02T17:00"})
+        copy = (await house.organizer.get(f"/v1/events/{ada.page.url.path.rpartition('/')[2]}")).json()
+        assert (len(copy["days"]), copy["ends_at"]) == (8, "2031-10-21T19:00")
+
+
+async def test_days_can_be_a_list_but_not_too_many():
+    """The form says so at the dates."""
+    async with a_console() as (house, _, browser):
+        ada = await browser()
+        await ada.open("/console/events/new")
+        await ada.send(COURSE)
+        await ada.send(form_of(ada.page.text) | {"repeat": "day", "count": "61"})
+        assert "up to 60 days" in await ada.send(form_of(ada.page.text) | {"step": "save"})
+        await ada.send(form_of(ada.page.text) | {"repeat": "none"})
+        await ada.send(form_of(ada.page.text) | {"add": "2031-02-01T10:00"})
+        await ada.send(form_of(ada.page.text) | {"step": "save"})
+        event = (await house.organizer.get(f"/v1/events/{ada.page.url.path.rpartition('/')[2]}")).json()
+        assert [day["ends_at"] for day in event["days"]] == ["2031-01-16T20:00", "2031-02-01T12:00"]
+
+
+async def test_a_day_is_moved_and_another_cancelled_with_a_refund():
+    """The dialogs say first whom it concerns, and the order's page shows both."""
+    async with a_console() as (house, _, browser):
+        ada = await browser()
+        event = await a_course(house, ada)
+        made = (await house.register(event, person(category="ticket"))).json()
+        path = f"/v1/registrations/{made['registration']['id']}"
+        assert (await house.organizer.post(f"{path}/payments", json={"amount_minor": 18000})).is_success
+        assert "1 person gets an e-mail" in await ada.open(f"/console/events/{event}/days/day-2/move")
+        await ada.send({"starts_at": "2031-01-24T18:00", "ends_at": "2031-01-24T17:00"})
+        assert ada.page.status_code == 422
+        await ada.send({"starts_at": "2031-01-24T18:00", "ends_at": "2031-01-24T20:00"})
+        dialog = await ada.open(f"/console/events/{event}/days/day-3/cancel")
+        for expected in ("1 person gets an e-mail", "Refund 1/8 of the price", "€22.50 for 1 order"):
+            assert expected in dialog
+        assert ">Cancelled<" in await ada.send({"refund": "1"})
+        assert (await house.ledger.event(event)).event.spec.day("day-3").refund is not None
+        page = words((await house.public.get(f"/r/{made['link']}")).text)
+        assert "Fri 24 Jan 2031, 18:00 to 20:00 instead of Thu 23 Jan 2031, 18:00" in page
+        assert "Cancelled: Thu 30 Jan 2031" in page
+
+
+async def test_each_day_of_a_running_course_has_its_own_check_in(monkeypatch):
+    """The ticket is not shown as used on the next day, and the table has who came, page by page."""
+    monkeypatch.setattr(day_pages, "_ATTENDANCE_ROWS", 1)
+    async with a_console() as (house, _, browser):
+        today = datetime.now(UTC).replace(hour=12, minute=0, second=0)
+        house.clock.now_ms = lambda: round(today.timestamp() * 1000)
+        times = {"starts_at": f"{today:%Y-%m-%d}T13:00", "ends_at": f"{today:%Y-%m-%d}T15:00"}
+        span = times | {"ends_at": f"{today + timedelta(weeks=2):%Y-%m-%d}T15:00"}
+        event = await house.open_event(**span, time_zone="UTC", days=times | {"rule": "FREQ=WEEKLY;COUNT=3"})
+        made = (await house.register(event)).json()
+        await house.register(event, person("Bo"))
+        ada, order = await browser(), f"/r/{made['link']}"
+        dialog = await ada.open(f"/console/events/{event}/door?show=ticket")
+        await ada.send(form_of(dialog) | {"ticket": made["registration"]["seats"][0]["ticket"]})
+        assert "data-used" in (await house.public.get(order, follow_redirects=True)).text
+        table = await ada.open(f"/console/events/{event}/attendance")
+        assert (table.count('aria-label="Came"'), ">Ada<" in table, ">Bo<" in table) == (1, True, False)
+        cursor = unescape(table.partition('href="?cursor=')[2].partition('"')[0])
+        assert ">Bo<" in await ada.open(f"/console/events/{event}/attendance?cursor={cursor}")
+        today += timedelta(days=3)
+        assert (await house.public.get(order)).status_code == 200, "between days, the order comes first"
+        today += timedelta(days=4)
+        tickets = await house.public.get(order, follow_redirects=True)
+        assert tickets.url.path.endswith("/tickets") and "data-used" not in tickets.text
+        assert f'datetime="{today:%Y-%m-%d}"' in tickets.text
+
+
+async def test_a_conference_is_created_without_days_under_pinned_rules():
+    """Release 0.7.0 could not read them."""
+    async with a_console(rules_version=10) as (house, _, browser):
+        ada = await browser()
+        await ada.open("/console/events/new")
+        await ada.send(COURSE | {"kind": "conference", "ends": "2031-01-17T19:00"})
+        assert (await house.organizer.get("/v1/events")).json()["items"][0]["days"] == []
+
+
+@pytest.mark.parametrize(
+    ("starts", "ends", "expected"),
+    [
+        ("01T09:00", "02T17:00", ["01T09:00 01T17:00", "02T09:00 02T17:00"]),
+        ("01T14:00", "03T12:00", ["01T14:00 01T18:00", "02T09:00 02T18:00", "03T09:00 03T12:00"]),
+        ("01T19:00", "03T08:00", ["01T19:00 02T00:00", "02T09:00 02T18:00", "03T00:00 03T08:00"]),
+        ("01T20:00", "02T03:00", []),
+    ],
+)
+def test_a_conference_keeps_its_start_and_end(starts, ends, expected):
+    """Its days lie between them."""
+    days = split_into_days(f"2031-05-{starts}", f"2031-05-{ends}")
+    assert [f"{day['starts_at'][8:]} {day['ends_at'][8:]}" for day in days] == expected
+
+
+@pytest.mark.parametrize(
+    ("dates", "title"), [((1, 8), "2 Thursdays"), ((1, 3), "2 dates"), ((1, 2), "Thursday 1 to Friday 2 May")]
+)
+def test_days_are_named_by_their_pattern(dates, title):
+    """Days without a gap are a period."""
+    days = [Day(f"day-{day}", f"2031-05-0{day}T18:00", f"2031-05-0{day}T20:00") for day in dates]
+    assert words(describe_days(days, "UTC", Formatter("en", days[0].starts_ms("UTC"))).title) == title
