@@ -363,11 +363,11 @@ class CheckInList:
 
 @dataclass(frozen=True, slots=True)
 class DayRefund:
-    """Tickets that were bought by `before_ms` (log time) cost the share of a cancelled day less. `days` were
-    to take place until then."""
+    """Tickets that were bought by `before_ms` (log time) cost the share of a cancelled day less. The days
+    with the keys `scheduled` were to take place until then."""
 
     before_ms: int
-    days: tuple[str, ...]
+    scheduled: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -378,9 +378,9 @@ class Day:
     key: str
     starts_local: str
     ends_local: str
-    cancelled: bool = field(default=False, metadata=ADDED_LATER)
-    moved_from: str | None = field(default=None, metadata=ADDED_LATER)
-    refund: DayRefund | None = field(default=None, metadata=ADDED_LATER)
+    cancelled: bool = False
+    moved_from: str | None = None
+    refund: DayRefund | None = None
 
     def starts_ms(self, zone: str) -> int:
         return instant_ms(self.starts_local, zone)

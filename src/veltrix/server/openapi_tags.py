@@ -46,7 +46,7 @@ _PATH_PARTS: Final = {
     " /restore-tasks /waiting-refunds",
     "Invoices": "/invoices /invoice-details /invoice-prefix /invoice-books",
     "Journal": "/journal /orders",
-    "Check-in": "/check-ins /walk-ins /doors /door-payments",
+    "Check-in": "/check-ins /walk-ins /doors /door-payments /attendance",
     "Printing": "/print-design /print-preview /badge /badges /certificates /attendance-list /answer-list",
     "Reports": "/summary /report-workbook /{event}/report /{event}/export",
     "Jobs": "/jobs /stalled-work /actions /exports /imports /uploads",

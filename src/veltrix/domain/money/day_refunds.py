@@ -25,7 +25,7 @@ def pending_reductions(spec: EventSpec, day: Day, registration: Registration) ->
     reductions = {}
     for ticket in registration.tickets():
         categories = registration.admitted_to(ticket.number)
-        days = [key for key in refund.days if spec.day_admits(key, categories)]
+        days = [key for key in refund.scheduled if spec.day_admits(key, categories)]
         if ticket.price_minor and day.key in days:
             reductions[ticket.number] = part_minor(ticket.price_minor, 1, len(days), ticket.currency)
     return reductions

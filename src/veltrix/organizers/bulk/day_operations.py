@@ -63,7 +63,7 @@ class DayRefundParams(msgspec.Struct):
     day: str
 
 
-class DayRefundProgress(msgspec.Struct):
+class DayRefundProgress(msgspec.Struct, omit_defaults=True):
     """`after` is the arrival number of the last registration that is done."""
 
     cancelled: bool = False
