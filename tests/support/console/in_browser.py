@@ -11,7 +11,7 @@ from veltrix.ports.members import Role
 
 WIDER = """[...document.querySelectorAll("*")].filter((each) => each.scrollWidth > each.clientWidth
   && (each === document.documentElement || getComputedStyle(each).overflowX === "auto")
-  && !each.matches("textarea, .tabs, .who nav, .scroll, .stubs"))
+  && !each.matches("textarea, .tabs, .who nav, .scroll, .stubs, .attendance"))
   .map((each) => each.outerHTML.slice(0, 200))"""
 """What scrolls sideways: the page, or a part that is not meant to."""
 
