@@ -7,7 +7,7 @@ from urllib.request import urlopen
 
 from veltrix.lab.load.client import HttpClient
 
-_SAMPLE = re.compile(r"^(\w+?)(?:\{([^}]*)\})? ([0-9.eE+-]+|\+Inf|NaN)$", re.MULTILINE)
+_SAMPLE = re.compile(r"^(\w+?)(?:\{(.*)\})? ([0-9.eE+-]+|\+Inf|NaN)$", re.MULTILINE)
 _LE = re.compile(r'le="([^"]+)"')
 
 

@@ -117,6 +117,8 @@ async def measure(
         veltrix = stack.enter_context(servers.veltrix(directory, settings=behind))
         nginx_pid = await stack.enter_async_context(_nginx(directory, port, urlsplit(veltrix.url).netloc))
         probes = await _probes(stack, veltrix, proxy_url)
+        for probe in probes.values():  # the first one compiles templates
+            await probe()
         trees = {"veltrix": ProcessTree(veltrix.pid), "nginx": ProcessTree(nginx_pid)}
         reached, cpu_s = _requests(veltrix), {name: tree.cpu_s() for name, tree in trees.items()}
         probing = [asyncio.create_task(_repeat(sale, name, probe)) for name, probe in probes.items()]

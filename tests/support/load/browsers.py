@@ -33,12 +33,13 @@ class Seen:
 
 @dataclass
 class Shop:
-    """A served house. `instead` may answer a request with a status and a page; `bend` changes pages."""
+    """A served house. `instead` may answer a request with a status, a page and headers; `bend` changes
+    pages."""
 
     house: House
     url: str = ""
     seen: list[Seen] = field(default_factory=list)
-    instead: Callable[[Seen], tuple[int, bytes] | None] = lambda _: None
+    instead: Callable[[Seen], tuple[Any, ...] | None] = lambda _: None
     bend: Callable[[bytes], bytes] | None = None
 
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
@@ -49,7 +50,7 @@ class Shop:
             return await self.house.service.app(scope, receive, send)
         self.seen.append(seen)
         if (answer := self.instead(seen)) is not None:
-            await send({"type": "http.response.start", "status": answer[0], "headers": []})
+            await send({"type": "http.response.start", "status": answer[0], "headers": answer[2:]})
             return await send({"type": "http.response.body", "body": answer[1]})
 
         async def record() -> Any:

@@ -6,6 +6,8 @@ It sends the requests for a page's files together over its one connection, as br
 
 from __future__ import annotations
 
+import asyncio
+import time
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
@@ -17,6 +19,8 @@ from veltrix.lab.browsers.connection import Connection, ConnectionLost, Network,
 from veltrix.lab.browsers.pages import Page, read_page, read_public_page
 from veltrix.lab.load.client import USER_AGENT
 
+PATIENCE_S: Final = 900.0
+"""How long people stay on pages that tell them to wait."""
 _REDIRECTS_MAX: Final = 10
 _REDIRECTS: Final = frozenset({301, 302, 303, 307, 308})
 _FORM_AGAIN: Final = frozenset({409, 422})
@@ -36,6 +40,7 @@ class Step(StrEnum):
     FILES = "files"
     SEATS = "free seats"
     RELOAD = "reload"
+    BUSY = "reload of a busy page"
     DETAILS = "details page"
     ORDER = "order"
     FORM = "order as a page"
@@ -95,6 +100,8 @@ class Browser:
                     return None
                 address = parts._replace(scheme="", netloc="", fragment="").geturl()
             response = await self.request(step, address, _NAVIGATION + headers, form)
+            if b"refresh" in response.headers:
+                response = await self._wait_while_busy(address, response)
             if response.status not in _REDIRECTS:
                 self.address = address
                 return await self._show(step, response)
@@ -146,14 +153,24 @@ class Browser:
             self._site.network.close(self._connection)
             self._connection = None
 
+    async def _wait_while_busy(self, address: str, response: Response) -> Response:
+        """A page with the header `Refresh` is no error: it loads itself again."""
+        until_s = time.monotonic() + PATIENCE_S
+        while b"refresh" in response.headers:
+            if time.monotonic() > until_s:
+                raise ErrorPage("the server stays busy")
+            await self.load_files(Step.FILES, _page_of(response).files)
+            await asyncio.sleep(float(response.headers[b"refresh"]))
+            response = await self.request(Step.BUSY, address, _NAVIGATION)
+        return response
+
     async def _show(self, step: Step, response: Response) -> Page:
         headers = response.headers
         if response.status == 304 and self._validated is not None:
             return self._validated[1]
         if response.status != 200 and response.status not in _FORM_AGAIN:
             raise ErrorPage(f"{step}: {response.status}")
-        read = read_page if b"no-store" in headers.get(b"cache-control", b"") else read_public_page
-        page = read(response.body, headers.get(b"content-encoding", b""))
+        page = _page_of(response)
         self._validated = (headers[b"etag"], page) if b"etag" in headers else None
         await self.load_files(Step.OWN_FILES if step in _AFTER_ORDER else Step.FILES, page.files)
         return page
@@ -211,6 +228,11 @@ class Browser:
 
 
 _AFTER_ORDER: Final = frozenset({Step.LINE, Step.PAYMENT, Step.OWN_PAGE})
+
+
+def _page_of(response: Response) -> Page:
+    read = read_page if b"no-store" in response.headers.get(b"cache-control", b"") else read_public_page
+    return read(response.body, response.headers.get(b"content-encoding", b""))
 
 
 def _step_of(address: str, before: Step) -> Step:

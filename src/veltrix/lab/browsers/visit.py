@@ -12,18 +12,18 @@ import re
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from functools import lru_cache
 from random import Random
 from typing import Any, Final
-from urllib.parse import urlencode
+from urllib.parse import quote_plus
 
-from veltrix.lab.browsers.browser import Browser, ErrorPage, Step
+from veltrix.lab.browsers.browser import PATIENCE_S, Browser, ErrorPage, Step
 from veltrix.lab.browsers.connection import ConnectionLost, Response
 from veltrix.lab.browsers.pages import ORDERS, Form, Page, Result, decoded
 from veltrix.lab.load.event import LoadEvent
 from veltrix.lab.load.plan import Person, draw_person
 
 _FORMS_MAX: Final = 12
-_WAITING_MAX_S: Final = 900.0
 _RETRIES: Final = 8
 _SEATS_RARELY_S: Final = 20.0
 _SEATS_OFTEN_S: Final = 3.0
@@ -103,11 +103,11 @@ class Visitor:
         place in line, and "sold out"."""
         visit, browser, code = self._visit, self._browser, self._habits.access_code
         page = await browser.open(
-            Step.EVENT_PAGE, visit.event.path + (f"?{urlencode({'code': code})}" if code else "")
+            Step.EVENT_PAGE, visit.event.path + (f"?{_encoded({'code': code})}" if code else "")
         )
         if visit.is_impatient:
             page = await browser.reload()
-        forms, until_s = 0, time.monotonic() + _WAITING_MAX_S
+        forms, until_s = 0, time.monotonic() + PATIENCE_S
         while visit.result is None:
             if page is None:  # at a real payment provider
                 self._see(Result.UNPAID)
@@ -189,15 +189,15 @@ class Visitor:
         self._plan_look_at_seats()
 
     def _pause_s(self, seconds: float, errors: int) -> float:
-        return max(seconds, min(2.0**errors, 20.0)) * (1 + self._habits.random.random() / 2)
+        return max(seconds, min(1 << errors, 20)) * (1 + self._habits.random.random() / 2)
 
     # ticket_card.js
 
     async def _choose(self, form: Form) -> Page | None:
         values = {**form.values, **self._quantities(form), **form.submitter}
         if form.method == "POST":
-            return await self._browser.open(Step.DETAILS, form.action, urlencode(values))
-        return await self._browser.open(Step.DETAILS, f"{form.action}?{urlencode(values | {'js': '1'})}")
+            return await self._browser.open(Step.DETAILS, form.action, _encoded(values))
+        return await self._browser.open(Step.DETAILS, f"{form.action}?{_encoded(values | {'js': '1'})}")
 
     # typed_details.js and order_form.js
 
@@ -235,18 +235,19 @@ class Visitor:
             return page
         if "pools" in answer or answer.get("refusal") in ("price_refused", "category_not_on_sale"):
             self._visit.decision = b""
-            return await self._browser.open(Step.FORM, form.action, urlencode(values))
+            return await self._browser.open(Step.FORM, form.action, _encoded(values))
         raise ErrorPage(f"{Step.ORDER}: {answer.get('status')} {answer.get('type')}")
 
     async def _send_patiently(self, page: Page, form: Form, values: dict[str, str]) -> Mapping[str, Any]:
         """Send the order, and again with the same key while the server is away or overloaded."""
-        errors = 0
+        errors, until_s = 0, time.monotonic() + PATIENCE_S
         while True:
             errors, after_s = errors + 1, 0.0
             try:
                 answer, after_s = await self._send(page, form, values)
                 status = answer.get("status", 0)
-                if (status != 429 and status < 500) or errors > _RETRIES:
+                is_busy = status in (429, 503) and time.monotonic() < until_s
+                if not is_busy and (status < 500 or errors > _RETRIES):
                     return answer
             except ConnectionLost:
                 if errors > _RETRIES:
@@ -256,12 +257,12 @@ class Visitor:
 
     async def _send(self, page: Page, form: Form, values: dict[str, str]) -> tuple[Mapping[str, Any], float]:
         settings = form.settings
-        query = urlencode({"gets": values["gets"], "total": values["total"]})
+        query = _encoded({"gets": values["gets"], "total": values["total"]})
         response = await self._browser.fetch(
             Step.ORDER,
             f"{form.data['data-root']}line/{settings['event']}?{query}",
             f'Idempotency-Key: {values["key"]}\r\nIf-Match: "{settings["version"]}"\r\nPrefer: wait=60\r\n',
-            urlencode(values | {"language": page.language, "locale": settings["locale"]}),
+            _encoded(values | {"language": page.language, "locale": settings["locale"]}),
             page.language,
         )
         if response.is_stream:
@@ -343,3 +344,11 @@ class Visitor:
             await browser.load_files(Step.OWN_FILES, [order["data-worker"]])
         if "data-live" in order and (await browser.listen(Step.OWN_STREAM, order["data-stream"])).is_stream:
             await browser.event()
+
+
+_quoted: Final = lru_cache(1_024)(quote_plus)
+
+
+def _encoded(values: Mapping[str, str]) -> str:
+    """Like `urlencode`, but faster: most names and values are the same for everybody."""
+    return "&".join([f"{_quoted(name)}={_quoted(value)}" for name, value in values.items()])

@@ -152,6 +152,19 @@ async def test_who_reloads_in_line_and_finds_no_form_follows_the_decision():
     assert (breaches(report), report.results) == ({}, {Result.TICKET: 1, Result.TOO_LATE: 1})
 
 
+async def test_a_busy_page_loads_itself_again():
+    """It only delays people."""
+    async with a_shop() as shop:
+        busy = iter([(503, b"Busy", (b"refresh", b"0"))] * 2)
+        shop.instead = lambda seen: next(busy, None)
+        report = await shop.browse(1)
+    assert (breaches(report), report.results, report.traffic[Step.BUSY].requests) == (
+        {},
+        {Result.TICKET: 1},
+        2,
+    )
+
+
 async def test_an_order_is_sent_again_with_its_key(no_pauses):
     """A proxy's 502 delays the order, and nobody sees it."""
     async with a_shop() as shop:

@@ -25,3 +25,8 @@ def test_a_histogram_is_read_between_two_looks():
     assert gained.quantile_s(0.5) == pytest.approx(0.01 * 110 / 200)
     assert 0.01 < gained.quantile_s(0.99) < 0.1
     assert page(1, 1, 1).total("t_count") == 2
+
+
+def test_labels_may_have_braces():
+    """Routes have them."""
+    assert Page('requests{route="/e/{event}",method="GET"} 3.0\n').total("requests") == 3
