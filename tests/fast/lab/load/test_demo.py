@@ -1,12 +1,11 @@
 """The demo against the real platform: it passes, says what it did, can be repeated, and cleans up."""
 
-import json
 import signal
 from dataclasses import replace
 
 import pytest
 
-from tests.support.load.demo import LIMIT_S, run
+from tests.support.load.demo import LIMIT_S
 from tests.support.load.fake_server import KEY, Faults, serving
 from veltrix.config import load
 from veltrix.lab import demo
@@ -31,20 +30,6 @@ def test_the_demo_uses_no_configuration_of_the_machine(tmp_path):
     )
     assert load(environ={"HOME": str(tmp_path)}, system=system).config.notification.channel == "smtp"
     assert load(environ=shipped_environment(tmp_path), system=system).config.notification.channel == "spool"
-
-
-@pytest.mark.slow
-def test_a_busy_platform_passes_too_and_programs_get_one_object(tmp_path, monkeypatch, capsys):
-    """Whoever gets a 202 follows it to the decision. The demo runs beside what an earlier run left, and
-    --json prints one document with all reports."""
-    (tmp_path / "20200101T000000.000000-1").mkdir()
-    busy = {"VELTRIX_HTTP_HELD_REQUESTS_MAX": "1"}
-    monkeypatch.setattr(platform, "shipped_environment", lambda place: shipped_environment(place) | busy)
-    code, text = run(tmp_path, as_json=True)
-    report = json.loads(capsys.readouterr().out)
-    assert (code, text) == (0, "")
-    assert (report["verdict"], report["load"]["verdict"], report["audit"]["verdict"]) == ("PASS",) * 3
-    assert report["mails"] == report["notices"]["accepted"] > 0
 
 
 def test_only_the_last_runs_are_kept(tmp_path):

@@ -1,6 +1,7 @@
 """The demo against the real platform: it passes, says what it did, can be repeated, and cleans up."""
 
 import io
+import json
 import os
 import re
 import signal
@@ -69,6 +70,20 @@ def test_the_demo_shows_the_way_to_the_mail_and_into_the_console(tmp_path, monke
     assert "Midsummer Night" in pages[0]
     assert left_behind(tmp_path) == []
     assert len(list(tmp_path.glob("*/data/spool"))) == 1
+
+
+@pytest.mark.slow
+def test_a_busy_platform_passes_too_and_programs_get_one_object(tmp_path, monkeypatch, capsys):
+    """Whoever gets a 202 follows it to the decision. The demo runs beside what an earlier run left, and
+    --json prints one document with all reports."""
+    (tmp_path / "20200101T000000.000000-1").mkdir()
+    busy = {"VELTRIX_HTTP_HELD_REQUESTS_MAX": "1"}
+    monkeypatch.setattr(platform, "shipped_environment", lambda place: shipped_environment(place) | busy)
+    code, text = run(tmp_path, as_json=True)
+    report = json.loads(capsys.readouterr().out)
+    assert (code, text) == (0, "")
+    assert (report["verdict"], report["load"]["verdict"], report["audit"]["verdict"]) == ("PASS",) * 3
+    assert report["mails"] == report["notices"]["accepted"] > 0
 
 
 def test_a_platform_that_does_not_start_is_shown_with_its_log(tmp_path, monkeypatch):
