@@ -18,6 +18,7 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.domain.account import Account, Pot
 from veltrix.domain.account import MoneySource as MoneySource  # noqa: PLC0414 - re-exported
+from veltrix.domain.event import Day
 from veltrix.domain.holder_versions import HolderSkips, version_before
 
 
@@ -280,6 +281,12 @@ class Seat:
     @property
     def fee_minor(self) -> int:
         return (self.kept_minor or 0) + (self.downgrade_fee_minor or 0)
+
+    def is_checked_in(self, day: Day | None) -> bool:
+        """On this day; for an event without days, at all."""
+        if day is None:
+            return self.checked_in_ms is not None
+        return any(visits.list_key == day.key for visits in self.visits or ())
 
     def link_holders(self) -> list[int]:
         """The holder versions whose links to this ticket are valid, the present one first."""

@@ -218,6 +218,22 @@ async def test_attendance_is_listed_and_exported_by_day():
             ).is_success
 
 
+async def test_a_bulk_check_in_counts_for_the_current_day():
+    """Who came on an earlier day is checked in again."""
+    async with a_house() as house:
+        await house.adopted()
+        event = await house.open_event(**COURSE)
+        path, check_in = f"/v1/events/{event}", {"action": "check_in", "at_once": True}
+        await house.register(event)
+        await house.organizer.post(f"{path}/actions", json=check_in)
+        await jobs_done(house)
+        await change_day(house, event, "day-1", "cancel", {})
+        await house.organizer.post(f"{path}/actions", json=check_in)
+        await jobs_done(house)
+        (row,) = (await house.organizer.get(f"{path}/attendance")).json()["items"]
+        assert [*row["days"]] == ["day-1", "day-2"]
+
+
 async def test_each_cancelled_day_refunds_its_share_once_with_one_mail():
     """Unpaid orders owe less, later buyers pay the price, and a cancellation refunds only the rest."""
     async with a_shop(**COURSE, refund_steps=[{"hours": 24, "percent": 100}]) as (house, provider, event):

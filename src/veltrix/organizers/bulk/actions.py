@@ -22,7 +22,7 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.commands import Approve, ReturnMoney
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.event import Day, Event, EventStatus
 from veltrix.domain.money.unpaid import is_releasable
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
@@ -364,11 +364,12 @@ class BulkActions:
         ids = await select_registration_ids(self._people, self._signer, entry.event, params.people)
         candidates: list[tuple[bool, str, int]] = []
         progress, unsent = context.progress, await self._refund_problems.unsent(context.organizer)
+        day = entry.event.spec.current_day(self._ports.clock.now_ms())
         async for page in read_registrations(self._ports.queries, context.event, ids):
             for registration in page:
                 if repeated := await self._refunds_to_repeat(params, entry.event, registration):
                     progress.refund_minor = (progress.refund_minor or 0) + sum(repeated.values())
-                if repeated or _preview(params, progress, entry.event, registration, unsent):
+                if repeated or _preview(params, progress, entry.event, registration, unsent, day):
                     goes_last = params.action in DISCONTINUATIONS and not registration.waits()
                     candidates.append((goes_last, registration.id, registration.version))
             await context.give_way()
@@ -461,14 +462,14 @@ class BulkActions:
         elif action is Action.CONFIRM:
             plan.requests = [(f"{path}/confirm", {})]
         else:
-            ticket = self._signer.ticket
+            ticket, day = self._signer.ticket, event.spec.current_day(self._ports.clock.now_ms())
             plan.requests = [
                 (
                     f"/v1/events/{registration.event}/check-ins",
                     {"ticket": ticket(registration.event, seat.number, seat.holder)},
                 )
                 for seat in registration.tickets()
-                if seat.checked_in_ms is None and seat.passed_on is UNSET
+                if not seat.is_checked_in(day) and seat.passed_on is UNSET
             ]
         return plan
 
@@ -500,6 +501,7 @@ def _preview(
     event: Event,
     registration: Registration,
     unsent: UnsentRefundAmounts,
+    day: Day | None,
 ) -> bool:
     """Whether the action concerns this registration. If so, its amounts are added to `progress`."""
     if params.action in _REFUND_ACTIONS:
@@ -511,7 +513,7 @@ def _preview(
         )
         progress.unsent_minor = (progress.unsent_minor or 0) + unsent_minor
         progress.refund_minor = (progress.refund_minor or 0) + refund_minor - unsent_minor
-    elif not _applies(params, event, registration):
+    elif not _applies(params, event, registration, day):
         return False
     elif params.action in DISCONTINUATIONS:
         refund_minor = discontinuation_refund_minor(event, registration, params.category, params.to)
@@ -534,8 +536,8 @@ def _due_minor(event: Event, registration: Registration) -> int:
     return 0 if registration.payment is UNSET else statement_of(event, registration).due_minor
 
 
-def _applies(body: ActionBody, event: Event, registration: Registration) -> bool:
-    """Whether the action would have an effect on this registration."""
+def _applies(body: ActionBody, event: Event, registration: Registration, day: Day | None) -> bool:
+    """Whether the action would have an effect on this registration. A check-in counts for the `day`."""
     action = body.action
     if action in DISCONTINUATIONS:
         return ticket_discontinuation.has_category(registration, body.category)
@@ -549,4 +551,6 @@ def _applies(body: ActionBody, event: Event, registration: Registration) -> bool
         return True
     if registration.status is not RegistrationStatus.CONFIRMED:
         return False
-    return action is Action.SEND_TICKETS or any(seat.checked_in_ms is None for seat in registration.tickets())
+    return action is Action.SEND_TICKETS or not all(
+        seat.is_checked_in(day) for seat in registration.tickets()
+    )

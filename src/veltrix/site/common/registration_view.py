@@ -18,7 +18,7 @@ from veltrix.domain import limits
 from veltrix.domain.codes import find_code
 from veltrix.domain.credentials import Signer
 from veltrix.domain.currencies import SEPA_CURRENCY
-from veltrix.domain.event import Day, Event, EventStatus, QuestionKind, QuestionScope, Window
+from veltrix.domain.event import Event, EventStatus, QuestionKind, QuestionScope, Window
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.pricing import AppliedCode
 from veltrix.domain.money.refunds import may_return
@@ -432,7 +432,7 @@ class RegistrationViewBuilder:
             "" if seat.active else self._text["seat_passed_on" if transferred else "seat_cancelled"],
             name,
             email,
-            _is_checked_in(seat, event.spec.current_day(self._now_ms)),
+            seat.is_checked_in(event.spec.current_day(self._now_ms)),
             ticket,
             Markup(qr),  # noqa: S704 - contains no user input
             active and several and self._may_cancel(ticket_and_addons),
@@ -612,10 +612,3 @@ def group_operations(description: dict[str, Any]) -> list[tuple[str, list[dict[s
                 }
             )
     return list(groups.items())
-
-
-def _is_checked_in(seat: Seat, day: Day | None) -> bool:
-    """With days, only the current one counts."""
-    if day is None:
-        return seat.checked_in_ms is not None
-    return any(visit.list_key == day.key for visit in seat.visits or ())
