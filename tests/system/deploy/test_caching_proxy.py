@@ -8,7 +8,7 @@ import httpx
 from tests.support.browser import browser
 from tests.support.deploy.nginx import nginx
 from tests.support.engines import free_port, running
-from tests.support.house import a_house, quick
+from tests.support.house import EVENT, a_house, quick
 from tests.support.serving import served_app
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import registrations
@@ -79,7 +79,7 @@ async def test_personal_pages_are_never_cached(tmp_path, monkeypatch):
     """Those with a code, a preview or a key."""
     async with behind_nginx(tmp_path, monkeypatch) as (house, client, reached):
         event = await house.open_event(access_codes=[{"code": "HALF", "discount": {"percent": 50}}])
-        draft = (await house.organizer.post(f"/v1/events/{event}/copy", json={"slug": "draft"})).json()["id"]
+        draft = (await house.organizer.post("/v1/events", json=EVENT | {"slug": "draft"})).json()["id"]
         preview = (await house.organizer.post(f"/v1/events/{draft}/preview")).json()["url"]
         paths = [f"/e/{event}?code=half", f"/e/{event}?%63ode=half", preview, f"/e/{event}?step=details"]
         pages = [await client.get(path) for path in paths for _ in range(2)]
