@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cache
 from importlib.resources import files
 from importlib.resources.abc import Traversable
 from pathlib import PurePath
 from types import CodeType
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
 from jinja2 import BytecodeCache, ChoiceLoader, Environment, PackageLoader, StrictUndefined
@@ -22,8 +22,9 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, HttpResponse
 from veltrix.web.shared_content import BROTLI_SMALLEST, SharedContent
 
-_SCRIPT_COMMENTS_AND_INDENTS: Final = re.compile(rb"^\s*//.*\n|^\s+", re.MULTILINE)
-_STYLE_COMMENTS_AND_INDENTS: Final = re.compile(rb"/\*.*?\*/\s*|(?<=[{};])\s+", re.DOTALL)
+_SCRIPT_COMMENTS_AND_INDENTS: Final = re.compile(rb"^\s*//.*\n|^\s+|(?<=[;{,]) // .*", re.MULTILINE)
+_EXPORTS: Final = re.compile(rb"^export ", re.MULTILINE)
+_STYLE_COMMENTS_AND_INDENTS: Final = re.compile(rb"/\*.*?\*/\s*|;\s*(?=})|(?<=[{};])\s+", re.DOTALL)
 _KIT: Final = "veltrix.kit"
 _MEDIA_TYPES: Final = {
     ".css": b"text/css; charset=utf-8",
@@ -77,13 +78,45 @@ def _asset_files(package: str) -> Mapping[str, Traversable]:
     }
 
 
-def _script(*parts: Traversable) -> bytes:
-    return b"".join(_SCRIPT_COMMENTS_AND_INDENTS.sub(b"", part.read_bytes()) for part in parts)
+def _script(file: Traversable) -> bytes:
+    return _SCRIPT_COMMENTS_AND_INDENTS.sub(b"", file.read_bytes())
+
+
+class ScriptPart(NamedTuple):
+    """Files of a bundle that run only on pages that have `selector`, in a scope of their own."""
+
+    selector: str
+    names: Sequence[str]
+
+
+Bundle = Sequence[str | ScriptPart]
+
+
+def _bundled_names(bundle: Bundle) -> Iterator[str]:
+    for part in bundle:
+        yield from [part] if isinstance(part, str) else part.names
+
+
+def _bundle(bundle: Bundle, sources: Mapping[str, Traversable]) -> bytes:
+    """Its files export what the others use only for the linter's sake."""
+    scripts = (
+        _script(sources[part])
+        if isinstance(part, str)
+        else b"if (document.querySelector(%a)) {\n%b}\n" % (part.selector, _bundle(part.names, sources))
+        for part in bundle
+    )
+    return _EXPORTS.sub(b"", b"".join(scripts))
 
 
 @cache
-def _kit_assets() -> Mapping[str, bytes]:
-    styles = {file.name: file for file in (files(_KIT) / "styles").iterdir() if file.name.endswith(".css")}
+def _kit_assets(package: str) -> Mapping[str, bytes]:
+    """A style sheet such as `50-money.console.css` is only for the package that it names."""
+    endings = ([".css"], [PurePath(package).suffix, ".css"])
+    styles = {
+        file.name: file
+        for file in (files(_KIT) / "styles").iterdir()
+        if PurePath(file.name).suffixes in endings
+    }
     stylesheet = b"".join(styles[name].read_bytes() for name in sorted(styles))
     return {
         "kit.css": _STYLE_COMMENTS_AND_INDENTS.sub(b"", stylesheet),
@@ -106,13 +139,13 @@ class PageFiles:
     that share one scope and are concatenated, so that browsers need one request for them.
     """
 
-    def __init__(self, package: str, path: str, bundles: Mapping[str, Sequence[str]] | None = None) -> None:
+    def __init__(self, package: str, path: str, bundles: Mapping[str, Bundle] | None = None) -> None:
         sources, bundles = _asset_files(package), bundles or {}
-        bundled = {part for parts in bundles.values() for part in parts}
+        bundled = {name for bundle in bundles.values() for name in _bundled_names(bundle)}
         self._assets = {
             **{name: file.read_bytes() for name, file in sources.items() if name not in bundled},
-            **{name: _script(*(sources[part] for part in parts)) for name, parts in bundles.items()},
-            **_kit_assets(),
+            **{name: _bundle(bundle, sources) for name, bundle in bundles.items()},
+            **_kit_assets(package),
         }
         self._content_hashes = {
             name: hashlib.sha256(content).hexdigest()[:12] for name, content in self._assets.items()

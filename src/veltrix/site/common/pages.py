@@ -28,7 +28,7 @@ from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import PaymentMethod, Registration, RegistrationStatus
 from veltrix.formatting.formats import language_of
 from veltrix.formatting.formatter import Formatter
-from veltrix.kit.page_files import PageFiles
+from veltrix.kit.page_files import Bundle, PageFiles, ScriptPart
 from veltrix.messaging.mail_state import MailStates
 from veltrix.ports.notification.accounts import MailState
 from veltrix.ports.system import Clock
@@ -54,15 +54,12 @@ RERENDER_FIELD: Final = "redraw"
 """The name of the buttons that only render a form again: in another language, or with more seats."""
 _BUSY: Final = ("overloaded", "stopping", "too_many_requests")
 """Problems that pass, so that the page asks again."""
-_BUNDLES: Final = {
-    "event.js": ("checkout_base.js", "reservation.js", "ticket_card.js"),
+_BUNDLES: Final[dict[str, Bundle]] = {
     "checkout.js": (
         "checkout_base.js",
         "reservation.js",
-        "line.js",
-        "typed_details.js",
-        "order_form.js",
-        "address.js",
+        ScriptPart("form.tickets", ("ticket_card.js",)),
+        ScriptPart("#order", ("line.js", "typed_details.js", "order_form.js", "address.js")),
     ),
     "address.js": ("address.js",),
     "form.js": ("checkout_base.js", "typed_details.js", "plain_form.js"),

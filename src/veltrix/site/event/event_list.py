@@ -7,6 +7,7 @@ apps remove what is no longer in the feed.
 
 from __future__ import annotations
 
+import asyncio
 from collections import OrderedDict
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
@@ -48,7 +49,9 @@ _REFRESH_INTERVAL: Final = timedelta(hours=1)
 
 
 class _CachedEventList(NamedTuple):
-    events: Sequence[EventView]
+    """All who ask meanwhile wait for the same `loading`."""
+
+    loading: asyncio.Task[Sequence[EventView]]
     until_s: float
 
 
@@ -103,13 +106,16 @@ class PublicEventListPages:
 
     async def page(self, request: HttpRequest, organizer: str) -> HttpResponse:
         """List the organizer's series and the events that have not ended, the earliest first."""
-        loaded = await self._loaded_events(organizer, single=True)
         await self._pages.load_branding(request, organizer)
         return await self._pages.cache.respond(
             request,
             partial(self._render_list, request, organizer),
             fresh_s=limits.EVENT_LIST_FRESH_S,
-            sources=(loaded.until_s, await self._websites.find(organizer), request.branding),
+            sources=(
+                self._cached_list(organizer, single=True).until_s,
+                await self._websites.find(organizer),
+                request.branding,
+            ),
         )
 
     async def _render_list(self, request: HttpRequest, organizer: str) -> RenderedPage:
@@ -284,22 +290,20 @@ class PublicEventListPages:
         """The listed public events, the earliest first, from a short-lived cache. Raises `Problem`
         unknown_event if the organizer has no public event. With `single`, only events outside any series, and
         an empty result is no error."""
-        loaded = await self._loaded_events(organizer, single=single)
-        if not loaded.events and not single:
+        views = await asyncio.shield(self._cached_list(organizer, single=single).loading)
+        if not views and not single:
             raise Problem("unknown_event")
         unlisted = set((await self._websites.find(organizer)).unlisted)
-        return [
-            view for view in loaded.events if not (view.event.id in unlisted or view.event.spec.invited_only)
-        ]
+        return [view for view in views if not (view.event.id in unlisted or view.event.spec.invited_only)]
 
-    async def _loaded_events(self, organizer: str, *, single: bool) -> _CachedEventList:
+    def _cached_list(self, organizer: str, *, single: bool) -> _CachedEventList:
         now_s, key = self._clock.monotonic_s(), (organizer, single)
         cached = self._cache.get(key)
-        if cached is None or cached.until_s <= now_s:
-            views = await (
-                self._load_standalone_events(organizer) if single else self._load_public_events(organizer)
-            )
-            cached = _CachedEventList(views, now_s + limits.EVENT_LIST_FRESH_S)
+        if cached is None or cached.until_s <= now_s or _has_failed(cached.loading):
+            load = self._load_standalone_events if single else self._load_public_events
+            loading = asyncio.create_task(load(organizer), name="site/event list")
+            loading.add_done_callback(_has_failed)  # retrieves an error that nobody waits for
+            cached = _CachedEventList(loading, now_s + limits.EVENT_LIST_FRESH_S)
             self._cache[key] = cached
             self._cache.move_to_end(key)
             if len(self._cache) > limits.PAGES_CACHED:
@@ -324,6 +328,10 @@ class PublicEventListPages:
                 break
             cursor = page[-1].event.id
         return sorted(views, key=lambda view: (view.event.spec.starts_ms(), view.event.id))
+
+
+def _has_failed(task: asyncio.Task[Sequence[EventView]]) -> bool:
+    return task.done() and (task.cancelled() or task.exception() is not None)
 
 
 def _calendar_response(calendar: icalendar.Calendar) -> HttpResponse:

@@ -126,3 +126,20 @@ async def test_a_page_that_is_turned_away_waits_and_reloads():
         assert int(page.headers["refresh"]) >= int(page.headers["retry-after"])
         style = await house.public.get("/assets/kit.css", headers={"accept-encoding": "gzip"})
         assert (style.headers["content-encoding"], style.headers["vary"]) == ("gzip", "Accept-Encoding")
+
+
+async def test_a_crowd_reads_the_list_of_events_once(monkeypatch):
+    """Also those who come while it is being read."""
+    async with a_house() as house:
+        await house.open_event()
+        queries, reads = house.service.base.ports.queries, []
+        read = queries.event_ids
+
+        async def slowly(organizer):
+            reads.append(organizer)
+            await asyncio.sleep(0.01)
+            return await read(organizer)
+
+        monkeypatch.setattr(queries, "event_ids", slowly)
+        pages = await asyncio.gather(*(house.public.get("/e/acme") for _ in range(10)))
+        assert ({page.status_code for page in pages}, reads) == ({200}, ["acme"])
