@@ -8,6 +8,7 @@ from tests.support.console.browsing import a_console
 from tests.support.house import EVENT, a_house, person, strong_key
 from tests.support.messaging.office import an_office
 from tests.support.notification.mails import opened
+from tests.support.registrations.streams import Listener
 
 SECRET = "s3cr3tr00m"
 LINK = f"https://meet.example.org/{SECRET}?pwd=1&x=2"
@@ -51,6 +52,7 @@ async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
             path, headers = f"/v1/registrations/{link}/{action}", {"idempotency-key": strong_key()}
             assert (await house.public.post(path, json=body, headers=headers)).status_code == 200
 
+        seats_stream = Listener(house, f"/v1/events/{event}/seats/stream")
         holder, cancelled, previous = [await link_of(office, name) for name in ("Ada", "Cy", "Pia")]
         assert all(LINK in mails[0].text for mails in (await new_mails(office)).values())
         await act(cancelled, "cancel", {})
@@ -71,6 +73,12 @@ async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
         assert set(mails) == {"abe", "ada", "bo", "cy", "pia", "una", "walt"}
         for name, received in mails.items():
             assert {SECRET in whole(mail) for mail in received} == {name in ("ada", "bo")}, name
+
+        for stream in (seats_stream, Listener(house, f"/v1/registrations/{unpaid}/stream")):
+            await stream.until(lambda stream=stream: stream.events)
+            stream.leave()
+            await stream.task
+            assert SECRET not in stream.text
 
         slug = (await house.public.get(f"/v1/events/{event}")).json()["slug"]
         values = {"event": event, "organizer": "acme", "slug": slug}

@@ -27,6 +27,7 @@ from veltrix.web.requests import HttpResponse
 
 _DEFAULT_COUNT: Final = 10
 _DEFAULT_DAYS: Final = 8
+_DAY: Final = timedelta(days=1)
 _NAMED_DATES: Final = 4
 
 
@@ -119,6 +120,7 @@ class RecurrencePages:
             return await _form(visitor, subject, fields, fault=too_many if starts else words["no_dates"])
         first = event.days[0] if event.days else event
         length = datetime.fromisoformat(first.ends_at) - datetime.fromisoformat(first.starts_at)
+        length = length % _DAY or _DAY  # the end that was entered may be that of the whole course
         days = [DayIn(*existing_times(start, start + length, subject.zone)) for start in starts]
         try:
             await visitor.api.patch(f"/v1/events/{event.id}", {"days": days}, key=fields.get("key", ""))

@@ -51,11 +51,11 @@ async def test_a_course_is_one_event_with_one_price():
 
 
 async def test_days_can_be_a_list_but_not_too_many():
-    """The form says so at the dates."""
+    """The form says so at the dates. An end on a later day gives only the hour."""
     async with a_console() as (house, _, browser):
         ada = await browser()
         await ada.open("/console/events/new")
-        await ada.send(COURSE)
+        await ada.send(COURSE | {"ends": "2031-03-06T20:00"})
         await ada.send(form_of(ada.page.text) | {"repeat": "day", "count": "61"})
         assert "up to 60 days" in await ada.send(form_of(ada.page.text) | {"step": "save"})
         await ada.send(form_of(ada.page.text) | {"repeat": "none"})
