@@ -115,10 +115,12 @@ class InvitationAnswers:
         if view is None:
             raise Problem("unknown_invitation")
         invitation, message = await self._store.by_link(view.event, link)
-        answer, active = await self._look_up(view.event.id, invitation)
+        answer, registrations = await self._look_up(view.event.id, invitation)
+        is_yes = answer is InvitationAnswer.YES
+        active = [registration for registration in registrations if is_yes and registration.status in ACTIVE]
         is_used = is_invitation_used(view.code_uses or {}, invitation.number)
-        if is_used and answer is InvitationAnswer.NONE:
-            answer = InvitationAnswer.YES
+        if is_used and not any(registration.uses_invitation for registration in registrations):
+            answer = InvitationAnswer.YES  # its registration has another address by now
         entry = await self._event_cache.find(view.event.id)
         link = self._signer.invitation(view.event.id, invitation.number, invitation.person)
         return OpenedInvitation(entry, view, link, invitation, message, answer, active, is_used)
@@ -154,9 +156,7 @@ class InvitationAnswers:
             for registration in await self._queries.registrations(query, -1, limits.PAGE_MAX_ROWS):
                 guests.add(registration)
                 registrations[registration.id] = registration
-        answer = answer_of(invitation, guests)
-        active = [registration for registration in registrations.values() if registration.status in ACTIVE]
-        return answer, active if answer is InvitationAnswer.YES else []
+        return answer_of(invitation, guests), list(registrations.values())
 
     async def _cancel(
         self, request: HttpRequest, opened: OpenedInvitation, registration: Registration

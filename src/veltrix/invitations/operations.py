@@ -11,7 +11,6 @@ from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
-from veltrix.domain.event import EventStatus
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.bridge.versions import INVITATION_RULES
 from veltrix.events.operations import load_own_event
@@ -21,7 +20,7 @@ from veltrix.invitations.lists import count_invitations
 from veltrix.invitations.quota import InvitationQuota
 from veltrix.invitations.recipients import RecipientSelector
 from veltrix.invitations.schemas import InvitationPreview, InvitationsIn, Invitee
-from veltrix.invitations.sending import InvitationSender, SendingParams
+from veltrix.invitations.sending import InvitationSender, SendingParams, closed_reason
 from veltrix.jobs.runner import Job, JobRunner
 from veltrix.organizers.bulk.job_operations import JobOut, job_out
 from veltrix.ports.access import Scope
@@ -42,7 +41,6 @@ _NOT_INVITING: Final = (
     "unknown_event", Refusal.EVENT_CANCELLED, Refusal.EVENT_ENDED, Refusal.NOT_OPEN, Refusal.WINDOW_OVER,
     "only_together", "upgrade_in_progress",
 )  # fmt: skip
-_REFUSALS: Final = {EventStatus.CANCELLED: Refusal.EVENT_CANCELLED, EventStatus.ENDED: Refusal.EVENT_ENDED}
 
 
 class InvitationOperations:
@@ -153,8 +151,9 @@ class InvitationOperations:
         await request.discard_body(self._settings.current.body_max_bytes)
         event = (await self._inviting_event(request)).event
         guests = await self._answers.guest_list(event.id)
-        params = SendingParams(1, await self._store.last_number(event.organizer, event.id), remind=True)
-        counts = await count_invitations(self._store, event, guests, self._clock.now_ms())
+        now_ms = self._clock.now_ms()
+        params = SendingParams(1, await self._store.last_number(event.organizer, event.id), now_ms)
+        counts = await count_invitations(self._store, event, guests, now_ms)
         job = await self._jobs.start(
             request.organizer_key,
             self._job_kind,
@@ -167,12 +166,9 @@ class InvitationOperations:
     async def _inviting_event(self, request: HttpRequest) -> CachedEvent:
         """Raises `Problem` if nobody could accept an invitation to the event."""
         entry = await self._event_cache.latest((await load_own_event(self._event_cache, request)).event.id)
-        event, now_ms = entry.event, self._clock.now_ms()
-        if event.status is not EventStatus.OPEN:
-            raise Problem(_REFUSALS.get(event.status, Refusal.NOT_OPEN).value)
-        if event.spec.windows and all(0 < (window.closes_ms or 0) <= now_ms for window in event.spec.windows):
-            raise Problem(Refusal.WINDOW_OVER.value)
-        if not await self._series.is_sold_individually(event):
+        if reason := closed_reason(entry.event, self._clock.now_ms()):
+            raise Problem(reason.value)
+        if not await self._series.is_sold_individually(entry.event):
             raise Problem("only_together")
         await self._gateway.require_rules(entry.partition, INVITATION_RULES)
         return entry

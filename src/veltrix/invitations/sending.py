@@ -16,6 +16,7 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.notices import EVENT_INVITATION, INVITATIONS
+from veltrix.domain.outcomes import Refusal
 from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, invitation_subject
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.mail_cards import EventCard, event_card, event_deadline
@@ -34,6 +35,7 @@ from veltrix.records.invitations import Block, Invitation, InvitationStore, firs
 from veltrix.web.links import Links
 
 _PAUSE_MS: Final = 1_000
+_FINISHED: Final = {EventStatus.CANCELLED: Refusal.EVENT_CANCELLED, EventStatus.ENDED: Refusal.EVENT_ENDED}
 
 
 @dataclass(frozen=True)
@@ -52,12 +54,12 @@ class EventInvitationMail(DirectMail):
 
 
 class SendingParams(msgspec.Struct):
-    """The numbers of the first and the last invitation. Those that were never sent are sent; with `remind`,
-    the others are reminded."""
+    """The numbers of the first and the last invitation. Those that were never sent are sent. With
+    `remind_before_ms`, those that were sent by then are reminded."""
 
     first: int
     last: int
-    remind: bool = False
+    remind_before_ms: int = 0
 
 
 class SendingProgress(msgspec.Struct, omit_defaults=True):
@@ -104,7 +106,7 @@ class InvitationSender:
             progress.next_number or params.first,
         )
         block = await self._store.block_of(event.organizer, event.id, first) if first <= params.last else None
-        if block is None or event.status is not EventStatus.OPEN:
+        if block is None or closed_reason(event, self._clock.now_ms()) is not None:
             return None
         if await self._backlog.exists(event.organizer, progress.last_action):
             return self._clock.now_ms() + _PAUSE_MS
@@ -131,8 +133,8 @@ class InvitationSender:
         params, now_ms, due = context.params, self._clock.now_ms(), list[Invitation]()
         uses = await self._answers.counters(context.event)
         for invitation in block.invitations:
-            is_wanted = may_remind(invitation, now_ms) if params.remind else not invitation.sent_ms
-            if is_wanted and first <= invitation.number <= params.last and not invitation.is_suppressed:
+            is_wanted = invitation.sent_ms <= params.remind_before_ms and may_remind(invitation, now_ms)
+            if is_wanted and first <= invitation.number <= params.last:
                 await context.give_way()
                 if await self._answers.is_unanswered(context.event, invitation, uses):
                     due.append(invitation)
@@ -207,6 +209,17 @@ class InvitationSender:
         return await self._mailer.prepare(
             event.organizer, invitation.email, invitation.name, mail, EVENT_INVITATION, once
         )
+
+
+def closed_reason(event: Event, now_ms: int) -> Refusal | None:
+    """Why nobody can accept an invitation to the event, now or later."""
+    if event.status is not EventStatus.OPEN:
+        return _FINISHED.get(event.status, Refusal.NOT_OPEN)
+    windows = event.spec.windows
+    is_over = windows and all(
+        window.closes_ms is not None and window.closes_ms <= now_ms for window in windows
+    )
+    return Refusal.WINDOW_OVER if is_over else None
 
 
 def companions_allowed(event: Event, invitation: Invitation) -> int:

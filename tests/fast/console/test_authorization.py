@@ -43,6 +43,7 @@ KEPT_OUT = {
     "link_replaced",
     "unknown_registration",
     "offer_over",
+    "unknown_invitation",
     "address_link_over",
 }
 BODIES = {

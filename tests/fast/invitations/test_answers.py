@@ -96,6 +96,7 @@ async def test_the_link_cancels_nothing_that_costs_money_or_was_transferred():
         assert problem(await host.decline(link)) == "invitation_used"
     async with a_host() as host:
         link = await host.invite()
+        await host.decline(link)
         registration = (await host.accept(link)).json()["registration"]["id"]
         bob = {"contact": {"name": "Bob", "email": "bob@example.org"}}
         assert (

@@ -1,8 +1,10 @@
 """Organizers invite people, who each get one mail, and remind those who have not answered."""
 
+import asyncio
+
 from tests.support.house import person, quick
 from tests.support.invitations import ADA, GRACE, Host, a_host
-from tests.support.outages import in_simulated_time
+from tests.support.outages import a_simulated_house, in_simulated_time, let_pass
 from veltrix.domain import limits
 from veltrix.invitations import sending
 from veltrix.ports.errors import Unavailable
@@ -279,3 +281,40 @@ async def test_invitations_are_deleted_with_their_event():
 
         await host.until(is_gone)
         assert [action.payload for action in await house.notification_settings.actions(0, 10)] == [b""]
+
+
+@in_simulated_time
+async def test_waiting_mails_are_not_sent_once_registration_is_over():
+    """Nobody could accept them."""
+    async with a_host(quick(invitations_per_day=1)) as host:
+        job = await host.begin(crowd(2))
+        await asyncio.sleep(10)
+        over = {"windows": [{"closes_at": "2020-01-01T00:00:00Z"}]}
+        assert (await host.house.organizer.patch(host.base, json=over)).is_success
+        await let_pass(hours=25)
+        assert ((await host.job(job))["status"], len(host.invitations())) == ("done", 1)
+
+
+@in_simulated_time
+async def test_nobody_is_invited_under_a_pin():
+    """Release 0.7.0 could not read the mails, and its rules know no invitations."""
+    async with a_simulated_house(rules_version=10) as house:
+        path = f"/v1/events/{await house.open_event()}/invitations"
+        refused = await house.organizer.post(path, json={"addresses": ADA})
+        assert refused.json()["type"].endswith(":upgrade_in_progress")
+        assert (await house.organizer.get(path)).json()["items"] == []
+
+
+@in_simulated_time
+async def test_a_reminder_during_the_sending_does_not_follow_on_the_invitation():
+    """Whichever job comes first sends the invitation, and the other nothing."""
+    async with a_host(quick(invitations_per_day=2)) as host:
+        await host.invite()
+        await host.accept(await host.invite(GRACE), "Grace")
+        jobs = [await host.begin("bob@example.org")]
+        jobs.append((await host.house.organizer.post(f"{host.base}/invitation-reminders")).json()["id"])
+        await asyncio.sleep(10)
+        await let_pass(hours=50)
+        for job in jobs:
+            await host.finished(job)
+        assert (len(host.invitations("ada")), len(host.invitations("bob"))) == (2, 1)

@@ -81,7 +81,7 @@ STORED = {
         )
     ],
     "invitation_deletion": [({}, {})],
-    "invitations": [({"first": 1, "last": 300, "remind": False}, {"next_number": 251, "last_action": 4})],
+    "invitations": [({"first": 1, "last": 300, "remind_before_ms": 5}, {"next_number": 9})],
     "message": [
         ({"message": "msg_1", "turn": 0}, {"looks": 1, "after": 0, "action": 4, "portion": 50}),
         ({"message": "msg_1", "turn": 2}, {"place": 1, "after": -1}),

@@ -23,7 +23,7 @@ async def test_inviting_shows_who_gets_a_mail_first():
         for words in (
             "Invite 2 people?",
             "Grace Hopper",
-            "1 entry is no address",
+            "1 invalid address",
             "bob@",
             "Send 2 invitations",
         ):

@@ -1,0 +1,45 @@
+"""A dinner by invitation in a browser, from pasting the addresses to the count of answers."""
+
+from __future__ import annotations
+
+from tests.support.browser import browser
+from tests.support.console.in_browser import a_site, look
+from tests.support.invitations import PAID
+
+
+async def test_one_invitee_orders_with_a_companion_and_another_declines(tmp_path):
+    """The checkout's script sends the invitation along. Axe finds nothing, on a small phone by night."""
+    async with a_site() as (house, url, link):
+        event = await house.open_event(invited_only=True, **PAID)
+        with browser(tmp_path) as tab:
+            await tab.look(width=320, dark=True, language="en")
+            await tab.open(link)
+            await tab.follow("Sign in")
+            await tab.open(f"{url}/console/events/{event}/people")
+            await look(tab)
+            await tab.open_dialog("Invite")
+            addresses = "Ada Lovelace <ada@example.org>\nGrace\tHopper\tgrace@example.org\nbob@"
+            await tab.fill({"E-mail addresses": addresses, "Companions per person": "1"})
+            await look(tab)
+            await tab.open_dialog("Continue")
+            await look(tab)
+            await tab.open_dialog("Go back")
+            await tab.open_dialog("Continue")
+            await tab.follow("Send 2 invitations")
+            page = (await house.organizer.get(f"/v1/events/{event}/invitations")).json()
+            grace, ada = (f"{url}/i/{item['url'].rpartition('/')[2]}" for item in page["items"])
+            await tab.open(f"{grace}?answer=no")
+            await look(tab)
+            await tab.follow("No, I can’t come")
+            await tab.open(ada)
+            await tab.follow("Yes, I’ll come")
+            await tab.run("document.querySelector('[data-step=\"1\"]').click()")
+            await tab.follow("Continue")
+            await tab.follow("Buy now")
+            assert "€130" in await tab.run("document.querySelector('main').innerText")
+            await tab.open(f"{url}/console/events/{event}/guests")
+            await look(tab)
+            counts = await tab.run("[...document.querySelectorAll('.invited dd')].map((dd) => dd.innerText)")
+            assert counts == ["1", "1", "0"]
+            await tab.follow("Show all")
+            await look(tab)
