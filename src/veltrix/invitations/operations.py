@@ -124,10 +124,17 @@ class InvitationOperations:
                 raise Problem("too_many_invitations", params={"most": limits.INVITATIONS_PER_EVENT_MAX})
             if lock.lost:
                 raise Problem("unavailable").retry_after(1)
-            due_ms = now_ms + limits.INVITATION_JOB_DELAY_MS
-            job = await self._jobs.start(
-                key, self._job_kind, params, event=event.id, total=len(invitations), due_ms=due_ms
-            )
+            job = await self._earlier_job(request, event.id)
+            if job is None or invitations:  # an earlier attempt may have died before it stored them
+                job = await self._jobs.start(
+                    key,
+                    self._job_kind,
+                    params,
+                    event=event.id,
+                    total=len(invitations),
+                    once=request.seed.hex() if job is None else "",
+                    due_ms=now_ms + limits.INVITATION_JOB_DELAY_MS,
+                )
             for invitation in invitations:
                 invitation.invited_ms, invitation.companions = now_ms, body.companions
             if invitations:
@@ -154,14 +161,22 @@ class InvitationOperations:
         now_ms = self._clock.now_ms()
         params = SendingParams(1, await self._store.last_number(event.organizer, event.id), now_ms)
         counts = await count_invitations(self._store, event, guests, now_ms)
-        job = await self._jobs.start(
+        job = await self._earlier_job(request, event.id) or await self._jobs.start(
             request.organizer_key,
             self._job_kind,
             params,
             event=event.id,
             total=counts.to_remind,
+            once=request.seed.hex(),
         )
         return _job_response(request, job)
+
+    async def _earlier_job(self, request: HttpRequest, event: str) -> Record[Job] | None:
+        """The job of an interrupted attempt at the same request."""
+        key = request.organizer_key
+        return await self._jobs.records.get(
+            key.organizer, self._jobs.id_of(key, self._job_kind, event, request.seed.hex())
+        )
 
     async def _inviting_event(self, request: HttpRequest) -> CachedEvent:
         """Raises `Problem` if nobody could accept an invitation to the event."""

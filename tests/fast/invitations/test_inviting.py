@@ -1,6 +1,7 @@
 """Organizers invite people, who each get one mail, and remind those who have not answered."""
 
 import asyncio
+from unittest.mock import AsyncMock
 
 from tests.support.house import person, quick
 from tests.support.invitations import ADA, GRACE, Host, a_host
@@ -318,3 +319,18 @@ async def test_a_reminder_during_the_sending_does_not_follow_on_the_invitation()
         for job in jobs:
             await host.finished(job)
         assert (len(host.invitations("ada")), len(host.invitations("bob"))) == (2, 1)
+
+
+@in_simulated_time
+async def test_a_request_that_failed_after_starting_its_job_can_be_repeated(monkeypatch):
+    """Also after that job has found nothing to send."""
+    async with a_host() as host:
+        request = {"json": {"addresses": ADA}, "headers": {"idempotency-key": "once"}}
+        with monkeypatch.context() as patch:
+            patch.setattr(InvitationStore, "add", AsyncMock(side_effect=Unavailable("down")))
+            assert (await host.house.organizer.post(f"{host.base}/invitations", **request)).status_code == 503
+        await asyncio.sleep(2 * limits.INVITATION_JOB_DELAY_MS / 1000)
+        await host.finished(
+            (await host.house.organizer.post(f"{host.base}/invitations", **request)).json()["id"]
+        )
+        assert len(host.invitations()) == 1

@@ -195,7 +195,7 @@ def test_what_is_public_is_the_same_for_everybody(seen):
     assert compared.broken == []
     kinds = {urlsplit(path).path.split("/")[1] for path in compared.public}
     assert {"", "e", "series", "assets"} <= kinds
-    assert kinds.isdisjoint({"d", "door", "o", "pay", "preview", "r", "t", "u", "v1"})
+    assert kinds.isdisjoint({"d", "door", "i", "o", "pay", "preview", "r", "t", "u", "v1"})
     assert all(path.startswith("/console/assets/") for path in compared.public if path.startswith("/console"))
 
 
