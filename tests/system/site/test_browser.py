@@ -394,6 +394,8 @@ async def test_going_back_from_the_payment_changes_the_order(tmp_path):
             await eventually(lambda: tab.run("document.getElementById('total').textContent === '€10.00'"))
             await tab.fill({"E-mail": "ada@example.com"})
             await tab.follow("Buy now")
+            # A submitted form gets there by way of a page, whose redirect would interrupt the next one.
+            await eventually(lambda: tab.run("location.pathname.startsWith('/practice-payments/')"))
             await tab.open(f"{url}/e/{event}?lang=en")
             await eventually(lambda: tab.run(reserved))
             await tab.run("sessionStorage.clear()")  # as in a new tab
