@@ -19,3 +19,5 @@ CHOSEN_PRICES: Final = 7
 VERSION_8: Final = 8
 
 VERSION_9: Final = 9
+
+APPROVAL: Final = 11

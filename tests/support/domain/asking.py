@@ -15,7 +15,7 @@ from typing import Any
 from msgspec import UNSET, UnsetType
 
 from tests.support.domain.partition import NOW_MS, Partition, category, event_spec, sealed, text
-from tests.support.rules_versions import CHOSEN_PRICES, TICKETING
+from tests.support.rules_versions import APPROVAL, CHOSEN_PRICES, TICKETING
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor, Command, Envelope
 from veltrix.domain.event import (
@@ -140,7 +140,15 @@ def any_spec(random: Random, slug: str, rules: int = 1) -> EventSpec:
     if rules < TICKETING:
         return spec
     spec = with_ticketing(random, spec)
-    return spec if rules < CHOSEN_PRICES else with_chosen_price(random, spec)
+    spec = spec if rules < CHOSEN_PRICES else with_chosen_price(random, spec)
+    return spec if rules < APPROVAL else with_approval(random, spec)
+
+
+def with_approval(random: Random, spec: EventSpec) -> EventSpec:
+    """Sometimes people apply for the event, sometimes for one ticket type."""
+    key = random.choice(["veg", None])
+    categories = tuple(replace(each, needs_approval=each.key == key) for each in spec.categories)
+    return replace(spec, categories=categories, needs_approval=random.random() < 0.2)
 
 
 def with_chosen_price(random: Random, spec: EventSpec) -> EventSpec:
@@ -228,6 +236,8 @@ SINCE_4 = {"choose": 25, "pay": 14, "wait_days": 4, "expire": 14, "open": 6, "ca
 def any_intent(random: Random, rules: int = 1) -> Intent:
     """Something that somebody may mean to do."""
     weights = WEIGHTS if rules < TICKETING else WEIGHTS | SINCE_4
+    if rules >= APPROVAL:
+        weights = weights | {"judge": 14}
     [name] = random.choices(list(weights), list(weights.values()))
     return of_kind(name, random, rules)
 
@@ -349,6 +359,7 @@ TOUCHING: dict[str, Callable[[Random], dict[str, Any]]] = {
     "confirm": lambda random: {**_of_somebody(random), "ref": random.choice([None, "pay_1"])},
     "extend": lambda random: {**_of_somebody(random), "ttl_s": random.randint(0, 90)},
     "release": _of_somebody,
+    "judge": lambda random: {"which": random.randrange(40), "approves": random.random() < 0.8},
     "expire": lambda random: {"which": random.randrange(40), "older": int(random.random() < 0.1)},
     "set_back": lambda random: {
         "seconds": random.choice([5, 20, 60, 600]),
@@ -477,6 +488,14 @@ class Asker:
     def confirm(self, which: int, by: Actor, stale: int, ref: str | None) -> Envelope | None:
         """Somebody confirms a hold."""
         return self._about(which, by, stale, lambda found: ask.ConfirmHold(found.id, ref), _has_hold)
+
+    def judge(self, which: int, approves: bool) -> Envelope | None:
+        """The organizer answers an application."""
+
+        def answer(found: Registration) -> Command:
+            return ask.Approve(found.id) if approves else ask.Decline(found.id, found.person)
+
+        return self._about(which, Actor.ORGANIZER, 0, answer, _has_applied)
 
     def extend(self, which: int, by: Actor, stale: int, ttl_s: int) -> Envelope | None:
         """Somebody wants more time."""
@@ -659,6 +678,10 @@ class Asker:
 
 def _has_hold(found: Registration) -> bool:
     return found.hold_deadline_ms is not None
+
+
+def _has_applied(found: Registration) -> bool:
+    return found.status is RegistrationStatus.APPLIED
 
 
 def _owes(found: Registration) -> bool:

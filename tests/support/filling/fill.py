@@ -108,6 +108,7 @@ async def _other_events(platform: Platform) -> dict[str, str]:
     holds = await _holds(platform)
     website = {"sites": ["https://www.example.org"], "unlisted": [holds["holds"]]}
     await platform.api("acme", "PUT", "/v1/website", website)
+    await _applications(platform)
     states = {"closed": closed, "cancelled": cancelled, "draft": draft, "ended": ended}
     return {"gala": await _gala(platform), "online": await _online(platform)} | holds | states
 
@@ -160,6 +161,16 @@ async def _online(platform: Platform) -> str:
             form = {"content": b"do=pay", "content_type": "application/x-www-form-urlencoded"}
             await platform.api("", "POST", path, status=303, **form)
     return event
+
+
+async def _applications(platform: Platform) -> None:
+    """An event with approval: one is approved, one declined, two wait for an answer."""
+    event = await platform.event("acme", "retreat", title="Retreat", needs_approval=True)
+    anna, dirk, *_ = [
+        await platform.guest(event, f"{name} Applies") for name in ("Anna", "Dirk", "Una", "Ulf")
+    ]
+    await platform.api("acme", "POST", f"/v1/registrations/{anna['id']}/approve", {})
+    await platform.api("acme", "POST", f"/v1/registrations/{dirk['id']}/decline", {"note": "Next year!"})
 
 
 async def _holds(platform: Platform) -> dict[str, str]:

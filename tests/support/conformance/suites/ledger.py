@@ -11,10 +11,11 @@ from tests.support.conformance.adapters import HandClock, Subject, WholeLedger
 from tests.support.conformance.batches import LOG, TERM, CommandGateway, by_hand, gateway, rows
 from tests.support.conformance.ledger_examples import decision
 from tests.support.domain.partition import ORGANIZER, category, event_spec, sealed, with_capacity
-from tests.support.rules_versions import VERSION_7
+from tests.support.rules_versions import APPROVAL, VERSION_7
 from veltrix.domain.commands import (
     Actor,
     AdoptRules,
+    Approve,
     Cancel,
     CancelEvent,
     ChangeAnswers,
@@ -404,6 +405,23 @@ async def test_load_counts_the_unpaid_tickets_of_each_origin(ledger: Subject[Who
     state = (await ledger.it.load(0, Needs(events={event}))).events[event]
     assert state is not None
     assert state.unpaid == {"network": 2, "mailbox 1": 1, "mailbox 3": 1}
+
+
+async def test_an_approved_application_waits_at_the_end(ledger: Subject[WholeLedger]):
+    """Until then it counts for its person, and has neither a seat nor a place in the line."""
+    at = await gateway(ledger.it)
+    await at.decide(at.ask(AdoptRules(APPROVAL)))
+    event = await at.create(event_spec(1, waitlist=Waitlist(5), needs_approval=True))
+    orders = [replace(at.register(event, name), actor=Actor.REGISTRANT) for name in ("ada", "bob")]
+    ada, _ = (await at.decide(*orders)).registrations
+    _, added = [await at.registered(event) for _ in range(2)]
+    await at.decide(at.ask(Approve(ada.id), event))
+    loaded = await ledger.it.load(0, Needs(events={event}, people={(event, "bob")}))
+    state = loaded.events[event]
+    assert state is not None
+    assert (state.pools["main"].taken, state.applications) == (1, 1)
+    assert [identity for _, line in state.waiting.lines() for _, identity in line] == [added.id, ada.id]
+    assert loaded.people[event, "bob"].registrations == 1
 
 
 async def test_load_gives_copies(ledger: Subject[WholeLedger]):

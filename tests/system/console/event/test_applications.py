@@ -1,0 +1,32 @@
+"""Approval in a browser, from the event's page to the organizer's answer."""
+
+from __future__ import annotations
+
+from tests.support.console.in_browser import a_site, look
+from tests.support.house import person
+from veltrix.texts import texts
+
+
+async def test_people_apply_and_the_organizer_answers(tab):
+    """One is declined with a note, the other approved. No page has a mistake."""
+    t = texts("en", "console")
+    words = t["applications"]
+    async with a_site() as (house, url, link):
+        await tab.look(width=390, dark=False, language="en")
+        event = await house.open_event(needs_approval=True)
+        grace = (await house.register(event, person("Grace"))).json()["link"]
+        ada = (await house.register(event, person("Ada"))).json()["link"]
+        await tab.open(link)
+        await tab.follow(t["sign_in"]["button"])
+        await tab.open(f"{url}/console/events/{event}/guests")
+        await look(tab)
+        await tab.open_dialog(f"{words['decline']}: Grace")
+        await tab.fill({words["note"]: "Next year!"})
+        await look(tab)
+        await tab.follow(words["decline"])
+        await tab.follow(f"{words['approve']}: Ada")
+        await look(tab)
+        await tab.open(f"{url}/r/{grace}")
+        assert "Next year!" in await tab.run("document.body.innerText")
+        await tab.open(f"{url}/r/{ada}")
+        assert "You’ve applied" not in await tab.run("document.body.innerText")
