@@ -26,6 +26,7 @@ from veltrix.domain.event import (
     EventSpec,
     Form,
     Holds,
+    OfSeries,
     OnlinePayment,
     PaymentTerms,
     PoolSpec,
@@ -172,6 +173,18 @@ def of_payment(**changes: Any) -> dict[str, Any]:
 
 UNSOUND += [
     (of_category(addon_to=()), "categories", "are all add-ons"),
+    ({"approval_days": 0}, "approval_days", "0"),
+    ({"needs_approval": True, "series": OfSeries("srs_1")}, "needs_approval", "series"),
+    (
+        of_category(needs_approval=True) | {"series": OfSeries("srs_1")},
+        "categories.std.needs_approval",
+        "series",
+    ),
+    (
+        {"categories": (STD, replace(DINNER, needs_approval=True))},
+        "categories.dinner.needs_approval",
+        "addon",
+    ),
     (
         {"categories": (STD, replace(DINNER, card=CardTerms(10, 12, "std")))},
         "categories.dinner.card",

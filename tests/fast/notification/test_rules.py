@@ -62,6 +62,8 @@ SAID = {
     FactKind.REGISTRATION_CONFIRMED: "confirmed",
     FactKind.REGISTRATION_HELD: "held",
     FactKind.REGISTRATION_WAITLISTED: "waitlisted",
+    FactKind.REGISTRATION_APPLIED: "applied",
+    FactKind.REGISTRATION_DECLINED: "declined",
     FactKind.REGISTRATION_PROMOTED: "promoted",
     FactKind.REGISTRATION_CANCELLED: "cancelled",
     FactKind.REGISTRATION_SEAT_CANCELLED: "seat_cancelled",
