@@ -12,12 +12,13 @@ from types import MappingProxyType
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
+from veltrix.domain import limits
 from veltrix.schemas.access_codes import CodeBatchIn
 from veltrix.schemas.days import existing_times
 from veltrix.schemas.events import EventIn
 
 _INSTANT_FIELDS: Final = ("opens_at", "closes_at")
-_NEWER_FIELDS: Final = ("invited_only", "join_url", "unpaid_limit")
+_NEWER_FIELDS: Final = ("invited_only", "join_url", "needs_approval", "unpaid_limit")
 """Left out unless they are used, because a series stores the body and release 0.7.0 refuses them."""
 _ACCESS_CODE_FIELDS: Final = ("label", "uses", "categories", "discount", "locks", *_INSTANT_FIELDS)
 _MESSAGE_FIELDS: Final = ("texts", "to", "guests", "send")
@@ -36,6 +37,12 @@ def copy_request_body(
     for name in _NEWER_FIELDS:
         if not body.get(name):
             body.pop(name, None)
+    if body.get("approval_days") == limits.APPROVAL_DAYS:
+        del body["approval_days"]
+    body["categories"] = [
+        {name: value for name, value in category.items() if value or name not in _NEWER_FIELDS}
+        for category in body["categories"]
+    ]
     batches = [
         {name: batch[name] for name in CodeBatchIn.__struct_fields__} for batch in event["code_batches"]
     ]

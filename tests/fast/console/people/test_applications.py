@@ -8,6 +8,7 @@ from tests.support.console.browsing import a_console
 from tests.support.house import POLL_S, a_house, person
 from tests.support.payments.transfers import TERMS
 from tests.support.site.ticket_form import blank_form, details
+from veltrix.events.copies import copy_request_body
 
 WHY = {"form": {"questions": [{"key": "why", "label": "Why join?"}]}}
 APPROVAL = {"needs_approval": True, **WHY, **TERMS}
@@ -158,6 +159,15 @@ async def test_the_console_turns_approval_on():
         changed = (await house.organizer.get(f"/v1/events/{event}")).json()
         assert (changed["needs_approval"], changed["approval_days"]) == (True, 3)
         assert [category["needs_approval"] for category in changed["categories"]] == [False, True]
+
+
+async def test_a_copy_names_approval_only_if_the_event_has_it():
+    """A series stores the body of a copy, and release 0.7.0 refuses fields that it does not know."""
+    async with a_house() as house:
+        plain = (await house.organizer.get(f"/v1/events/{await house.open_event()}")).json()
+        assert "approval" not in str(copy_request_body(plain))
+        copy = copy_request_body(plain | {"needs_approval": True, "approval_days": 3})
+        assert (copy["needs_approval"], copy["approval_days"]) == (True, 3)
 
 
 async def test_an_event_with_approval_cannot_be_repeated():

@@ -21,7 +21,7 @@ async def test_people_apply_and_the_organizer_answers(tab):
         await tab.open(f"{url}/console/events/{event}/guests")
         await look(tab)
         await tab.open_dialog(f"{words['decline']}: Grace")
-        await tab.fill({words["note"]: "Next year!"})
+        await tab.fill({f"{words['note']} (optional)": "Next year!"})
         await look(tab)
         await tab.follow(words["decline"])
         await tab.follow(f"{words['approve']}: Ada")
