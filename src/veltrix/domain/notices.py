@@ -492,9 +492,10 @@ def concerned(kind: NoticeKind) -> frozenset[RegistrationStatus]:
 
 def had_part(registration: Registration, changed: NumberedFact) -> bool:
     """Whether a registration existed when this fact changed the event. People who registered later already
-    saw the changed event and need no notice."""
+    saw the changed event and need no notice. An approval may have renewed the arrival of an application."""
     _, offset = split_arrival(registration.arrival)  # log time may have gone back in between
-    if offset > changed.offset:
+    had_applied = registration.approved and registration.decided_ms <= changed.log_time_ms
+    if offset > changed.offset and not had_applied:
         return False
     return registration.status in ACTIVE or registration.changed_ms >= changed.log_time_ms
 

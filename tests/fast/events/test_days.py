@@ -278,3 +278,23 @@ async def test_the_payer_gets_the_share_of_a_ticket_that_was_passed_on():
         await jobs_done(house)
         rows = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert sorted(row["payment"]["total_minor"] for row in rows) == [0, 15_750, 15_750]
+
+
+async def test_the_refund_job_is_not_misled_by_a_stale_read(monkeypatch):
+    """A former primary may still show the day as scheduled, which would mean that nothing is to be done."""
+    async with a_shop(**COURSE) as (house, _, event):
+        ada, _ = await bought(house, event, "Ada")
+        queries = house.service.base.ports.queries
+        stale, read_event = [await queries.event(event)], queries.event
+
+        async def read_stale_event(event):
+            return stale[0] if stale else await read_event(event)
+
+        async def barrier():
+            stale.clear()
+
+        monkeypatch.setattr(queries, "event", read_stale_event)
+        monkeypatch.setattr(queries, "barrier", barrier)
+        await change_day(house, event, "day-3", "cancel", {"refund": True})
+        await jobs_done(house)
+        assert await balance(house, ada) == (15_750, 0)

@@ -7,8 +7,18 @@ from datetime import UTC, datetime, timedelta
 import icalendar
 
 from tests.support.notification.stage import NOW_MS, Stage, event_spec, person_of, text
-from veltrix.domain.commands import Actor, AdoptRules, CancelDay, MoveDay, RecordPayment, RefundDay, Remind
-from veltrix.domain.event import BankTransfer, Category, CheckInList, Day, PaymentTerms, PoolSpec
+from veltrix.domain.commands import (
+    Actor,
+    AdoptRules,
+    Approve,
+    CancelDay,
+    ExpireHold,
+    MoveDay,
+    RecordPayment,
+    RefundDay,
+    Remind,
+)
+from veltrix.domain.event import BankTransfer, Category, CheckInList, Day, PaymentTerms, PoolSpec, Waitlist
 from veltrix.domain.limits import NEWEST_RULES
 
 HOUR_MS = 3_600_000
@@ -128,3 +138,35 @@ async def test_a_refund_is_in_the_one_mail_about_the_day():
     assert "bank details" in bodies["Ada"]
     assert "To pay: €75" in bodies["Bo"]
     assert "€" not in bodies["Cy"]
+
+
+async def test_a_late_payment_gets_the_refunds_that_its_expired_hold_has_missed():
+    """The job passes over expired registrations, and their buyers have paid for all days."""
+    stage, event = await a_course(
+        payment=PaymentTerms(transfer=BankTransfer("Club", "DE02120300000000202051", 7))
+    )
+    ada = await stage.register(event)
+    stage.clock.ms += 8 * 24 * HOUR_MS
+    await stage.ask(ExpireHold(ada.id, ada.hold_number), event, actor=Actor.SYSTEM)
+    for day in "day-2", "day-3":
+        await stage.ask(CancelDay(day, refund=True), event)
+    await new_mails(stage)
+    await stage.ask(RecordPayment(ada.id, person_of("Ada"), 10_000), event)
+    ((_, _, body, _),) = await new_mails(stage)
+    assert "To be refunded: €50" in body
+    await stage.ask(RefundDay(ada.id, "day-2"), event, actor=Actor.SYSTEM)
+    assert (await stage.ledger.registration(ada.id)).total_minor() == 5_000
+
+
+async def test_an_applicant_who_joins_the_waitlist_meanwhile_hears_of_a_moved_day():
+    """The approval renews their arrival before the notices are planned."""
+    stage, event = await a_course(needs_approval=True, waitlist=Waitlist(5))
+    for number in range(9):
+        await stage.ask(Approve((await stage.register(event, f"Pupil{number}")).id), event)
+    ada = await stage.register(event)
+    await new_mails(stage)
+    await stage.ask(MoveDay("day-2", *times(18)), event)
+    await stage.ask(Approve(ada.id), event)
+    assert (await stage.ledger.registration(ada.id)).status == "waitlisted"
+    subjects = [subject for name, subject, *_ in await new_mails(stage) if name == "Ada"]
+    assert sum(subject.startswith("New time for one date") for subject in subjects) == 1

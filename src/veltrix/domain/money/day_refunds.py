@@ -31,6 +31,16 @@ def pending_reductions(spec: EventSpec, day: Day, registration: Registration) ->
     return reductions
 
 
+def apply_missed_reductions(spec: EventSpec, after: Registration) -> None:
+    """Lower the prices of a registration that had expired when days were refunded, and is active again."""
+    for day in spec.days:
+        if (reductions := pending_reductions(spec, day, after)) and after.payment is not UNSET:
+            after.seats = tuple(reduced(seat, reductions) for seat in after.seats)
+            after.payment = replace(
+                after.payment, refunded_days=(*(after.payment.refunded_days or ()), day.key)
+            )
+
+
 def has_day_refund(registration: Registration, day: Day) -> bool:
     return registration.payment is not UNSET and day.key in (registration.payment.refunded_days or ())
 

@@ -18,6 +18,7 @@ from veltrix.domain.codes import find_code, is_invitation_used, times_used
 from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import LATE_PAYMENT, Fact, FactKind
 from veltrix.domain.money.bookkeeper import Bookkeeper, position_of
+from veltrix.domain.money.day_refunds import apply_missed_reductions
 from veltrix.domain.registration import SEATED, AddOnStatus, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.addons import addon_conflict
 from veltrix.domain.rules.admission import person_limit_refusal
@@ -42,6 +43,7 @@ def settle_payment(context: Context, after: Registration, amount_minor: int, per
         settlement = Settlement(FactKind.REGISTRATION_CONFIRMED)
     elif amount_minor > 0 and can_reinstate(context, after, person, after.spendable_minor()):
         _reinstate(after)
+        apply_missed_reductions(context.event.event.spec, after)
         take_seats(free, _need_of_tickets(context, after))
         settlement = Settlement(FactKind.REGISTRATION_CONFIRMED, LATE_PAYMENT)
     grant_paid_addons(context, after, free if amount_minor > 0 else None)

@@ -191,6 +191,7 @@ class DayOperations:
                 raise Problem("unavailable")
             progress.cancelled = True
             return 0
+        await self._queries.barrier()  # a stale read would end the job before its work is done
         view = await self._queries.event(context.event)
         day = None if view is None else view.event.spec.day(key)
         if view is None or day is None or day.refund is None:  # the cancellation was refused
