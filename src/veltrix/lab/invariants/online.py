@@ -64,8 +64,9 @@ def late_payments(facts: Iterable[NumberedFact]) -> set[tuple[str, str]]:
 
 
 def _was_rebooked(registration: Registration) -> bool:
-    """In a simulation, only rebooking jobs register for priced seats in the organizer's name."""
-    return registration.status in SEATED and registration.source is Source.ORGANIZER
+    """In a simulation, only rebooking jobs register in the organizer's name without an arrangement."""
+    is_guest = any(seat.arranged is not UNSET for seat in registration.seats)
+    return registration.status in SEATED and registration.source is Source.ORGANIZER and not is_guest
 
 
 def provider_money(registration: Registration) -> dict[str, int]:
@@ -174,7 +175,9 @@ def _unpaid(registrations: Iterable[Registration], cancelled_events: Container[s
         if not is_valid or payment is UNSET:
             continue
         price_minor = sum(
-            seat.price_minor for seat in registration.seats if seat.has_place and seat.held_until_ms is None
+            seat.price_minor
+            for seat in registration.seats
+            if seat.has_place and seat.held_until_ms is None and seat.arranged is UNSET
         )
         paid_minor, owner = payment.paid_minor, registration.id
         while owner:

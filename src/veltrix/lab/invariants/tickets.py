@@ -32,7 +32,7 @@ def wrong_tickets(
     they need, and tickets that are confirmed before they are paid.
 
     Organizers may confirm unpaid tickets. Those in a simulation record payments instead. A course that is
-    paid by bank transfer is valid at once.
+    paid by bank transfer is valid at once, and so are the tickets of guests who pay later.
     """
     if after.status not in ACTIVE:
         return
@@ -43,7 +43,9 @@ def wrong_tickets(
     if payment is UNSET or payment.method is not PaymentMethod.TRANSFER or fact.kind not in _SEATS:
         return
     owed_minor = sum(
-        seat.price_minor for seat in after.seats if seat.has_place and seat.held_until_ms is None
+        seat.price_minor
+        for seat in after.seats
+        if seat.has_place and seat.held_until_ms is None and seat.arranged is UNSET
     )
     if (
         after.status is RegistrationStatus.CONFIRMED

@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from math import inf
-from typing import Any, Final, NamedTuple, Self
+from typing import Any, Final, NamedTuple, Self, cast
 
 from veltrix.adapters.memory import MemoryDocuments, MemoryJournal
 from veltrix.commands.event_cache import PUBLIC, REGISTER
@@ -34,11 +34,14 @@ from veltrix.encoding.encryption import DecryptionError, Person, decrypt_payload
 from veltrix.encoding.wire import decode_command
 from veltrix.journal.rebookings_legacy import LegacyRebookings
 from veltrix.lab.invariants import answers
+from veltrix.lab.invariants.admission import check_admission, check_application_answers
 from veltrix.lab.invariants.answers import out_of_order
 from veltrix.lab.invariants.bookings import check_bookings
 from veltrix.lab.invariants.cards import check_cards
+from veltrix.lab.invariants.days import check_days
 from veltrix.lab.invariants.history import EventRules, History, PoolRow, Row, Seat
 from veltrix.lab.invariants.invoices import check_invoices, check_order_invoices, check_shared_invoices
+from veltrix.lab.invariants.join_links import leaked_join_links
 from veltrix.lab.invariants.ledger import PartitionRecords, check_partition, last_continuations
 from veltrix.lab.invariants.money import check_cancelled_events, check_money
 from veltrix.lab.invariants.notices import (
@@ -156,7 +159,37 @@ async def check_run(
         complaints += check_online(
             cluster.shop.payments(), _last(facts), late_payments(facts), returned, cancelled, excused
         )
+    if cluster.invitees:
+        complaints += await _courses(seen)
     return [*complaints, *await _audit(cluster)]
+
+
+async def _courses(seen: FinishedRun) -> list[str]:
+    """Check approval, invitations, guests, days and the link to join."""
+    cluster, facts = seen.cluster, list(seen.facts)
+    notices = [entry.notice for entry in cast(Any, cluster.engines.notices).entries]
+    complaints = [
+        *check_application_answers(facts, notices),
+        *check_days(facts, notices),
+        *leaked_join_links(facts, notices, cluster.mailbox.sent),
+        *tickets_of_applicants(seen.exchanges),
+    ]
+    for records in seen.partitions.values():
+        log = await cluster.engines.log.read(records.partition, 0, sys.maxsize, 0)
+        commands = {record.offset: decode_command(record.value) for record in log}
+        complaints += check_admission(records.facts, commands, cluster.invitees)
+    return complaints
+
+
+def tickets_of_applicants(exchanges: Iterable[Exchange]) -> Iterator[str]:
+    """Find responses that show an application with a ticket or a position on the waitlist."""
+    for exchange in exchanges:
+        shown = exchange.answer.get("registration") if isinstance(exchange.answer, dict) else None
+        if not isinstance(shown, dict) or shown.get("status") not in ("applied", "declined"):
+            continue
+        has_ticket = "join_url" in exchange.answer or any(seat.get("ticket") for seat in shown["seats"])
+        if has_ticket or shown["waitlist_ahead"] is not None:
+            yield f"the application {shown['id']} was shown with a ticket or a position"
 
 
 def _returned(exchanges: Iterable[Exchange], cancelled: Mapping[str, int]) -> set[str]:
@@ -183,6 +216,9 @@ async def _recorded(seen: FinishedRun, records: PartitionRecords) -> dict[int, i
                 amounts[record.offset] = amount_minor
             case RecordRefund(amount_minor=amount_minor) | ReversePayment(amount_minor=amount_minor):
                 amounts[record.offset] = -amount_minor
+            case Register(paid=True):
+                guest = facts[own[record.offset]].registration
+                amounts[record.offset] = 0 if guest is None else guest.total_minor()
             case BeginRefund(refund=refund):
                 sending.add(refund)
             case EndRefund(refund=refund, status=status, amount_minor=amount_minor):

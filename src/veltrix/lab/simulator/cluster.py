@@ -25,6 +25,7 @@ from veltrix.commands.settings import Settings
 from veltrix.domain.credentials import Signer
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.registration import Registration
+from veltrix.lab.invariants.admission import Invitee
 from veltrix.lab.simulator.chance import Chance
 from veltrix.lab.simulator.coordinator import Elections, SimCoordinator
 from veltrix.lab.simulator.engines import Engines, SimLedger, SimLog, SimNotices, SimVault
@@ -181,6 +182,8 @@ class Cluster:
     channel: Any = None
     shop: Any = None
     """Where people pay online, in runs with such events (`shop.py`)."""
+    invitees: dict[tuple[str, int], Invitee] = field(default_factory=dict)
+    """By event and number of their invitation, in runs with courses (`courses.py`)."""
 
     def __post_init__(self) -> None:
         loop = self.loop

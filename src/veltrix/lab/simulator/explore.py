@@ -20,6 +20,7 @@ from veltrix.lab.simulator.chance import Chance
 from veltrix.lab.simulator.cluster import NEW_RELEASE, OLD_RELEASE, Cluster
 from veltrix.lab.simulator.conference import LISTS, Attendees
 from veltrix.lab.simulator.convergence import LOOK_S, await_convergence, hasten_notices
+from veltrix.lab.simulator.courses import Courses
 from veltrix.lab.simulator.disasters.run import DISASTER_MAX_S, DISASTERS, draw_disaster_plan, run_disaster
 from veltrix.lab.simulator.environment import bounded, draw_bounds, uncollected
 from veltrix.lab.simulator.exchanges import Exchange, Recorder
@@ -46,6 +47,7 @@ FEATURES: Final = {
     "bookings": 0.5,
     "cards": 0.5,
     "rebookings": 0.5,
+    "courses": 0.5,
 }
 """What some runs have, and the share of seeds that have it.
 
@@ -56,14 +58,16 @@ FEATURES: Final = {
 - `online`: everything in a conference is paid online.
 - `invoices`: people want invoices for that. `bookings`: they also book several events together.
   `cards`: they also have cards with several visits. `rebookings`: they also move tickets within a series.
+- `courses`: two more events have days, approval, invitations, guests, a link to join and a limit on unpaid
+  seats. They need the newest rules, so these runs have no rolling upgrade.
 
 Runs with a rolling upgrade start with the previous rules, the others with the newest."""
 _WITHIN: Final = {"online": "conference"} | dict.fromkeys(
-    ("invoices", "bookings", "cards", "rebookings"), "online"
+    ("invoices", "bookings", "cards", "rebookings", "courses"), "online"
 )
 DISASTERS_SHARE: Final = 0.15
 FIRST_DISASTER_SEED: Final = 10_000
-"""Lower seeds have no disaster: tests and recordings rely on what they do."""
+"""Lower seeds have no disaster and no courses: tests and recordings rely on what they do."""
 
 
 def features_of(seed: int) -> frozenset[str]:
@@ -72,6 +76,8 @@ def features_of(seed: int) -> frozenset[str]:
     if seed >= FIRST_DISASTER_SEED and (dice := chance.dice("which disaster")).random() < DISASTERS_SHARE:
         return frozenset({"disaster", dice.choice(DISASTERS)})
     drawn = {name for name, share in FEATURES.items() if chance.dice(name).random() < share}
+    if seed < FIRST_DISASTER_SEED:
+        drawn.discard("courses")
     for name, whole in _WITHIN.items():
         if whole not in drawn:
             drawn.discard(name)
@@ -134,6 +140,8 @@ def run(seed: int, seconds: float = 20.0, *, tracing: bool = False, faults: Coll
         if conference:
             bounds.setdefault("PAYMENT_DAY_S", 5)  # or no hold would end while somebody looks
         strikes, visits = nemesis.draw(seconds), draw_visits(seed, seconds)
+        if "courses" in features_of(seed):
+            strikes = tuple(strike for strike in strikes if strike.fault != RollingUpgrade.name)
         return Plan(seed, seconds, strikes, visits, sites, tuple(bounds.items()), conference)
 
     return _run(seed, tracing, drawn)
@@ -225,6 +233,9 @@ async def _whole(
     workload.scanners = TicketScanners(cluster, {"authorization": f"Bearer {door_key}"}, recorder.made, lists)
     if "holders" in features:
         workload.registrants = ChangingRegistrants(cluster, recorder.made)
+    if cluster.shop is not None and "courses" in features:
+        workload.courses = Courses(cluster, workload.headers, recorder.made)
+        await workload.courses.publish(cluster.chance.dice("courses to publish"), workload.ask)
     await workload.publish(shape.randint(1, 3))
     raging = asyncio.create_task(nemesis.rage())
     await workload.run(plan.seconds)

@@ -16,6 +16,7 @@ from typing import Any, Final
 
 from veltrix.lab.simulator.chance import Chance, Dice
 from veltrix.lab.simulator.conference import Attendees, choose_addons, conference
+from veltrix.lab.simulator.courses import Courses
 from veltrix.lab.simulator.environment import Buggify
 from veltrix.lab.simulator.faults import Nemesis, Strike
 from veltrix.lab.simulator.faults.nemesis import MEAN_PAUSE_S
@@ -46,6 +47,9 @@ ATTENDEES_SHARE: Final = 0.25
 
 BUYERS_SHARE: Final = 0.4
 """The share of clients that pay online, in runs with such payments."""
+
+COURSES_SHARE: Final = 0.5
+"""The share of clients that come for a course, in runs with courses."""
 
 _DRAWN: ContextVar[Dice] = ContextVar("_DRAWN")
 
@@ -132,6 +136,7 @@ class PlannedWorkload(Workload):
     registrants: ChangingRegistrants | None = None
     attendees: Attendees | None = None
     buyers: Buyers | None = None
+    courses: Courses | None = None
 
     @property
     def random(self) -> Dice:
@@ -178,7 +183,9 @@ class PlannedWorkload(Workload):
     async def _comes(self) -> None:
         """Be one of the kinds of clients; most register."""
         drawn = self.random.random()
-        if self.buyers is not None and self.random.random() < BUYERS_SHARE:
+        if self.courses is not None and self.random.random() < COURSES_SHARE:
+            await self.courses.visit(self.random)
+        elif self.buyers is not None and self.random.random() < BUYERS_SHARE:
             await self.buyers.visit(self.random)
         elif self.attendees is not None and self.random.random() < ATTENDEES_SHARE:
             await self.attendees.visit(self.random)

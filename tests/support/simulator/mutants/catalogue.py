@@ -1,6 +1,7 @@
 """Every mutant, by name."""
 
 from tests.support.simulator.mutants import (
+    courses,
     disasters,
     ledger,
     notification,
@@ -13,6 +14,6 @@ from tests.support.simulator.mutants.planting import Mutant
 
 MUTANTS: dict[str, Mutant] = {
     mutant.name: mutant
-    for module in (disasters, ledger, processing, rules, registration, notification, payments)
+    for module in (disasters, ledger, processing, rules, registration, notification, payments, courses)
     for mutant in module.MUTANTS
 }

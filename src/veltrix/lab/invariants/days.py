@@ -1,0 +1,179 @@
+"""Checks events with several days: their period, reminders, refunds and notices."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from msgspec import UNSET
+
+from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.facts import FactKind, NumberedFact
+from veltrix.domain.notices import NoticeKind
+from veltrix.domain.registration import ACTIVE, Registration
+from veltrix.ports.notification.notices import Notice
+
+
+class _Change(NamedTuple):
+    """The cancellation of a day, or its move by the fact with this `seq`."""
+
+    day: str
+    seq: int = 0
+
+    def __str__(self) -> str:
+        return f"the move of {self.day} by fact {self.seq}" if self.seq else f"the cancellation of {self.day}"
+
+
+@dataclass(slots=True)
+class _Refund:
+    """A day that was cancelled with a refund, as one of so many `days`. `buyers` are the registrations from
+    before; `due` those of them that had a price then, and have kept one."""
+
+    at_ms: int
+    days: int
+    buyers: set[str]
+    due: set[str]
+    reduced: set[str] = field(default_factory=set)
+
+
+@dataclass(slots=True)
+class _Course:
+    """One event as its facts describe it. `refunds` are by day, and `reminded` has days with their starts.
+    `holders` has, for each move or cancellation, the people by registration who have kept it ever since."""
+
+    event: Event
+    registrations: dict[str, Registration] = field(default_factory=dict)
+    refunds: dict[str, _Refund] = field(default_factory=dict)
+    reminded: set[tuple[str, str]] = field(default_factory=set)
+    holders: dict[_Change, dict[str, str]] = field(default_factory=dict)
+    giver: str = ""
+
+
+def check_days(facts: Sequence[NumberedFact], notices: Iterable[Notice]) -> Iterator[str]:
+    """Check a finished run, in which every ticket is for all days and each event has one reminder."""
+    courses: dict[str, _Course] = {}
+    for numbered in facts:
+        fact, violations = numbered.fact, list[str]()
+        if fact.event_after is not None and fact.event_after.spec.days:
+            course = courses.setdefault(fact.event, _Course(fact.event_after))
+            violations += _read_event(course, numbered, fact.event_after)
+        elif fact.event in courses and fact.registration and fact.kind is not FactKind.REGISTRATION_REFUSED:
+            violations += _read_registration(courses[fact.event], numbered, fact.registration)
+        for violation in violations:
+            yield f"fact {numbered.partition}-{numbered.seq} ({fact.kind}): {violation}"
+    for course in courses.values():
+        yield from _missed_reductions(course)
+    yield from _wrong_notices(courses, facts, notices)
+
+
+def _read_event(course: _Course, numbered: NumberedFact, event: Event) -> Iterator[str]:
+    fact, spec = numbered.fact, event.spec
+    days = [day for day in spec.days if not day.cancelled]
+    span = min(day.starts_local for day in days), max(day.ends_local for day in days)
+    if (spec.starts_local, spec.ends_local) != span:
+        yield f"the event lasts from {spec.starts_local} to {spec.ends_local}, and its days span {span}"
+    course.event, day = event, spec.day(fact.reason)
+    if day is None:
+        return
+    if fact.kind is FactKind.EVENT_REMINDED:
+        if day.cancelled:
+            yield f"a reminder of the cancelled day {day.key}"
+        if (day.key, day.starts_local) in course.reminded:
+            yield f"a second reminder of {day.key}"
+        course.reminded.add((day.key, day.starts_local))
+        return
+    active = [registration for registration in course.registrations.values() if registration.status in ACTIVE]
+    if day.cancelled:  # nobody needs to hear of its moves any more
+        course.holders = {
+            change: people for change, people in course.holders.items() if change.day != day.key
+        }
+    course.holders[_change_of(numbered)] = {registration.id: registration.person for registration in active}
+    if fact.kind is FactKind.EVENT_DAY_MOVED:  # it may come back to an earlier start
+        course.reminded = {entry for entry in course.reminded if entry[0] != day.key}
+    elif day.refund is not None:
+        due = {registration.id for registration in course.registrations.values() if _has_price(registration)}
+        course.refunds[day.key] = _Refund(numbered.log_time_ms, len(days) + 1, set(course.registrations), due)
+
+
+def _has_price(registration: Registration) -> bool:
+    return registration.payment is not UNSET and any(seat.price_minor for seat in registration.tickets())
+
+
+def _read_registration(course: _Course, numbered: NumberedFact, after: Registration) -> Iterator[str]:
+    fact, before = numbered.fact, course.registrations.get(after.id)
+    course.registrations[after.id] = after
+    if fact.kind is FactKind.REGISTRATION_TRANSFERRED:
+        course.giver = after.id
+    for holders in course.holders.values():
+        if after.status not in ACTIVE or holders.get(after.id) != after.person:
+            holders.pop(after.id, None)
+    for refund in course.refunds.values():
+        if fact.kind is FactKind.REGISTRATION_RECEIVED:
+            for registrations in (refund.buyers, refund.due, refund.reduced):
+                if course.giver in registrations:
+                    registrations.add(after.id)
+        elif before is None and numbered.log_time_ms <= refund.at_ms:
+            refund.buyers.add(after.id)  # in the same millisecond
+        if after.tickets() and not _has_price(after):
+            refund.due.discard(after.id)
+    if before is not None and (keys := _refunded_days(after)[len(_refunded_days(before)) :]):
+        yield from _wrong_reductions(course, keys, before, after)
+
+
+def _wrong_reductions(
+    course: _Course, keys: Sequence[str], before: Registration, after: Registration
+) -> Iterator[str]:
+    prices = [ticket.price_minor for ticket in before.tickets()]
+    for key in keys:
+        refund = course.refunds.get(key)
+        if refund is None or after.id not in refund.buyers:
+            yield f"{after.id} is reduced for {key}, and was not bought before its refund"
+            return
+        if after.id in refund.reduced:
+            yield f"{after.id} is reduced twice for {key}"
+        refund.reduced.add(after.id)
+        prices = [price_minor * (refund.days - 1) // refund.days for price_minor in prices]
+    if prices != [ticket.price_minor for ticket in after.tickets()]:
+        yield f"the tickets of {after.id} do not cost {prices} without {', '.join(keys)}"
+
+
+def _missed_reductions(course: _Course) -> Iterator[str]:
+    """If the whole event is cancelled, nothing has a price."""
+    for key, refund in course.refunds.items() if course.event.status is not EventStatus.CANCELLED else ():
+        for registration in sorted(refund.due - refund.reduced):
+            if course.registrations[registration].status in ACTIVE:
+                yield f"{registration} was never reduced for {key}"
+
+
+def _refunded_days(registration: Registration) -> tuple[str, ...]:
+    return () if registration.payment is UNSET else registration.payment.refunded_days or ()
+
+
+def _change_of(numbered: NumberedFact) -> _Change:
+    """The move or cancellation that a fact makes, or lowers a price for."""
+    fact = numbered.fact
+    if fact.registration is not None:
+        return _Change(_refunded_days(fact.registration)[-1])
+    return _Change(fact.reason or "", numbered.seq if fact.kind is FactKind.EVENT_DAY_MOVED else 0)
+
+
+def _wrong_notices(
+    courses: dict[str, _Course], facts: Sequence[NumberedFact], notices: Iterable[Notice]
+) -> Iterator[str]:
+    """A person with several registrations gets one notice, or one for each reduction."""
+    by_place = {(numbered.partition, numbered.seq): numbered for numbered in facts}
+    told = defaultdict[tuple[str, _Change, str], Counter[str]](Counter)
+    for notice in notices:
+        if notice.kind in (NoticeKind.DAY_MOVED, NoticeKind.DAY_CANCELLED):
+            change = _change_of(by_place[notice.partition, notice.seq])
+            told[notice.event, change, notice.recipient][notice.registration] += 1
+    for event, course in courses.items():
+        if course.event.status is EventStatus.CANCELLED:
+            continue
+        for change, holders in course.holders.items():
+            for registration, person in holders.items():
+                counts = told[event, change, person]
+                if not counts or counts[registration] > 1:
+                    yield f"the holder of {registration} got {counts[registration]} notices of {change}"

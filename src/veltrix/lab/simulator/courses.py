@@ -1,0 +1,201 @@
+"""Courses in a simulated cluster: events with days, approval, invitations, a link to join and a limit on
+unpaid seats, and the people and organizers who use these."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from itertools import count
+from typing import Any, Final
+
+from veltrix.lab.invariants.admission import Invitee
+from veltrix.lab.simulator.chance import Dice
+from veltrix.lab.simulator.cluster import BEGAN_MS, Cluster
+from veltrix.lab.simulator.conference import ONLINE, PROMISES, TICKET_MINOR, TRANSFER
+from veltrix.lab.simulator.exchanges import BUYER, Exchange
+from veltrix.lab.simulator.series import OrganizerAsk
+from veltrix.lab.simulator.workload import CATEGORIES, ask_until_answered
+from veltrix.records.invitations import Invitation, InvitationStore
+
+COURSES: Final = 2
+DAYS: Final = 4
+INVITATIONS: Final = 8
+MAILBOXES: Final = 4
+TRANSFER_S: Final = 8.0
+LEAD_S: Final = 5.0
+"""Clients begin this long before a full minute, at which a reminder is due."""
+_ARRANGEMENTS: Final[Sequence[dict[str, Any]]] = (
+    {"arrangement": "free"},
+    {"arrangement": "paid_elsewhere"},
+    {"arrangement": "pay_later"},
+    {"paid": True},
+)
+
+
+def _times(minute: int) -> dict[str, str]:
+    """A day that lasts one minute, so many minutes after the simulation began."""
+    starts, ends = (datetime.fromtimestamp(BEGAN_MS // 1000 + 60 * at, UTC) for at in (minute, minute + 1))
+    return {"starts_at": f"{starts:%Y-%m-%dT%H:%M}", "ends_at": f"{ends:%Y-%m-%dT%H:%M}"}
+
+
+def _course(random: Dice, slug: str, minute: int) -> dict[str, Any]:
+    """At this minute, the first day is an hour away, or it ends."""
+    first = random.choice([minute + 60, minute - 1])
+    later = [minute + (50 if first < minute else 100), *(minute + 600 * day for day in range(2, DAYS))]
+    admission = random.choice(["anybody", "approval", "approval of dining", "invitation"])
+    return {
+        "slug": slug,
+        "title": "Course",
+        "time_zone": "UTC",
+        "days": [_times(start) for start in (first, *later)],
+        "reminders": [1],
+        "join_url": f"https://meet.example.org/{slug}",
+        "pools": [{"key": "main", "capacity": random.choice([6, 25, 100])}],
+        "categories": [
+            {
+                "key": key,
+                "title": key,
+                "pools": ["main"],
+                "price": {"amount_minor": random.choice([0, TICKET_MINOR, TICKET_MINOR]), "currency": "EUR"},
+                "needs_approval": admission == f"approval of {key}",
+            }
+            for key in CATEGORIES
+        ],
+        "waitlist": {"size": random.choice([3, 1000]), "mode": random.choice(["strict", "skip"])},
+        "payment": ONLINE | {"transfer": TRANSFER | {"remind_days": 0}, "at_door": True},
+        "refund_steps": random.choice(PROMISES),
+        "needs_approval": admission == "approval",
+        "approval_days": 1,
+        "invited_only": admission == "invitation",
+        "unpaid_limit": {
+            "network_percent": random.choice([30, 100]),
+            "mailbox_seats": random.choice([3, 50]),
+        },
+        "seats_per_registration": 3,
+    }
+
+
+class Courses:
+    """`headers` carry the organizer's key. `made` has the latest requests that created a registration: the
+    other clients pay for these, and change, transfer and scan them."""
+
+    def __init__(self, cluster: Cluster, headers: dict[str, str], made: Sequence[Exchange]) -> None:
+        self._cluster = cluster
+        self._headers = headers
+        self._made = made
+        self._numbers = count(1)
+        self._events: list[str] = []
+
+    async def publish(self, random: Dice, ask: OrganizerAsk) -> None:
+        """Publish the courses while everything is healthy, and wait until a reminder is nearly due."""
+        loop = self._cluster.loop
+        minute = int(loop.time() + 2 * LEAD_S) // 60 + 1
+        for number in range(COURSES):
+            spec = _course(random, f"course-{number}", minute)
+            event = (await ask("POST", "/v1/events", spec, self._headers))["id"]
+            await ask("POST", f"/v1/events/{event}/open", None, self._headers)
+            await self._invite(random, event)
+            self._events.append(event)
+        await asyncio.sleep(max(0.0, 60 * minute - LEAD_S - loop.time()))
+
+    async def _invite(self, random: Dice, event: str) -> None:
+        """Store invitations directly, since simulated registration services send no mails of their own."""
+        cluster = self._cluster
+        host = next(host for host in cluster.hosts.values() if host.kind == "registration")
+        entry = await cluster.loop.spawn(cluster.ensure(host), host.service.base.event_cache.find(event))
+        invitations = []
+        for number in range(1, INVITATIONS + 1):
+            email = f"invitee{number}@example.org"
+            invitee = Invitee(entry.hashes.person(email), random.randrange(3))
+            cluster.invitees[event, number] = invitee
+            invitations.append(Invitation(email, "Ida", "en", invitee.person, companions=invitee.companions))
+        store = InvitationStore(cluster.shop.stored_documents, cluster.signer, cluster.chance.of(event))
+        await store.add(entry.event, 1, invitations, "")
+
+    async def visit(self, random: Dice) -> None:
+        """Be a stranger, an invited person or the organizer."""
+        event, drawn = random.choice(self._events), random.random()
+        if drawn < 0.4:
+            email = f"pupil{random.randrange(MAILBOXES)}+{next(self._numbers)}@example.org"
+            await self._register(random, event, email, self._payment(random))
+        elif drawn < 0.57:
+            await self._answer_invitation(random, event)
+        elif drawn < 0.67:
+            email = f"guest{next(self._numbers)}@example.org"
+            await self._register(random, event, email, random.choice(_ARRANGEMENTS), self._headers)
+        elif drawn < 0.88:
+            await self._answer_application(random)
+        elif drawn < 0.9:
+            body = {"action": random.choice(["approve", "decline"]), "at_once": True}
+            await self._ask(random, f"/v1/events/{event}/actions", body, self._headers)
+        else:
+            await self._change_day(random, event)
+
+    def _payment(self, random: Dice) -> dict[str, Any]:
+        return {"payment": random.choice(["online", "transfer", "at_door"])}
+
+    async def _register(
+        self,
+        random: Dice,
+        event: str,
+        email: str,
+        choices: dict[str, Any],
+        headers: dict[str, str] | None = None,
+    ) -> None:
+        seats = [{"category": random.choice(CATEGORIES)} for _ in range(random.choice([1, 1, 2, 3]))]
+        body = {"contact": {"name": "Paula", "email": email}, "seats": seats, **choices}
+        made = await self._ask(random, f"/v1/events/{event}/registrations", body, headers)
+        if made is not None and choices.get("payment") == "transfer":
+            await self._pay(random, made["registration"])
+
+    async def _pay(self, random: Dice, registration: dict[str, Any]) -> None:
+        """Record a bank transfer, which may come after the hold has ended."""
+        await asyncio.sleep(random.uniform(0, TRANSFER_S))
+        if price_minor := sum(seat["price"]["amount_minor"] for seat in registration["seats"]):
+            body = {"amount_minor": price_minor, "source": "transfer"}
+            await self._ask(random, f"/v1/registrations/{registration['id']}/payments", body, self._headers)
+
+    async def _answer_invitation(self, random: Dice, event: str) -> None:
+        """Say no, or yes in one or two tabs. Some use the link of somebody else."""
+        number = 1 + random.randrange(INVITATIONS)
+        link = self._cluster.signer.invitation(event, number, self._cluster.invitees[event, number].person)
+        if random.random() < 0.2:
+            await self._ask(random, f"/v1/invitations/{link}/decline", {})
+            return
+        email = f"invitee{number if random.random() < 0.9 else 0}@example.org"
+        choices = {"invitation": link, **self._payment(random)}
+        tabs = range(random.choice([1, 2]))
+        await asyncio.gather(*(self._register(random, event, email, choices) for _ in tabs))
+
+    async def _answer_application(self, random: Dice) -> None:
+        """Two organizers may answer at once, or the applicant withdraws meanwhile."""
+        applications = [
+            made.answer for made in self._made if made.answer["registration"]["status"] == "applied"
+        ]
+        if not applications:
+            return
+        made = random.choice(applications)
+        path = f"/v1/registrations/{made['registration']['id']}"
+        requests = [
+            self._ask(random, f"{path}/{random.choice(['approve', 'approve', 'decline'])}", {}, self._headers)
+            for _ in range(random.choice([1, 1, 2]))
+        ]
+        if random.random() < 0.1:
+            requests.append(self._ask(random, f"/v1/registrations/{made['link']}/cancel", {}))
+        await asyncio.gather(*requests)
+
+    async def _change_day(self, random: Dice, event: str) -> None:
+        """Move a day, or cancel it, perhaps in two tabs. The last day stays, and so the event goes on."""
+        path = f"/v1/events/{event}/days/day-{1 + random.randrange(DAYS - 1)}"
+        if random.random() < 0.5:
+            await self._ask(random, f"{path}/move", _times(random.choice([30, 62, 300])), self._headers)
+            return
+        body, tabs = {"refund": random.random() < 0.8}, range(random.choice([1, 2]))
+        await asyncio.gather(*(self._ask(random, f"{path}/cancel", body, self._headers) for _ in tabs))
+
+    async def _ask(self, random: Dice, path: str, body: Any, headers: dict[str, str] | None = None) -> Any:
+        key = {"idempotency-key": f"course-{next(self._numbers):026d}", "prefer": "wait=3"}
+        return await ask_until_answered(
+            self._cluster, random, BUYER, "POST", path, body, (headers or {}) | key
+        )

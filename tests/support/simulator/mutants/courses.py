@@ -1,0 +1,169 @@
+"""Bugs of approval, invitations, days, guests, the link to join and the limit on unpaid seats."""
+
+from tests.support.simulator.mutants.planting import Mutant, Patch
+
+_ADMISSION = "veltrix.domain.rules.admission"
+_APPLICATIONS = "veltrix.domain.rules.applications"
+_DAY_REFUNDS = "veltrix.domain.money.day_refunds"
+_NOTICES = "veltrix.domain.notices"
+_APPROVAL = "only the organizer admits applicants"
+_INVITATION = "an invitation admits one party"
+_REFUND = "a cancelled day is refunded once to earlier buyers"
+_DAYS = "people know when the days of an event are"
+
+
+def _mutant(name: str, breaks: str, complaint: str, *patches: Patch) -> Mutant:
+    return Mutant(name, breaks, patches, seeds=40, features=("courses",), complaint=complaint)
+
+
+MUTANTS = (
+    _mutant(
+        "an applicant charged",
+        _APPROVAL,
+        "an applicant is charged",
+        Patch(
+            "veltrix.domain.money.allocation",
+            "return registration.status in SEATED and seat.has_place and",
+            'return registration.status in {*SEATED, "applied"} and seat.has_place and',
+        ),
+    ),
+    _mutant(
+        "only the first ticket needs approval",
+        _APPROVAL,
+        "without approval",
+        Patch(
+            "veltrix.domain.rules.registering",
+            "needs_approval_for(body.categories)",
+            "needs_approval_for(body.categories[:1])",
+        ),
+    ),
+    _mutant(
+        "an approval passes the waitlist",
+        _APPROVAL,
+        "a newcomer gets seats",
+        Patch(
+            _APPLICATIONS,
+            "    if can_seat(event, need):\n",
+            "    if all(event.free_seats()[pool] >= count for pool, count in need):\n",
+        ),
+    ),
+    _mutant(
+        "a declined application approved",
+        _APPROVAL,
+        "a second answer",
+        Patch(
+            _APPLICATIONS,
+            "if registration.status is not RegistrationStatus.APPLIED:",
+            "if registration.status not in (RegistrationStatus.APPLIED, RegistrationStatus.DECLINED):",
+        ),
+    ),
+    _mutant(
+        "a declined applicant not told",
+        _APPROVAL,
+        "0 notices of the answer",
+        Patch(_NOTICES, "    FactKind.REGISTRATION_DECLINED: NoticeKind.DECLINED,\n", ""),
+    ),
+    _mutant(
+        "an invitation accepted twice",
+        _INVITATION,
+        "is also used by",
+        Patch(
+            _ADMISSION,
+            "elif is_invitation_used(context.event.code_uses, body.invitation.number):",
+            "elif False:",
+        ),
+    ),
+    _mutant(
+        "one companion too many",
+        _INVITATION,
+        "companions",
+        Patch(_ADMISSION, "1 + body.invitation.companions", "2 + body.invitation.companions"),
+    ),
+    _mutant(
+        "strangers at an event for invited people",
+        _INVITATION,
+        "without an invitation",
+        Patch(_ADMISSION, "spec.invited_only and context.by_registrant:", "spec.invited_only and False:"),
+    ),
+    _mutant(
+        "a day refunded twice",
+        _REFUND,
+        "reduced twice",
+        Patch(_DAY_REFUNDS, "if has_day_refund(registration, day) or bought_ms", "if bought_ms"),
+    ),
+    _mutant(
+        "a day refunded to later buyers",
+        _REFUND,
+        "was not bought before",
+        Patch(_DAY_REFUNDS, " or bought_ms(registration) > refund.before_ms:", ":"),
+    ),
+    _mutant(
+        "no refund of a day on the waitlist",
+        _REFUND,
+        "never reduced",
+        Patch(
+            "veltrix.organizers.bulk.day_operations",
+            "Filter(context.event, ACTIVE)",
+            'Filter(context.event, ACTIVE - {"waitlisted"})',
+        ),
+    ),
+    _mutant(
+        "an event begins with its cancelled day",
+        _DAYS,
+        "its days span",
+        Patch("veltrix.domain.event", "if scheduled := spec.scheduled_days():", "if scheduled := spec.days:"),
+    ),
+    _mutant(
+        "a second mail about a refunded day",
+        _DAYS,
+        "2 notices of the cancellation",
+        Patch(_NOTICES, " and not is_reduced\n", "\n"),
+    ),
+    _mutant(
+        "a reminder of a cancelled day",
+        _DAYS,
+        "reminder of the cancelled day",
+        Patch(
+            "veltrix.domain.rules.events",
+            "day for day in spec.scheduled_days() if latest_ms",
+            "day for day in spec.days if latest_ms",
+        ),
+    ),
+    _mutant(
+        "reminders begin anew when a day changes",
+        _DAYS,
+        "a second reminder",
+        Patch(
+            "veltrix.domain.rules.events",
+            "_next_version(context, spec=spec), reason=body.day",
+            "_next_version(context, spec=spec, reminded_ms=None), reason=body.day",
+        ),
+    ),
+    _mutant(
+        "a guest held like a buyer",
+        "the organizer's guests keep their seats",
+        "a guest of the organizer",
+        Patch("veltrix.domain.seating", "if not extra_minor and _is_arranged(registration):", "if False:"),
+    ),
+    _mutant(
+        "the link to join without a valid ticket",
+        "only holders of a valid ticket can join",
+        "has the link to join",
+        Patch(
+            "veltrix.formatting.venues",
+            "registration.status is RegistrationStatus.CONFIRMED",
+            "registration.status in (RegistrationStatus.CONFIRMED, RegistrationStatus.HELD)",
+        ),
+        Patch(
+            "veltrix.notification.mail.prepared_template",
+            'variant.join_url if holds_ticket else ""',
+            "variant.join_url",
+        ),
+    ),
+    _mutant(
+        "an order's own unpaid seats not counted",
+        "nobody exceeds the limit on unpaid seats",
+        "unpaid tickets",
+        Patch(_ADMISSION, "if of_mailbox + more > allowance:", "if of_mailbox > allowance:"),
+    ),
+)
