@@ -88,7 +88,8 @@ class PublicDispute(msgspec.Struct):
 
 
 class ChangeData(msgspec.Struct, omit_defaults=True):
-    """What has changed. `series` is the id of a series, and `reason` the kind of fact about its date."""
+    """What has changed. `series` is the id of a series, and `reason` the kind of fact about its date.
+    `invitation` is the number of an invitation."""
 
     organizer: str
     event: str | UnsetType = UNSET

@@ -54,6 +54,7 @@ _TARGET_PARAMS: Final = (
 """Path parameters that identify what was changed. Others may be secret or personal."""
 _UNAUDITED_OPERATIONS: Final = (
     "previewAction",
+    "previewInvitations",
     "saveDraft",
     "removeDraft",
     "recordDatesPayment",

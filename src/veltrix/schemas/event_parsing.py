@@ -124,7 +124,7 @@ def _with_days(
     times = {"/starts_at": body.starts_at, "/ends_at": body.ends_at}
     if not body.days:
         if missing := [pointer for pointer, given in times.items() if given is UNSET]:
-            raise invalid_body(FieldFault(missing[0], "missing"))
+            raise invalid_body(*(FieldFault(pointer, "missing") for pointer in missing))
         return spec
     spec = spec.with_days(parse_days(body.days, spec.time_zone, current.days if current else (), faults))
     before = current or spec

@@ -7,7 +7,7 @@ the same fingerprint as before, so that it can be retried across an upgrade.
 
 from __future__ import annotations
 
-from typing import Annotated, Any, Final
+from typing import Annotated, Any, ClassVar, Final
 
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
@@ -199,6 +199,8 @@ class EventIn(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     changes. `languages`: those of its pages and mails. Default: all available. With `attendee_names`, the
     event's page asks for the attendee of each ticket. Only you see `metadata`.
     """
+
+    REQUIRED_UNLESS: ClassVar[dict[str, str]] = {"starts_at": "days", "ends_at": "days"}
 
     slug: Annotated[str, Meta(min_length=1, max_length=limits.SLUG_MAX_CHARS, examples=["summer-party"])]
     title: TextOrString

@@ -52,7 +52,8 @@ def _base_type(type_: Any) -> Any:
 
 
 def _nested_faults(value: Any, type_: Any, pointer: str, parse_error: FaultParser) -> Iterator[FieldFault]:
-    """The faults in the fields of an object or the items of a list."""
+    """The faults in the fields of an object or the items of a list. A struct's `REQUIRED_UNLESS` maps a field
+    to the field that may take its place."""
     if isinstance(value, list) and get_origin(type_) in (list, tuple):
         for index, item in enumerate(value):
             yield from _faults(item, get_args(type_)[0], f"{pointer}/{index}", parse_error)
@@ -66,6 +67,8 @@ def _nested_faults(value: Any, type_: Any, pointer: str, parse_error: FaultParse
                 yield from _faults(item, field.type, f"{pointer}/{name}", parse_error)
             elif config.forbid_unknown_fields:
                 yield FieldFault(f"{pointer}/{name}", "unknown_field")
+        alternatives = getattr(type_, "REQUIRED_UNLESS", {})
         for name, field in fields.items():
-            if field.required and name not in value:
+            is_required = field.required or (name in alternatives and not value.get(alternatives[name]))
+            if is_required and name not in value:
                 yield FieldFault(f"{pointer}/{name}", "missing")

@@ -21,6 +21,7 @@ from veltrix.domain.event import (
     CardTerms,
     CheckInList,
     CodeBatch,
+    Day,
     Discount,
     DiscountKind,
     EventSpec,
@@ -37,10 +38,11 @@ from veltrix.domain.event import (
     RefundStep,
     TaxPart,
     Text,
+    UnpaidLimit,
     Waitlist,
     Window,
 )
-from veltrix.domain.event_validation import Fault, check_change, check_spec
+from veltrix.domain.event_validation import Fault, check_change, check_sold_days, check_spec
 from veltrix.domain.recorded_faults import recorded
 
 SOUND = event_spec(form=Form(2, 1, (Question("meal", text("Meal")),)))
@@ -317,6 +319,24 @@ UNSOUND += [
 SEVERAL_POOLS = tuple(PoolSpec(f"p{n}", 1) for n in range(6))
 
 
+FIRST = Day("first", SOUND.starts_local, SOUND.ends_local)
+SECOND = Day("second", "2027-05-02T10:00", "2027-05-02T18:00")
+MANY_DAYS = tuple(replace(FIRST, key=f"d{n}", cancelled=n > 0) for n in range(limits.EVENT_DAYS_MAX + 1))
+UNSOUND += [
+    ({"join_url": "http://meet.example.org"}, "join_url", "no_join_url"),
+    ({"days": MANY_DAYS}, "days", f"has {len(MANY_DAYS)} entries"),
+    ({"days": (FIRST, replace(FIRST, cancelled=True))}, "days", "day_twice"),
+    ({"days": (FIRST,), "series": OfSeries("srs_1")}, "days", "days_in_series"),
+    ({"days": (replace(FIRST, key="Day 1"),)}, "days.0.key", "Day 1"),
+    ({"days": (FIRST, replace(FIRST, key="second"))}, "days.1.starts_local", "day_overlap"),
+    ({"days": (replace(FIRST, cancelled=True),)}, "days", "no_day_left"),
+    ({"days": (FIRST, SECOND)}, "starts_local", "follows_days"),
+    ({"unpaid_limit": UnpaidLimit(0, 10)}, "unpaid_limit.network_percent", "0"),
+    ({"unpaid_limit": UnpaidLimit(30, 0)}, "unpaid_limit.mailbox_seats", "0"),
+    ({"invited_only": True, "series": OfSeries("srs_1")}, "invited_only", "invited_series"),
+]
+
+
 @pytest.mark.parametrize(("changes", "field", "fault"), UNSOUND, ids=lambda each: str(each)[:60])
 def test_a_fault_is_named(changes: dict[str, Any], field: str, fault: str):
     """An example with one thing wrong has that fault and no other, in the words that logs have."""
@@ -425,6 +445,7 @@ def test_every_fault_can_be_reached(monkeypatch: pytest.MonkeyPatch):
             lambda changes=row[0]: check_change(SOUND, replace(SOUND, **changes), published=True)
             for row in CHANGES
         ),
+        lambda: check_sold_days(replace(SOUND, days=(FIRST,)), SOUND),
     ]
     for check in checks:
         check()
