@@ -117,8 +117,10 @@ class Courses:
         """Be a stranger, an invited person or the organizer."""
         event, drawn = random.choice(self._events), random.random()
         if drawn < 0.4:
-            email = f"pupil{random.randrange(MAILBOXES)}+{next(self._numbers)}@example.org"
-            await self._register(random, event, email, self._payment(random))
+            mailbox, orders = random.randrange(MAILBOXES), range(random.choice([1, 1, 3]))
+            emails = [f"pupil{mailbox}+{next(self._numbers)}@example.org" for _ in orders]
+            choices = self._payment(random)
+            await asyncio.gather(*(self._register(random, event, email, choices) for email in emails))
         elif drawn < 0.57:
             await self._answer_invitation(random, event)
         elif drawn < 0.67:

@@ -161,9 +161,9 @@ MUTANTS = (
         ),
     ),
     _mutant(
-        "an order's own unpaid seats not counted",
+        "unpaid seats without a limit",
         "nobody exceeds the limit on unpaid seats",
         "unpaid tickets",
-        Patch(_ADMISSION, "if of_mailbox + more > allowance:", "if of_mailbox > allowance:"),
+        Patch(_ADMISSION, "if limit is None or origin is UNSET or more <= 0:", "if True:"),
     ),
 )
