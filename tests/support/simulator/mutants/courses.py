@@ -90,6 +90,13 @@ MUTANTS = (
         _REFUND,
         "reduced twice",
         Patch(_DAY_REFUNDS, "if has_day_refund(registration, day) or bought_ms", "if bought_ms"),
+        Patch(
+            "veltrix.organizers.bulk.day_operations",
+            "        await self._system_commands.submit_all(entry, commands)\n",
+            "        submit = self._system_commands.submit_named\n"
+            "        for command in commands:\n"
+            "            await submit(entry, command, context.id, str(command))\n",
+        ),
     ),
     _mutant(
         "a day refunded to later buyers",
