@@ -121,6 +121,10 @@ class Connections:
         metrics.bound("connections", lambda: len(self._open), allowed.most)
         metrics.connections_limited(lambda: any(each.told for each in self._limited.values()))
 
+    def room(self) -> int:
+        """How many more connections there may be."""
+        return self._limits.most - len(self._open)
+
     def opened(self, one: Connection) -> None:
         """Count a new connection, and refuse it if there are too many."""
         one.since_s = monotonic()

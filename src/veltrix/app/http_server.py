@@ -9,12 +9,14 @@ import socket
 import sys
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
-from typing import Final
+from functools import partial
+from typing import Any, Final, cast
 
 import uvicorn
 from starlette.middleware.cors import CORSMiddleware
 from starlette.types import ASGIApp
 
+from veltrix.app.acceptor import Acceptor
 from veltrix.app.connections import ConnectionLimits, Connections, protocol_of
 from veltrix.app.process import file_limit, watch_event_loop
 from veltrix.config.model import Http
@@ -43,7 +45,23 @@ _REMEDIES: Final = {
 
 
 class _Server(uvicorn.Server):
-    """uvicorn without its signal handlers; the command line handles signals."""
+    """uvicorn with our `Acceptor`, and without its signal handlers; the command line handles signals."""
+
+    def __init__(self, config: uvicorn.Config, connections: Connections) -> None:
+        super().__init__(config)
+        self._connections = connections
+
+    async def startup(self, sockets: list[socket.socket] | None = None) -> None:
+        await super().startup([])
+        protocol: Any = self.config.http_protocol_class
+        new_protocol = partial(protocol, self.config, self.server_state, {}, asyncio.get_running_loop())
+        self.servers = [
+            cast(
+                "asyncio.Server",
+                Acceptor(listener, self.config.backlog, new_protocol, self._connections.room),
+            )
+            for listener in sockets or ()
+        ]
 
     @contextmanager
     def capture_signals(self) -> Iterator[None]:
@@ -108,7 +126,7 @@ async def served(
     connections: Connections,
 ) -> AsyncIterator[asyncio.Task[None]]:
     """Serve while the block runs; yields the server's task. Raises `Unavailable` if it does not start."""
-    server = _Server(server_config(app, backlog, connections))
+    server = _Server(server_config(app, backlog, connections), connections)
     serving = asyncio.create_task(server.serve(sockets=list(listeners)), name="http")
     watching = asyncio.create_task(connections.watch(), name="connections")
     try:

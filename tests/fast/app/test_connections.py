@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from contextlib import asynccontextmanager
+import socket
+from contextlib import ExitStack, asynccontextmanager
 from dataclasses import replace
 
 import pytest
@@ -11,6 +12,7 @@ from starlette.responses import PlainTextResponse
 
 from veltrix.app.connections import ConnectionLimits, Connections, connections_of
 from veltrix.app.http_server import listen_on, served
+from veltrix.app.process import run_on_fast_loop
 from veltrix.observability.logging import captured
 from veltrix.observability.metrics import Metrics
 
@@ -216,3 +218,21 @@ async def test_idle_connections_make_room():
 def test_files_stay_in_reserve(files, connections):
     """Requests under way need databases, mails and webhooks."""
     assert connections_of(files) == connections
+
+
+def test_waiting_connections_are_accepted_together():
+    """uvloop alone takes one in each step, so that a crowd overflows the operating system's queue."""
+
+    async def steps_for(count):
+        metrics, steps = Metrics(), 0
+        connections = Connections(PATIENT, metrics)
+        with listen_on("http", "127.0.0.1", 0, 100) as listener, ExitStack() as clients:
+            async with served(PlainTextResponse(""), [listener], 100, metrics, connections):
+                for _ in range(count):
+                    clients.enter_context(socket.create_connection(listener.getsockname()))
+                while connections.room() > PATIENT.most - count:
+                    steps += 1
+                    await asyncio.sleep(0)
+        return steps
+
+    assert run_on_fast_loop(asyncio.wait_for(steps_for(80), TIMEOUT_S)) < 20

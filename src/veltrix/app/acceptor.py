@@ -1,0 +1,71 @@
+"""Accepts all waiting connections in each step of the event loop.
+
+uvloop takes only one. Under load a step is long, so the operating system's queue would overflow, and the
+clients that it drops get no answer.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections.abc import Callable
+from typing import Final
+
+_AFTER_ERROR_S: Final = 0.1
+
+
+class Acceptor:
+    """Accepts until it is closed. `room` tells how many more connections the process may have. Beyond that it
+    takes one in each step, which is then refused or replaces an idle one."""
+
+    def __init__(
+        self,
+        listener: socket.socket,
+        backlog: int,
+        new_protocol: Callable[[], asyncio.Protocol],
+        room: Callable[[], int],
+    ) -> None:
+        self._listener = listener
+        self._backlog = backlog
+        self._new_protocol = new_protocol
+        self._room = room
+        self._loop = asyncio.get_running_loop()
+        self._connecting: set[asyncio.Task[None]] = set()
+        self._retry: asyncio.TimerHandle | None = None
+        listener.setblocking(False)
+        listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # connections inherit it
+        listener.listen(backlog)
+        self._watch()
+
+    def close(self) -> None:
+        """Accept no more. The listener stays open."""
+        if self._retry is not None:
+            self._retry.cancel()
+        self._loop.remove_reader(self._listener.fileno())
+
+    async def wait_closed(self) -> None:
+        """Wait until all accepted connections have their protocol."""
+        await asyncio.gather(*self._connecting)
+
+    def _watch(self) -> None:
+        self._loop.add_reader(self._listener.fileno(), self._accept)
+
+    def _accept(self) -> None:
+        for _ in range(max(1, min(self._backlog, self._room() - len(self._connecting)))):
+            try:
+                client, _ = self._listener.accept()
+            except (BlockingIOError, ConnectionAbortedError):
+                return
+            except OSError:  # out of files or memory
+                self.close()
+                self._retry = self._loop.call_later(_AFTER_ERROR_S, self._watch)
+                return
+            task = self._loop.create_task(self._connect(client))
+            self._connecting.add(task)
+            task.add_done_callback(self._connecting.discard)
+
+    async def _connect(self, client: socket.socket) -> None:
+        try:
+            await self._loop.connect_accepted_socket(self._new_protocol, client)
+        except OSError:  # the client has left already
+            client.close()
