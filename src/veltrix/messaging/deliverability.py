@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import asyncio
 from enum import StrEnum
-from typing import Final
 
 from veltrix.domain.credentials import Signer
 from veltrix.messaging.mail_state import MailStates
@@ -14,8 +13,6 @@ from veltrix.ports.errors import PortError
 from veltrix.ports.notification.accounts import MailState
 from veltrix.ports.notification.settings import EVERY_CATEGORY, Reason
 from veltrix.ports.registration import NotificationPorts
-
-_BATCH_WINDOW_S: Final = 0.05
 
 
 class DeliveryProblem(StrEnum):
@@ -29,7 +26,7 @@ class DeliveryProblem(StrEnum):
 
 
 class DeliverabilityChecker:
-    """`is_deliverable` batches the lookups of concurrent requests."""
+    """Batches the lookups of concurrent requests."""
 
     def __init__(self, states: MailStates, signer: Signer, notification: NotificationPorts | None) -> None:
         self._states = states
@@ -37,33 +34,34 @@ class DeliverabilityChecker:
         self._notification = notification
         self._pending: dict[tuple[str, str], None] = {}
         self._lookup: asyncio.Task[set[tuple[str, str]]] | None = None
+        self._reading = asyncio.Lock()
 
     async def is_deliverable(self, organizer: str, email: str) -> bool:
         """Whether no obstacle is known for this address. False if the lookup fails."""
         if self._notification is None or await self._states.of(organizer) is not MailState.WORKING:
             return False
         addresses = email_hashes(self._signer, organizer, email)
-        if not addresses:
-            return False
-        recipient = organizer, addresses[0]
-        self._pending[recipient] = None
-        if self._lookup is None:
-            self._lookup = asyncio.create_task(
-                self._load_blocked(self._notification), name="registration/mail reaches"
-            )
         try:
-            return recipient not in await asyncio.shield(self._lookup)
+            return bool(addresses) and not await self._is_blocked(
+                self._notification, (organizer, addresses[0])
+            )
         except PortError:
             return False
 
+    async def _is_blocked(self, ports: NotificationPorts, recipient: tuple[str, str]) -> bool:
+        self._pending[recipient] = None
+        if self._lookup is None:
+            self._lookup = asyncio.create_task(self._load_blocked(ports), name="registration/mail reaches")
+        return recipient in await asyncio.shield(self._lookup)
+
     async def _load_blocked(self, ports: NotificationPorts) -> set[tuple[str, str]]:
-        """Wait for more checks to join the batch, then return its suppressed or bounced (organizer, address
-        hash) pairs."""
-        await asyncio.sleep(_BATCH_WINDOW_S)
-        batch, self._pending, self._lookup = list(self._pending), {}, None
-        suppressed = await ports.notification_settings.suppressed(batch)
-        stopped = {recipient for recipient, categories in suppressed.items() if EVERY_CATEGORY in categories}
-        return stopped | await ports.deliveries.bounced(batch)
+        """Return the suppressed or bounced (organizer, address hash) pairs of a batch. It takes in further
+        checks while the batch before it is read."""
+        async with self._reading:
+            batch, self._pending, self._lookup = list(self._pending), {}, None
+            suppressed = await ports.notification_settings.suppressed(batch)
+            bounced = await ports.deliveries.bounced(batch)
+        return bounced | {recipient for recipient, stopped in suppressed.items() if EVERY_CATEGORY in stopped}
 
     async def mail_trouble(self, organizer: str, email: str) -> DeliveryProblem:
         """What is wrong with an organizer's mail to this address."""
@@ -74,10 +72,10 @@ class DeliverabilityChecker:
         if not addresses:
             return DeliveryProblem.RETURNED
         recipient = organizer, addresses[0]
+        if not await self._is_blocked(ports, recipient):
+            return DeliveryProblem.NONE
         if recipient in await ports.deliveries.bounced([recipient]):
             return DeliveryProblem.RETURNED
-        if recipient not in await ports.notification_settings.suppressed([recipient]):
-            return DeliveryProblem.NONE
         reasons = {
             suppression.reason
             for suppression in await suppressions_of(ports, organizer, addresses[:1])
