@@ -21,9 +21,9 @@ async def served(house: House) -> AsyncIterator[str]:
 
 
 @asynccontextmanager
-async def served_app(app: Any, **tls: str) -> AsyncIterator[str]:
+async def served_app(app: Any, port: int = 0, **tls: str) -> AsyncIterator[str]:
     """The address of an ASGI application. `tls` are Uvicorn's options for a certificate."""
-    listener = socket.create_server(("127.0.0.1", 0))  # takes connections before the server runs
+    listener = socket.create_server(("127.0.0.1", port))  # takes connections before the server runs
     config = uvicorn.Config(
         app,
         log_config=None,

@@ -8,7 +8,7 @@ import httpx
 from tests.support.browser import browser
 from tests.support.deploy.nginx import nginx
 from tests.support.engines import free_port, running
-from tests.support.house import EVENT, a_house, quick
+from tests.support.house import EVENT, a_house, quick, until
 from tests.support.serving import served_app
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import registrations
@@ -107,3 +107,37 @@ async def test_buyers_of_one_cached_form_get_their_own_orders(tmp_path, monkeypa
         assert ["step=details" in request for request in before_order["Eve"]] == [True]
         names = [order["contact"]["name"] for order in await registrations(house, event)]
         assert sorted(names) == ["Ada", "Bob", "Eve"]
+
+
+async def test_a_restart_loses_no_order_and_doubles_none(tmp_path):
+    """The order is in the log when Veltrix goes, and its answer is lost. Meanwhile pages load themselves
+    again, but a form without JavaScript must not: that would drop it without a word."""
+    port, backend = free_port(), free_port()
+    url, settings = (
+        f"http://127.0.0.1:{port}",
+        quick(base_url=f"http://127.0.0.1:{port}", line_shown_after_s=60),
+    )
+    async with a_house(settings) as house, httpx.AsyncClient(base_url=url, trust_env=False) as client:
+        event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
+        with (
+            running(nginx(tmp_path, port, f"127.0.0.1:{backend}"), tmp_path / "log") as proxy,
+            browser(tmp_path) as tab,
+        ):
+            async with served_app(house.service.app, backend):
+                await asyncio.to_thread(proxy.wait_until, lambda: _answers(url), "nginx")
+                await tab.look(width=390, dark=False, language="en")
+                await tab.open(f"{url}/e/{event}?step=details")
+                await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
+                await house.pause()
+                await tab.click("Buy now")
+                await until(lambda: house.service.base.submitter.gateway.progress[0].undecided == 1)
+            await house.decide()
+            page, form = await client.get("/r/any"), await client.post(f"/e/{event}", data={"name": "Eve"})
+            assert (page.status_code, page.headers["refresh"]) == (502, "5")
+            assert (form.status_code, form.headers.get("refresh")) == (502, None)
+            assert "send your form again" in form.text
+            await tab.until("performance.getEntriesByType('resource').some((r) => r.responseStatus === 502)")
+            async with served_app(house.service.app, backend):
+                await tab.leave("")
+                assert "You’re going" in await tab.run("document.querySelector('h1').textContent")
+        assert [order["contact"]["name"] for order in await registrations(house, event)] == ["Ada"]

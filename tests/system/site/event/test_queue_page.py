@@ -6,9 +6,12 @@ import asyncio
 import re
 import time
 
+from starlette.responses import JSONResponse
+
 from tests.support.browser import browser
 from tests.support.house import a_house, person, quick, until
-from tests.support.serving import served
+from tests.support.serving import served, served_app
+from tests.support.site.ticket_form import registrations
 from veltrix.domain import limits
 
 SOON = quick(line_shown_after_s=0.01, stream_coalesce_s=0.01)
@@ -111,3 +114,49 @@ async def test_a_reload_in_line_leads_to_the_order_that_took_the_last_ticket(tmp
             await tab.open(f"{url}/e/{event}")
             await tab.run("location.reload()")
             await shown(tab, "document.querySelector('h1')?.textContent ?? ''", "You’re going")
+
+
+async def test_a_busy_server_is_asked_until_it_answers_and_orders_once(tmp_path):
+    """More often than a server that is away. Each attempt arrives here, and only its answer says "busy"."""
+    refusals = [429, 503] * 6
+
+    async def app(scope, receive, send):
+        if not (scope["path"].startswith("/line/") and refusals):
+            return await house.service.app(scope, receive, send)
+        await house.service.app(scope, receive, asyncio.Queue().put)
+        status = refusals.pop()
+        return await JSONResponse({"status": status}, status, {"retry-after": "1"})(scope, receive, send)
+
+    async with a_house(quick(line_shown_after_s=60)) as house, served_app(app) as url:
+        event = await house.open_event(pools=[{"key": "main", "capacity": 1}])
+        with browser(tmp_path) as tab:
+            await tab.look(width=320, dark=False, language="en")
+            await tab.open(f"{url}/e/{event}?step=details")
+            await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
+            await tab.run("{ const later = setTimeout; setTimeout = (act, ms) => later(act, ms / 500); }")
+            await tab.follow("Buy now")
+            assert "You’re going" in await tab.run("document.querySelector('h1').textContent")
+        assert (refusals, len(await registrations(house, event))) == ([], 1)
+
+
+async def test_who_loses_the_last_ticket_in_line_can_leave_the_waitlist_at_once(tmp_path):
+    """The button said "Buy now", because nobody knew yet. The line warns, and the order's page is true."""
+    async with a_house(SOON) as house, served(house) as url:
+        event = await house.open_event(pools=[{"key": "main", "capacity": 1}])
+        with browser(tmp_path) as tab:
+            await tab.look(width=390, dark=False, language="en")
+            await tab.open(f"{url}/e/{event}?step=details")
+            await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
+            await house.pause()
+            first = asyncio.create_task(house.register(event, person("Bob")))
+            await until(lambda: house.service.base.submitter.gateway.progress[0].undecided == 1)
+            await tab.click("Buy now")
+            await shown(tab, LINE, "If you don’t get one, you’ll join the waitlist.")
+            await house.decide()
+            await first
+            await shown(tab, "document.querySelector('h1')?.textContent ?? ''", "You’re on the waitlist")
+            await tab.until("document.readyState === 'complete'")
+            await tab.click("Manage")
+            await tab.open_dialog("Leave the waitlist")
+            await tab.leave("document.querySelector('dialog[open] form[method=post]').requestSubmit()")
+        assert (await house.public.get(f"/v1/events/{event}/seats")).json()["waiting"] == 0
