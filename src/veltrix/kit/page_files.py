@@ -26,6 +26,7 @@ _SCRIPT_COMMENTS_AND_INDENTS: Final = re.compile(rb"^\s*//.*\n|^\s+|(?<=[;{,]) /
 _EXPORTS: Final = re.compile(rb"^export ", re.MULTILINE)
 _STYLE_COMMENTS_AND_INDENTS: Final = re.compile(rb"/\*.*?\*/\s*|;\s*(?=})|(?<=[{};])\s+", re.DOTALL)
 _KIT: Final = "veltrix.kit"
+_KIT_SCRIPT: Final = files(_KIT) / "assets" / "kit.js"
 _MEDIA_TYPES: Final = {
     ".css": b"text/css; charset=utf-8",
     ".js": b"text/javascript; charset=utf-8",
@@ -120,7 +121,7 @@ def _kit_assets(package: str) -> Mapping[str, bytes]:
     stylesheet = b"".join(styles[name].read_bytes() for name in sorted(styles))
     return {
         "kit.css": _STYLE_COMMENTS_AND_INDENTS.sub(b"", stylesheet),
-        "kit.js": _script(files(_KIT) / "assets" / "kit.js"),
+        "kit.js": _script(_KIT_SCRIPT),
         "icon.svg": (files(_KIT) / "assets" / "icon.svg").read_bytes(),
     }
 
@@ -144,7 +145,7 @@ class PageFiles:
         bundled = {name for bundle in bundles.values() for name in _bundled_names(bundle)}
         self._assets = {
             **{name: file.read_bytes() for name, file in sources.items() if name not in bundled},
-            **{name: _bundle(bundle, sources) for name, bundle in bundles.items()},
+            **{name: _bundle(bundle, {**sources, "kit.js": _KIT_SCRIPT}) for name, bundle in bundles.items()},
             **_kit_assets(package),
         }
         self._content_hashes = {

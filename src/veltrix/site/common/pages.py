@@ -54,13 +54,16 @@ RERENDER_FIELD: Final = "redraw"
 """The name of the buttons that only render a form again: in another language, or with more seats."""
 _BUSY: Final = ("overloaded", "stopping", "too_many_requests")
 """Problems that pass, so that the page asks again."""
+_KIT_SCRIPT: Final = ScriptPart("body", ("kit.js",))
 _BUNDLES: Final[dict[str, Bundle]] = {
     "checkout.js": (
+        _KIT_SCRIPT,
         "checkout_base.js",
         "reservation.js",
         ScriptPart("form.tickets", ("ticket_card.js",)),
         ScriptPart("#order", ("line.js", "typed_details.js", "order_form.js", "address.js")),
     ),
+    "registration.js": (_KIT_SCRIPT, "registration.js"),
     "address.js": ("address.js",),
     "form.js": ("checkout_base.js", "typed_details.js", "plain_form.js"),
 }
