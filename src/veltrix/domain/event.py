@@ -363,11 +363,9 @@ class CheckInList:
 
 @dataclass(frozen=True, slots=True)
 class DayRefund:
-    """Tickets that were bought by `before_ms` (log time) cost the share of a cancelled day less. The days
-    with the keys `scheduled` were to take place until then."""
+    """Whoever had bought a cancelled day by `before_ms` (log time) pays its share less."""
 
     before_ms: int
-    scheduled: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -583,6 +581,15 @@ class EventSpec:
     def scheduled_days(self) -> tuple[Day, ...]:
         """The days that are not cancelled."""
         return tuple(day for day in self.days if not day.cancelled)
+
+    def coming_days(self, now_ms: int) -> tuple[Day, ...]:
+        """The days that are neither cancelled nor over."""
+        return tuple(day for day in self.scheduled_days() if now_ms < day.ends_ms(self.time_zone))
+
+    def for_categories(self, categories: Collection[str]) -> EventSpec:
+        """The event with only the days that these categories admit to, unless none of those takes place."""
+        spec = self.with_days(day for day in self.days if self.day_admits(day.key, categories))
+        return spec if spec.scheduled_days() else self
 
     def day_admits(self, key: str, categories: Iterable[str]) -> bool:
         """Whether a ticket with these categories is for that day."""

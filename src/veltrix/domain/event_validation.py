@@ -188,7 +188,7 @@ def _check_days(spec: EventSpec) -> Iterator[Fault]:
     for (_, previous), (index, day) in pairwise(scheduled):
         if day.starts_ms(zone) < previous.ends_ms(zone):
             code = "day_order" if day.ends_ms(zone) <= previous.starts_ms(zone) else "day_overlap"
-            yield Fault(f"days.{index}.starts_local", code, {"given": previous.starts_local})
+            yield Fault(f"days.{index}.starts_local", code, {"local_time": previous.starts_local})
     if not scheduled:
         yield Fault("days", "no_day_left")
     elif spec.with_days(days) != spec:

@@ -638,6 +638,7 @@ SERIES_PER_ORGANIZER_MAX: Final = 1_000
 SERIES_IN_FEED_MAX: Final = (
     100  # the next dates of a series in a calendar feed, which is read again each hour
 )
+TICKET_DAYS_LISTED_MAX: Final = 16  # dates that fit on a printed ticket
 MAIL_INVITATIONS_MAX: Final = 10  # calendar files in one mail; more entries share one file
 SERIES_RULE_MAX_CHARS: Final = 4_000  # with pasted EXDATE lines; also of one such line
 SERIES_SEARCHED_MAX: Final = 10_000  # occurrences of a rule among which an exception's one is looked up

@@ -199,6 +199,8 @@ class Payment:
     """The cancelled days whose share was taken off its prices, in that order."""
     announced_minor: int | UnsetType = UNSET
     """What the mails about these days said that a provider will refund. Sending it needs no other mail."""
+    days: tuple[str, ...] | UnsetType = UNSET
+    """The event's days that were still to come at the purchase. They share the price."""
 
     def returns_by_transfer(self, source: MoneySource) -> bool:
         """Whether such money goes back by bank transfer. Whoever ordered by transfer gets it so, however
@@ -386,6 +388,8 @@ class Invoice:
     partly: bool | UnsetType = UNSET
     order: str | UnsetType = UNSET
     range: str | UnsetType = UNSET
+    refunded_dates: tuple[str, ...] | UnsetType = UNSET
+    """The dates of the cancelled days whose share was taken off its prices."""
 
     @property
     def is_practice(self) -> bool:

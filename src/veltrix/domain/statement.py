@@ -29,6 +29,7 @@ from veltrix.domain.commands import ReturnMoney
 from veltrix.domain.currencies import SEPA_CURRENCY
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.money.allocation import is_undecided, settle
+from veltrix.domain.money.day_refunds import take_pending_shares
 from veltrix.domain.money.fees import charge_cancellation_fees
 from veltrix.domain.money.orders import refund_recipient
 from veltrix.domain.passes import set_withdrawn
@@ -347,6 +348,8 @@ def _add_funds(line: PaymentLine, funds: Funds) -> None:
 def if_cancelled(event: Event, registration: Registration, numbers: Set[int], now_ms: int) -> Registration:
     """The registration as it would be if its holder cancelled these seats now."""
     after = _draft(event, registration)
+    if event.spec.days:
+        registration = take_pending_shares(event, after, numbers)
     if all(ticket.number in numbers for ticket in registration.tickets()):
         after.status = RegistrationStatus.CANCELLED
     else:

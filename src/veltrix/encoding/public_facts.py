@@ -14,8 +14,9 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from veltrix.domain.event import Event
-from veltrix.domain.facts import FactKind, NumberedFact
+from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import split_arrival
+from veltrix.domain.notices import fan_out
 from veltrix.domain.registration import AddOnStatus, Registration, Seat
 from veltrix.domain.statement import recorded_amounts
 from veltrix.encoding.wire import FACT_VERSION, rfc3339
@@ -172,6 +173,11 @@ class Ping(msgspec.Struct):
 
 
 _encoder = msgspec.json.Encoder()
+
+
+def is_public(fact: Fact) -> bool:
+    """Whether organizers get the fact. A reminder that was missed reminded nobody."""
+    return fact.kind in PUBLIC_KINDS and (fact.kind is not FactKind.EVENT_REMINDED or bool(fan_out(fact)))
 
 
 def public_fact(numbered: NumberedFact, base_url: str) -> CloudEvent:

@@ -11,6 +11,7 @@ from typing import Final, Literal, NamedTuple
 from veltrix.domain.event import EventSpec
 from veltrix.formatting.formats import local_datetime
 from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.schedules import describe_days
 from veltrix.formatting.venues import may_attend_remotely, place_or_online
 from veltrix.texts import texts
 
@@ -52,8 +53,13 @@ def event_card(spec: EventSpec, locale: str, fmt: Formatter) -> EventCard:
     card = EventCard(spec.title.best(locale), "", place, venue if address else "")
     if spec.sells_cards:
         return card
-    month, day = fmt.tile(spec.starts_ms(), spec.time_zone)
-    return card._replace(when=event_time(spec, fmt), month=month, day=str(day))
+    schedule, starts_ms = describe_days(spec.days, spec.time_zone, fmt), spec.starts_ms()
+    when = event_time(spec, fmt)
+    if schedule and schedule.tiles:
+        starts_ms = (spec.coming_days(fmt.now_ms) or spec.scheduled_days())[0].starts_ms(spec.time_zone)
+        when = _with_zone(f"{schedule.brief}, {schedule.hours}", spec, fmt, starts_ms)
+    month, day = fmt.tile(starts_ms, spec.time_zone)
+    return card._replace(when=when, month=month, day=str(day))
 
 
 def days_card(spec: EventSpec, locale: str, fmt: Formatter) -> EventCard:

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from datetime import date
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
+from veltrix.domain import limits
 from veltrix.domain.event import Day
 from veltrix.formatting.formatter import Formatter
 from veltrix.texts import texts
@@ -16,13 +17,13 @@ class DayTile(NamedTuple):
     month: str
     day: int
     label: str
-    cancelled: bool
+    state: Literal["", "cancelled", "over"]
 
 
 class Schedule(NamedTuple):
     """`title` names the days, and `brief` also says when they begin. Days that follow each other without a
     gap, as at a conference, have no `tiles`. `notes` are about days that are moved, cancelled, or have other
-    `hours`."""
+    `hours`. Once some days are over, `day_count` and `brief` are about the others."""
 
     title: str
     brief: str
@@ -30,6 +31,7 @@ class Schedule(NamedTuple):
     day_count: int
     tiles: list[DayTile]
     notes: list[str]
+    has_begun: bool = False
 
 
 def describe_days(days: Sequence[Day], zone: str, fmt: Formatter) -> Schedule | None:
@@ -46,9 +48,39 @@ def describe_days(days: Sequence[Day], zone: str, fmt: Formatter) -> Schedule | 
         return Schedule(fmt.days(*span, weekday=True), fmt.days(*span), hours, count, [], notes)
     is_weekly = len(set(dates)) == count and len({day.weekday() for day in dates}) == 1
     title = str((words["weekly"][dates[0].weekday()] if is_weekly else words["dates"]).format(count=count))
-    tiles = [DayTile(*fmt.tile(day.starts_local, zone), _when(day, zone, fmt), day.cancelled) for day in days]
-    brief = words["from"].format(days=title, day=fmt.day(dates[0], zone))
-    return Schedule(title, brief, hours, count, tiles, notes)
+    tiles = [_tile(day, zone, fmt) for day in days]
+    coming = [day for day in scheduled if fmt.now_ms < day.ends_ms(zone)]
+    if not 0 < len(coming) < count:
+        brief = words["from"].format(days=title, day=fmt.day(dates[0], zone))
+        return Schedule(title, brief, hours, count, tiles, notes)
+    brief = words["left"].format(count=len(coming), day=fmt.day(coming[0].starts_local, zone))
+    begun = words["begun"].format(count=len(coming), all=count)
+    return Schedule(title, brief, hours, len(coming), tiles, [begun, *notes], has_begun=True)
+
+
+def list_days(days: Sequence[Day], zone: str, fmt: Formatter) -> str:
+    """One line for a printed ticket: the hours and the dates, or a summary of many. Empty without days."""
+    schedule, scheduled = describe_days(days, zone, fmt), [day for day in days if not day.cancelled]
+    if schedule is None:
+        return ""
+    if len(scheduled) > limits.TICKET_DAYS_LISTED_MAX:
+        return f"{schedule.brief}, {schedule.hours}"
+    dates = (
+        fmt.day(day.starts_local, zone, short=True)
+        + ("" if (hours := _hours(day, zone, fmt)) == schedule.hours else f" ({hours})")
+        for day in scheduled
+    )
+    return f"{schedule.hours} · {', '.join(dates)}"
+
+
+def _tile(day: Day, zone: str, fmt: Formatter) -> DayTile:
+    tile = DayTile(*fmt.tile(day.starts_local, zone), _when(day, zone, fmt), "")
+    if not day.cancelled and fmt.now_ms < day.ends_ms(zone):
+        return tile
+    state: Literal["cancelled", "over"] = "cancelled" if day.cancelled else "over"
+    return tile._replace(
+        label=texts(fmt.language, "formats")["days"][state].format(day=tile.label), state=state
+    )
 
 
 def _hours(day: Day, zone: str, fmt: Formatter) -> str:

@@ -6,8 +6,11 @@ import re
 from enum import StrEnum
 from typing import Final
 
+from msgspec import UNSET
+
 from veltrix.domain.event import Event, EventSpec, EventStatus, Text
-from veltrix.domain.registration import Registration, RegistrationStatus
+from veltrix.domain.registration import PaymentMethod, Registration, RegistrationStatus, Source
+from veltrix.domain.statement import unpaid_minor
 from veltrix.texts import texts
 
 _ONLINE: Final = re.compile(
@@ -29,13 +32,26 @@ class Attendance(StrEnum):
 
 
 def join_url_for(event: Event, registration: Registration) -> str:
-    """The link to join, if the registration has valid tickets. Anybody can make a test order without paying,
-    and a pass is not a ticket."""
+    """The link to join, if the registration may have it. A pass is not a ticket."""
     spec = event.spec
     if spec.join_url is None or spec.sells_cards or event.status is EventStatus.CANCELLED:
         return ""
-    is_valid = registration.status is RegistrationStatus.CONFIRMED and not registration.is_practice
-    return spec.join_url if is_valid else ""
+    return spec.join_url if may_join(event, registration) else ""
+
+
+def may_join(event: Event, registration: Registration) -> bool:
+    """Whether it has valid tickets. Without paying, anybody can make a test order or choose to pay at the
+    door. Only the organizer can let somebody join who pays later."""
+    if registration.status is not RegistrationStatus.CONFIRMED or registration.is_practice:
+        return False
+    payment = registration.payment
+    if (
+        payment is UNSET
+        or payment.method is not PaymentMethod.AT_DOOR
+        or registration.source is not Source.PUBLIC
+    ):
+        return True
+    return not unpaid_minor(event, registration, {ticket.number for ticket in registration.tickets()})
 
 
 def may_attend_remotely(spec: EventSpec) -> bool:

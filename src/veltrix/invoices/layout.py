@@ -276,4 +276,12 @@ class _Sheet:
             exempt = f"{format_percent(0, self._invoice.language)}{colon} {exempt}"
         # What an organizer writes below receipts makes them valid for the tax office.
         note = "" if self._said.receipt and self._invoice.cancels else self._said.note
-        return [each for each in (exempt, note, " ".join(self._legal_notes().values())) if each]
+        notes = self._reduction(), exempt, note, " ".join(self._legal_notes().values())
+        return list(filter(None, notes))
+
+    def _reduction(self) -> str:
+        invoice = self._invoice
+        if invoice.cancels or not invoice.refunded_dates:
+            return ""
+        dates = ", ".join(day_of(date, self._said, invoice.language) for date in invoice.refunded_dates)
+        return str(self._words["reduced_for_days"].format(dates=dates))

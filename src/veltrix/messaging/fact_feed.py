@@ -14,7 +14,7 @@ import msgspec
 
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
-from veltrix.encoding.public_facts import PUBLIC_KINDS, CloudEvent, public_fact
+from veltrix.encoding.public_facts import CloudEvent, is_public, public_fact
 from veltrix.ports.access import Scope
 from veltrix.ports.log import Log
 from veltrix.ports.queries import Queries
@@ -144,7 +144,7 @@ class FactFeedOperations:
                 position.advance(partition, numbered.seq)
                 fact = numbered.fact
                 visible = fact.organizer == key.organizer and key.sees(fact.event)
-                if visible and fact.kind in PUBLIC_KINDS:
+                if visible and is_public(fact):
                     items.append(public_fact(numbered, self._settings.current.base_url))
         return read_count, False
 

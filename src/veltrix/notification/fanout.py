@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
 from veltrix.domain import limits
+from veltrix.domain.facts import Fact
 from veltrix.domain.notices import (
     NoticeKind,
     changes_only_join_url,
@@ -16,7 +17,8 @@ from veltrix.domain.notices import (
     had_part,
     is_in_fan_out,
 )
-from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.registration import Registration
+from veltrix.formatting.venues import may_join
 from veltrix.notification.metrics import NotificationMetrics
 from veltrix.notification.planner import NoticeMaker
 from veltrix.notification.previous_holders import payers_of_cancelled_event
@@ -87,13 +89,12 @@ class FanOuts:
             raise Unavailable(f"fact {job.partition}/{job.seq} of a fan-out cannot be read")
         numbered = facts[0]
         most = 2 if buggify("fanout.tiny_page") else limits.FAN_OUT_PAGE
-        statuses = concerned(NoticeKind(job.kind))
-        if changes_only_join_url(numbered.fact):
-            statuses &= {RegistrationStatus.CONFIRMED}
-        page = await self.queries.registrations(Filter(job.event, statuses), job.after_arrival, most)
+        page = await self.queries.registrations(
+            Filter(job.event, concerned(NoticeKind(job.kind))), job.after_arrival, most
+        )
         made: list[Notice] = []
         for registration in page:
-            if had_part(registration, numbered) and is_in_fan_out(numbered.fact, registration):
+            if had_part(registration, numbered) and _is_news(numbered.fact, registration):
                 people = everyone(registration, NoticeKind(job.kind))
                 if job.kind == NoticeKind.EVENT_CANCELLED:
                     people += await payers_of_cancelled_event(self.queries, numbered.fact, registration)
@@ -106,3 +107,9 @@ class FanOuts:
         if made:
             self.metrics.planned(job.kind, len(made))
             self.wake_dispatcher()
+
+
+def _is_news(fact: Fact, registration: Registration) -> bool:
+    if fact.event_after is not None and changes_only_join_url(fact):
+        return may_join(fact.event_after, registration)
+    return is_in_fan_out(fact, registration)

@@ -18,7 +18,7 @@ from veltrix.encoding.change_webhooks import (
     encode_record_change,
 )
 from veltrix.encoding.encryption import DecryptionError, decrypt_secret
-from veltrix.encoding.public_facts import PUBLIC_KINDS, encode_ping, encode_public_fact
+from veltrix.encoding.public_facts import encode_ping, encode_public_fact, is_public
 from veltrix.notification.notice_data import NoticeDataLoader
 from veltrix.notification.retry import WEBHOOKS, Schedule
 from veltrix.notification.sender import NoMessage, PreparedMessage
@@ -91,7 +91,7 @@ class WebhookEndpoints:
     def subscribed_to(self, numbered: NumberedFact) -> list[Subscription]:
         """The endpoints that get a fact."""
         theirs = self._by_organizer.get(numbered.fact.organizer)
-        if not theirs or numbered.fact.kind not in PUBLIC_KINDS:
+        if not theirs or not is_public(numbered.fact):
             return []
         return [
             Subscription(endpoint, numbered.fact.kind.value)

@@ -20,7 +20,7 @@ from veltrix.web.cursors import encode_cursor, page_size, parse_cursor
 from veltrix.web.operations import CURSOR, LIMIT, ORGANIZER, BodySchema, Operation
 from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
-_CONFIRMED: Final = frozenset({RegistrationStatus.CONFIRMED})
+_LISTED: Final = frozenset({RegistrationStatus.CONFIRMED, RegistrationStatus.CANCELLED})
 
 
 class AttendanceOperations:
@@ -35,7 +35,7 @@ class AttendanceOperations:
         "listAttendance",
         "List who came on which day",
         ORGANIZER,
-        "A page has the tickets of up to `limit` confirmed registrations.",
+        "A page has the tickets of up to `limit` registrations. Cancelled ones are listed if they were used.",
         scope=Scope.READ,
         query=(CURSOR, LIMIT),
         answers={200: BodySchema(AttendancePage, meaning="A page")},
@@ -46,15 +46,21 @@ class AttendanceOperations:
         event, limit = (await load_own_event(self._event_cache, request)).event, page_size(query)
         after = parse_cursor(query, "attendance", event.id, int)
         registrations = await self._queries.registrations(
-            Filter(event.id, _CONFIRMED), -1 if after is None else after, limit + 1
+            Filter(event.id, _LISTED), -1 if after is None else after, limit + 1
         )
         page, rows = registrations[:limit], []
         for registration, decrypted in zip(page, await decrypt_registrations(self._vault, page), strict=True):
             for index, seat in enumerate(registration.seats):
-                if seat.active and seat.addon is UNSET and not registration.is_practice:
+                if seat.addon is not UNSET or seat.passed_on or registration.is_practice:
+                    continue
+                days = days_attended(event.spec, seat)
+                cancelled = not seat.active or registration.status is RegistrationStatus.CANCELLED
+                if days or not cancelled:
                     attendee = attendee_out(registration, index, decrypted)
-                    name, days = attendee.name if attendee else None, days_attended(event.spec, seat)
-                    rows.append(AttendanceRow(registration.id, seat.number, name, seat.category, days))
+                    name = attendee.name if attendee else None
+                    rows.append(
+                        AttendanceRow(registration.id, seat.number, name, seat.category, days, cancelled)
+                    )
         has_more = len(registrations) > limit
         next_cursor = encode_cursor("attendance", event.id, page[-1].arrival) if has_more else None
         return json_response(AttendancePage(rows, next_cursor))

@@ -58,6 +58,7 @@ class EventTotals:
             )
             money["paid"] += times * line.held_minor
             money["refund"] += times * line.refundable_minor
+            money["undecided"] += times * line.undecided_minor
             money["returned"] += times * line.refunded_minor
         if statement.payments and (returnable_minor := statement.returnable_minor):
             money["returnable"] += times * returnable_minor

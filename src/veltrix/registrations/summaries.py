@@ -49,6 +49,7 @@ class PaymentTotals(msgspec.Struct):
     returnable_minor: int
     payers: int
     fee_minor: int
+    undecided_minor: int
 
 
 class HourTotal(msgspec.Struct):
@@ -108,7 +109,7 @@ class SummaryOperations:
         if counted["payments"] or counted["money"].get("priced"):
             paid, due, refund, *others = (
                 counted["money"].get(name, 0)
-                for name in ("paid", "due", "refund", "returned", "returnable", "payers", "fee")
+                for name in ("paid", "due", "refund", "returned", "returnable", "payers", "fee", "undecided")
             )
             payments = PaymentTotals(
                 categories[0].currency, paid, due, refund, counted["payments"], counted["received"], *others

@@ -71,7 +71,7 @@ class MoveDayBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class CancelDayBody(msgspec.Struct, forbid_unknown_fields=True):
-    """With `refund`, each ticket costs this day's share less: an eighth, if eight days were to take place.
+    """With `refund`, each ticket that was bought for this day costs its share less: an eighth of eight days.
     What was paid beyond that is refunded to its payer."""
 
     refund: bool = False
@@ -89,13 +89,14 @@ class DayImpact(msgspec.Struct):
 
 
 class AttendanceRow(msgspec.Struct):
-    """A confirmed ticket, and the days on which it was checked in."""
+    """A ticket that is confirmed or was used, and the days on which it was checked in."""
 
     registration: str
     seat: int
     name: str | None
     category: str
     days: dict[str, str]
+    cancelled: bool
 
 
 class AttendancePage(msgspec.Struct):

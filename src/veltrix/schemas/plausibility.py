@@ -1,5 +1,5 @@
 """Finds likely mistakes in an event that the business rules would accept: an end in the past, a local time
-that daylight saving skips, an unknown currency."""
+that daylight saving skips, an unknown currency, payment at the door of an online event."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from zoneinfo import ZoneInfo
 
 from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.event import EventSpec
+from veltrix.formatting.venues import Attendance, attendance_of
 from veltrix.web.problems import FieldFault
 
 
@@ -35,6 +36,11 @@ def _implausible(spec: EventSpec, now_ms: int) -> Iterator[FieldFault]:
             yield FieldFault(name, "skipped_time")
     if spec.ends_ms() <= now_ms:
         yield FieldFault("/days" if spec.days else "/ends_at", "past")
+    is_online = (
+        spec.join_url is not None and attendance_of(spec) is Attendance.ONLINE and not spec.sells_cards
+    )
+    if is_online and spec.payment and spec.payment.at_door and any(item.may_cost for item in spec.categories):
+        yield FieldFault("/payment/at_door", "no_door")
     for index, category in enumerate(spec.categories):
         if category.currency not in MINOR_DIGITS:
             yield FieldFault(f"/categories/{index}/price/currency", "no_currency")

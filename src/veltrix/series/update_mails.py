@@ -35,11 +35,12 @@ class ChangedOccurrence(NamedTuple):
 
 @dataclass(frozen=True)
 class SeriesChangedMail(DirectMail):
-    """Booked occurrences have a new time or venue."""
+    """Booked occurrences have a new time or venue, or only a new link to join."""
 
     template = "series_changed"
     title: str
     occurrences: Sequence[ChangedOccurrence]
+    has_new_join_url: bool = False
 
     @property
     def url(self) -> str:
@@ -114,8 +115,9 @@ class SeriesUpdateMails:
                 language, title, [_cancelled(occurrence, fmt) for occurrence in occurrences], refunded
             )
         else:
+            changed = [_changed(occurrence, fmt) for occurrence in occurrences]
             mail = SeriesChangedMail(
-                language, title, [_changed(occurrence, fmt) for occurrence in occurrences]
+                language, title, changed, occurrences[0].only_link and bool(spec.join_url)
             )
         entries = [occurrence.calendar_entry for occurrence in occurrences if occurrence.calendar_entry]
         mail = replace(mail, calendar=entries, event=occurrences[0].view.event.id)

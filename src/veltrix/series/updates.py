@@ -33,7 +33,7 @@ from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.encoding.encryption import KeyedHashes, Person
 from veltrix.events.copies import copy_request_body, shift_event
 from veltrix.formatting.sanitizing import sanitize_line
-from veltrix.formatting.venues import join_url_for
+from veltrix.formatting.venues import join_url_for, may_join
 from veltrix.jobs.runner import FINAL_JOB_STATUSES, Job, JobContext, JobKind, JobRunner
 from veltrix.ports.access import ApiKey
 from veltrix.ports.notification.previews import CalendarEntry
@@ -77,8 +77,9 @@ class What(StrEnum):
 class SeriesUpdateParams(msgspec.Struct):
     """What to do with the `occurrences` (their numbers), and which `fields` of `event` they get.
 
-    The last four are set if the same request changed `event` itself: when it began before, whether to notify
-    its attendees, whether it also differs in other fields, and whether a move offers a full refund.
+    `previous_starts` and the next three are set if the same request changed `event` itself: when it began
+    before, whether to notify its attendees, whether it also differs in other fields, and whether a move
+    offers a full refund.
     """
 
     series: str
@@ -91,6 +92,8 @@ class SeriesUpdateParams(msgspec.Struct):
     notify: bool | UnsetType = msgspec.field(default=UNSET, name="tells")
     by_hand: bool | UnsetType = UNSET
     full_refund: bool | UnsetType = UNSET
+    only_link: bool | UnsetType = UNSET
+    """Of all that attendees are notified of, only the link to join changes."""
 
 
 class SeriesUpdateProgress(msgspec.Struct, omit_defaults=True):
@@ -140,6 +143,7 @@ class AttendeeOccurrence(NamedTuple):
     holds_pass: bool = False
     transferred: bool = False
     calendar_entry: CalendarEntry | None = None
+    only_link: bool = False
 
 
 class SeriesChangeNotifier(Protocol):
@@ -330,6 +334,10 @@ class SeriesUpdates:
             params.notify = bool(NOTIFIED_FIELDS & first.fields)
             params.by_hand = bool(other_fields)
             params.full_refund = first.refunds
+        if what is What.CHANGE and NOTIFIED_FIELDS.intersection(first.fields if first else names) == {
+            "join_url"
+        }:
+            params.only_link = True
         key = series_api_key(organizer, series_id)
         job = await self._jobs.start(
             key, self.job_kind, params, about=series_id, total=len(numbers), once=once
@@ -482,7 +490,7 @@ class SeriesUpdates:
         """Send each attendee one mail about all their occurrences. A retry sends no duplicates."""
         recipients: dict[str, tuple[str, str, list[AttendeeOccurrence]]] = {}
         old_starts, what = context.progress.previous_starts or {}, context.params.what
-        refunds = what is What.CANCEL and context.params.refund
+        refunds, only_link = what is What.CANCEL and context.params.refund, bool(context.params.only_link)
         for occurrence in series.dates:
             if occurrence.event not in old_starts:
                 continue
@@ -496,8 +504,15 @@ class SeriesUpdates:
                 for registration, decrypted in zip(
                     page, await decrypt_registrations(self._vault, page), strict=True
                 ):
+                    if only_link and not may_join(view.event, registration):
+                        continue
                     booked = AttendeeOccurrence(
-                        view, "", old_starts[occurrence.event], registration, refunds=refunds
+                        view,
+                        "",
+                        old_starts[occurrence.event],
+                        registration,
+                        refunds=refunds,
+                        only_link=only_link,
                     )
                     people = await self._holders(booked, decrypted, sequence)
                     if what is What.CANCEL:

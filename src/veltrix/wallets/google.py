@@ -67,10 +67,10 @@ class GooglePasses:
 
     def objects(self, content: WalletPassContent) -> dict[str, dict[str, Any]]:
         """Google's ticket class (the event) and ticket object, with ids that stay the same when the content
-        changes."""
-        ticket_class = self._ticket_class(content) | {
-            "id": f"{self._issuer}.{content.event}-{content.language}"
-        }
+        changes. They are updated, so they can end with the next day without expiring."""
+        ticket_class = self._ticket_class(
+            content._replace(ends_at=content.day_ends_at or content.ends_at)
+        ) | {"id": f"{self._issuer}.{content.event}-{content.language}"}
         ticket = self._ticket_object(content) | {
             "id": f"{self._issuer}.{content.serial}-{content.language}",
             "classId": ticket_class["id"],

@@ -28,6 +28,8 @@ class WalletPassContent(NamedTuple):
     ticket: str
     colour: str
     language: str
+    day_ends_at: str = ""
+    """The end of the day that begins at `starts_at`, if the event has days."""
 
     @property
     def serial(self) -> str:

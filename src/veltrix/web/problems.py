@@ -11,7 +11,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from veltrix.domain.event import Event
-from veltrix.formatting.formats import amount
+from veltrix.formatting.formats import amount, format_local_datetime
 from veltrix.web.headers import HeaderFault
 from veltrix.web.problem_codes import STATUS, fault_text, problem_text
 
@@ -156,10 +156,13 @@ class Problem(Exception):
 
 
 def format_params(fault: FieldFault, language: str) -> dict[str, Any]:
-    return {
+    params = {
         name: amount(*value, language) if isinstance(value, MoneyParam) else value
         for name, value in fault.params.items()
     }
+    if "local_time" in params:
+        params["local_time"] = format_local_datetime(params["local_time"], language)
+    return params
 
 
 def translate_faults(faults: Iterable[FieldFault], language: str) -> list[Explained]:

@@ -3,12 +3,13 @@
 import csv
 import io
 import re
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 import icalendar
 import pytest
 
 from tests.support.house import EVENT, a_house, person, strong_key
+from tests.support.invoices import business
 from tests.support.payments.refunds import BO, give_back, paid, refund_recorded
 from tests.support.payments.shop import a_shop, bought, eventually
 from veltrix.domain.notices import addressees, buyer_notices
@@ -34,6 +35,11 @@ WITHOUT_TIMES = {name: value for name, value in EVENT.items() if name not in ("s
 
 def evening(date, starts="18:00", ends="20:00", **more):
     return {"starts_at": f"2031-{date}T{starts}", "ends_at": f"2031-{date}T{ends}", **more}
+
+
+def set_clock(house, date):
+    now_ms = round(datetime.fromisoformat(f"2031-{date}T12:00Z").timestamp() * 1000)
+    house.clock.now_ms = lambda: now_ms
 
 
 def faults(response):
@@ -161,6 +167,7 @@ async def test_moving_and_cancelling_change_the_span_and_the_feed():
         before = await feed()
         overlap = await change_day(house, event, "day-2", "move", evening("03-27", "19:00", "21:00"))
         assert faults(overlap) == [("/starts_at", "day_overlap")]
+        assert "2031-03-27T" not in overlap.text
         assert (await change_day(house, event, "day-9", "cancel", {})).status_code == 404
         moved = (await change_day(house, event, "day-2", "move", evening("05-08"))).json()
         assert (moved["days"][-1]["key"], moved["ends_at"]) == ("day-2", "2031-05-08T20:00")
@@ -178,12 +185,13 @@ async def test_moving_and_cancelling_change_the_span_and_the_feed():
 
 
 async def test_attendance_is_listed_and_exported_by_day():
-    """A scan without a list counts for the next day; a day's list is only open on that day."""
+    """A scan without a list counts for today, if that is one of the days. Who came stays listed."""
     async with a_house() as house:
         await house.adopted()
         event = await house.open_event(**COURSE)
         path = f"/v1/events/{event}"
-        ticket = (await house.register(event)).json()["registration"]["seats"][0]["ticket"]
+        registration = (await house.register(event)).json()["registration"]
+        ticket = registration["seats"][0]["ticket"]
         await house.register(event, person("Bo"))
 
         async def scan(**more):
@@ -191,10 +199,13 @@ async def test_attendance_is_listed_and_exported_by_day():
             response = await house.organizer.post(f"{path}/check-ins", json=body)
             return "admitted" if response.is_success else response.json()["refusal"]
 
+        assert await scan() == "list_not_open"
+        set_clock(house, "03-13")
         assert [await scan(), await scan(), await scan(list="day-2")] == [
             "admitted", "already_checked_in", "list_not_open",
         ]  # fmt: skip
         await change_day(house, event, "day-1", "move", evening("05-08"))
+        set_clock(house, "03-20")
         assert await scan() == "admitted"
         first = (await house.organizer.get(f"{path}/attendance", params={"limit": 1})).json()
         assert [(row["name"], [*row["days"]]) for row in first["items"]] == [("Ada", ["day-1", "day-2"])]
@@ -216,6 +227,10 @@ async def test_attendance_is_listed_and_exported_by_day():
             assert (
                 await house.organizer.get(f"{path}/export", params={"by": "seat", "format": file_format})
             ).is_success
+        for row in first["items"] + second["items"]:
+            await house.organizer.post(f"/v1/registrations/{row['registration']}/cancel", json={})
+        rows = (await house.organizer.get(f"{path}/attendance")).json()["items"]
+        assert [(row["name"], row["cancelled"]) for row in rows] == [("Ada", True)]
 
 
 async def test_a_bulk_check_in_counts_for_the_current_day():
@@ -225,9 +240,11 @@ async def test_a_bulk_check_in_counts_for_the_current_day():
         event = await house.open_event(**COURSE)
         path, check_in = f"/v1/events/{event}", {"action": "check_in", "at_once": True}
         await house.register(event)
+        set_clock(house, "03-13")
         await house.organizer.post(f"{path}/actions", json=check_in)
         await jobs_done(house)
         await change_day(house, event, "day-1", "cancel", {})
+        set_clock(house, "03-20")
         await house.organizer.post(f"{path}/actions", json=check_in)
         await jobs_done(house)
         (row,) = (await house.organizer.get(f"{path}/attendance")).json()["items"]
@@ -298,3 +315,37 @@ async def test_the_refund_job_is_not_misled_by_a_stale_read(monkeypatch):
         await change_day(house, event, "day-3", "cancel", {"refund": True})
         await jobs_done(house)
         assert await balance(house, ada) == (15_750, 0)
+async def test_a_course_that_has_begun_says_so():
+    """Its page shows which days are over, and the price is for the others."""
+    transfer = {"account_holder": "Acme", "iban": "DE02120300000000202051"}
+    async with a_house() as house:
+        await house.adopted()
+        event = await house.open_event(**COURSE, payment={"transfer": transfer})
+        set_clock(house, "03-25")
+        page = " ".join((await house.public.get(f"/e/{event}")).text.split())
+        assert page.count('class="tile over"') == 2
+        assert "Already begun: 6 of 8 dates are left" in page and "for the 6 remaining dates" in page
+        assert "may not arrive" not in page
+
+
+async def test_the_calendar_file_has_only_the_tickets_days():
+    """The organizer's list with a day's key says which."""
+    categories = [{"key": "std"}, {"key": "full"}]
+    lists = [{"key": "day-2", "title": "Workshop", "categories": ["full"]}]
+    async with a_house() as house:
+        await house.adopted()
+        event = await house.open_event(**COURSE | {"categories": categories}, check_in_lists=lists)
+        link = (await house.register(event)).json()["link"]
+        assert (await house.public.get(f"/r/{link}/calendar.ics")).text.count("BEGIN:VEVENT") == 7
+
+
+async def test_a_corrected_invoice_names_the_cancelled_day():
+    """It explains the lower price."""
+    async with business.a_business(**COURSE) as (house, event):
+        registration, _ = await business.registered(house, event)
+        await business.invoiced(house, registration)
+        await change_day(house, event, "day-3", "cancel", {"refund": True})
+        await jobs_done(house)
+        (*_, invoice) = (await house.ledger.registration(registration)).invoices
+        pdf = await house.organizer.get(f"/v1/registrations/{registration}/invoices/{invoice.number}/pdf")
+        assert "reduced for cancelled dates: 27 March 2031" in business.words(pdf.content)

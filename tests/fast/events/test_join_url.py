@@ -182,3 +182,33 @@ async def test_the_console_sets_changes_and_removes_the_link():
             await member.send({"venue": "", "join_url": link or ""})
             assert member.asked.startswith("Tell ticket holders")
             assert (await house.organizer.get(f"/v1/events/{event}")).json()["join_url"] == link
+
+
+@pytest.mark.parametrize("venue", [None, "Online"])
+async def test_an_online_event_has_no_door_to_pay_at(venue):
+    """At a hybrid one the link waits for the money, unless the organizer lets a guest pay later."""
+    at_door = ONLINE | {"payment": {"at_door": True}}
+    async with a_house() as house:
+        refused = await house.organizer.post("/v1/events", json=EVENT | at_door | {"venue": venue})
+        assert [fault["field"] for fault in refused.json()["errors"]] == ["/payment/at_door"]
+        event = await house.open_event(**at_door, venue="Boathouse")
+        buyer = await house.register(event, person(category="paid"))
+        guest = await house.organizer.post(
+            f"/v1/events/{event}/registrations",
+            json=person("Bo", category="paid") | {"arrangement": "pay_later"},
+            headers={"idempotency-key": strong_key()},
+        )
+        pages = [await house.public.get(f"/r/{made.json()['link']}") for made in (buyer, guest)]
+        assert [SECRET in page.text for page in pages] == [False, True]
+
+
+async def test_the_console_says_why_a_webinar_cannot_be_paid_at_the_door():
+    """In the form for a new event."""
+    async with a_console() as (_, _, browser):
+        member = await browser()
+        await member.open("/console/events/new")
+        fields = {"kind": "other", "title": "Webinar", "begins": "2031-05-01T10:00", "time_zone": "UTC"}
+        page = await member.send(
+            fields | {"join_url": LINK, "price": "20", "currency": "EUR", "at_door": "1"}
+        )
+        assert "An online event has no door" in page

@@ -1,10 +1,12 @@
-"""Reminders, calendar entries and the mails about one day of an event."""
+"""Reminders, calendar entries, refunds and the mails about one day of an event."""
 
 import email
 import email.policy
+import re
 from datetime import UTC, datetime, timedelta
 
 import icalendar
+import pytest
 
 from tests.support.notification.stage import NOW_MS, Stage, event_spec, person_of, text
 from veltrix.domain.commands import (
@@ -13,14 +15,26 @@ from veltrix.domain.commands import (
     Approve,
     CancelDay,
     ExpireHold,
+    Cancel,
+    CancelDay,
+    ChangeEvent,
+    Move,
     MoveDay,
     RecordPayment,
     RefundDay,
     Remind,
 )
 from veltrix.domain.event import BankTransfer, Category, CheckInList, Day, PaymentTerms, PoolSpec, Waitlist
+from veltrix.domain.event import BankTransfer, Category, CheckInList, Day, PaymentTerms, PoolSpec, RefundStep
 from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.statement import statement_of
+from veltrix.encoding.public_facts import is_public
+from veltrix.formatting.formatter import Formatter
+from veltrix.site.common.payment_view import describe_cancellation, preview_cancellation
 
+TRANSFER = PaymentTerms(transfer=BankTransfer("Club", "DE02120300000000202051", 7))
+DOOR = PaymentTerms(at_door=True)
+HALF_BACK = (RefundStep(1, 50),)
 HOUR_MS = 3_600_000
 TODAY = datetime.fromtimestamp(NOW_MS / 1000, UTC).replace(hour=18, minute=0, second=0, microsecond=0)
 
@@ -170,3 +184,118 @@ async def test_an_applicant_who_joins_the_waitlist_meanwhile_hears_of_a_moved_da
     assert (await stage.ledger.registration(ada.id)).status == "waitlisted"
     subjects = [subject for name, subject, *_ in await new_mails(stage) if name == "Ada"]
     assert sum(subject.startswith("New time for one date") for subject in subjects) == 1
+async def paid(stage, event, name="Ada", tickets=1):
+    registration = await stage.register(event, name, *["std"] * tickets)
+    await stage.ask(RecordPayment(registration.id, person_of(name), 10_000 * tickets), event)
+    return registration
+
+
+def latest(stage, registration):
+    versions = (numbered.fact.registration for numbered in reversed(stage.facts))
+    return next(version for version in versions if version and version.id == registration.id)
+
+
+async def refund_day(stage, event, key, *registrations):
+    """Cancel a day as the job does; the prices of the first tickets afterwards."""
+    await stage.ask(CancelDay(key, refund=True), event)
+    for registration in registrations:
+        await stage.ask(RefundDay(registration.id, key), event, actor=Actor.SYSTEM)
+    return [latest(stage, registration).seats[0].price_minor for registration in registrations]
+
+
+async def test_a_share_is_what_the_day_cost_at_the_purchase():
+    """Days that were over, cancelled or not yet planned then were not bought."""
+    stage, event = await a_course((10, 17, 24, 31, 38), payment=DOOR)
+    ada = await stage.register(event)
+    await stage.ask(CancelDay("day-5"), event)
+    stage.clock.ms += 19 * 24 * HOUR_MS
+    bo = await stage.register(event, "Bo")
+    view = await stage.view(event)
+    spec = view.spec.with_days([*view.spec.days, Day("extra", *times(45))])
+    await stage.ask(ChangeEvent(spec, view.version), event)
+    assert await refund_day(stage, event, "day-1", ada, bo) == [8_000, 10_000]
+    assert await refund_day(stage, event, "extra", ada, bo) == [8_000, 10_000]
+    assert await refund_day(stage, event, "day-3", ada, bo) == [6_000, 5_000]
+
+
+@pytest.mark.parametrize("tickets", [1, 2])
+@pytest.mark.parametrize("actor", [Actor.REGISTRANT, Actor.ORGANIZER])
+async def test_cancelling_before_the_job_arrives_loses_nothing(actor, tickets):
+    """The sums are the same in either order, and the preview has them."""
+    stage, event = await a_course(payment=TRANSFER, refund_steps=HALF_BACK)
+    ada, bo = await paid(stage, event, "Ada", tickets), await paid(stage, event, "Bo", tickets)
+    await refund_day(stage, event, "day-2", ada)
+    view = await stage.view(event)
+    preview = preview_cancellation(view, latest(stage, bo), {bo.seats[0].number}, stage.clock.ms)
+    assert preview.fee_minor == 3_750
+    sums = []
+    for registration in ada, bo:
+        await stage.ask(Cancel(registration.id, registration.seats[0].number), event, actor=actor)
+        await stage.ask(RefundDay(registration.id, "day-2"), event, actor=Actor.SYSTEM)
+        statement = statement_of(view, latest(stage, registration))
+        sums.append((statement.total_minor, statement.owed_minor, statement.undecided_minor))
+    assert sums[0] == sums[1]
+
+
+async def test_another_ticket_type_is_reduced_too():
+    """Also after a free one in between."""
+    stage, event = await a_course(payment=DOOR)
+    ada = await stage.register(event)
+    await refund_day(stage, event, "day-2", ada)
+    for category in "free", "std":
+        await stage.ask(Move(ada.id, ada.seats[0].number, category), event)
+    assert latest(stage, ada).seats[0].price_minor == 7_500
+
+
+async def test_a_refund_that_is_still_owed_is_neither_repeated_nor_denied():
+    """Not in the mail about another day, and not before giving the ticket back."""
+    stage, event = await a_course(payment=TRANSFER, refund_steps=(RefundStep(24 * 30, 50),), returning=True)
+    ada = await paid(stage, event)
+    await refund_day(stage, event, "day-2", ada)
+    await new_mails(stage)
+    await stage.ask(CancelDay("day-3"), event)
+    ((_, _, body, _),) = await new_mails(stage)
+    assert "€" not in body and "refund" not in body
+    view, now_ms = await stage.view(event), stage.clock.ms
+    preview = preview_cancellation(view, latest(stage, ada), {ada.seats[0].number}, now_ms)
+    words = " ".join(describe_cancellation(preview, "EUR", "", Formatter("en", now_ms)))
+    assert "no further refund" in words and "€25" in words
+
+
+async def test_a_confirmation_has_only_the_days_that_were_bought():
+    """Neither those that are over, nor those for other tickets."""
+    stage, event = await a_course(check_in_lists=(CheckInList("day-3", text("Workshop"), ("std",)),))
+    stage.clock.ms += 12 * 24 * HOUR_MS
+    await stage.register(event, "Bo", "free")
+    ((_, _, body, entries),) = await new_mails(stage)
+    assert [f"{entry.start:%Y-%m-%dT%H:%M}" for entry in entries] == [times(17)[0], times(31)[0]]
+    assert "2 dates" in body
+
+
+async def test_other_mails_do_not_show_one_long_event_or_a_link_to_a_cancelled_day():
+    """The link comes with the payment instead."""
+    link = "https://meet.example.org/room"
+    stage, event = await a_course(payment=DOOR, join_url=link)
+    ada = await stage.register(event)
+    ((_, _, body, entries),) = await new_mails(stage)
+    assert link not in body + str([dict(entry) for entry in entries])
+    await stage.ask(RecordPayment(ada.id, person_of("Ada"), 10_000), event)
+    ((_, _, body, _),) = await new_mails(stage)
+    assert link in body
+    await stage.ask(CancelDay("day-2"), event)
+    ((_, _, body, _),) = await new_mails(stage)
+    assert link not in body
+    await stage.ask(Cancel(ada.id), event)
+    ((_, _, body, _),) = await new_mails(stage)
+    assert re.search(r"3 \w+ from .*, 18:00 to 20:00", body)
+
+
+async def test_a_missed_reminder_is_not_published():
+    """Nobody was reminded."""
+    stage, event = await a_course()
+    published = []
+    for days in 12, 4.9:
+        stage.clock.ms += round(days * 24 * HOUR_MS)
+        (numbered,) = await stage.ask(Remind(), event, actor=Actor.SYSTEM)
+        published.append(is_public(numbered.fact))
+    assert published == [False, True]

@@ -213,3 +213,21 @@ async def test_a_date_knows_when_it_was_before():
         assert await moved_from(starts_at="2031-03-25T18:00") == "2031-03-25T19:00"
         assert await moved_from(venue="Quay 13") == "2031-03-25T19:00"
         assert await moved_from(starts_at="2031-03-25T18:30") == "2031-03-25T18:00"
+
+
+async def test_a_new_link_for_later_dates_is_news_only_to_those_who_may_join():
+    """Not to the waitlist, and the mail is about the link."""
+    async with a_house() as house:
+        await house.adopted()
+        event = await house.open_event(**TIMES, pools=[{"key": "main", "capacity": 1}])
+        series = await a_series(house, event=event)
+        second = (await dates(house, series))[1]["event"]
+        for name in "Ada", "Bo":
+            assert (await house.register(second, person(name))).is_success
+        before = len(letters(house))
+        body = {"event": second, "patch": {"join_url": "https://meet.example.org/new"}}
+        assert (await house.organizer.post(f"/v1/series/{series}/changes", json=body)).is_success
+        await settled(house, series)
+        ((to, subject, text),) = letters(house)[before:]
+        assert (to, subject.partition(":")[0]) == ("ada@example.org", "New link to join")
+        assert "meet.example.org/new" in text

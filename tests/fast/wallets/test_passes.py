@@ -41,6 +41,14 @@ def test_links_to_google_wallet_fit_and_have_the_present_date(files):
     assert len(ids) == 4
 
 
+def test_an_updated_google_pass_of_a_course_shows_one_day(files):
+    """Not the time from the next day to the end of the course."""
+    times = "2031-10-04T19:00:00+02:00", "2031-12-04T22:00:00+01:00", "2031-10-04T22:00:00+02:00"
+    content = WalletPassContent("reg", 1, 0, "evt", "Clay", "", "", *times[:2], *[""] * 5, "en", times[2])
+    ticket_class = configured(files).google_passes.objects(content)["eventTicketClass"]
+    assert ticket_class["dateTime"] == {"start": times[0], "end": times[2]}
+
+
 @pytest.mark.parametrize(
     ("changes", "said"),
     [

@@ -291,7 +291,7 @@ def event_after(kind: FactKind) -> Event:
     if kind is FactKind.EVENT_DAY_MOVED:
         spec = spec.with_days([first, Day(*second, moved_from="2037-05-08T10:00")])
     if kind is FactKind.EVENT_DAY_CANCELLED:
-        spec = spec.with_days([first, Day(*second, cancelled=True, refund=DayRefund(MS, ("day-1", "day-2")))])
+        spec = spec.with_days([first, Day(*second, cancelled=True, refund=DayRefund(MS))])
     return Event(
         EVENT, ORGANIZER, spec, "key_" + "0b" * 16, MS, MS, status, version, MS if reminded else None
     )

@@ -28,7 +28,7 @@ def day_entry(starts: datetime, ends: datetime) -> dict[str, str]:
 
 
 def split_into_days(starts_at: str, ends_at: str) -> list[dict[str, str]]:
-    """The days of a conference; none for a single day or night. All have its hours. If it ends earlier in the
+    """The days of a long event; none for a single day or night. All have its hours. If it ends earlier in the
     day than it starts, the times that are not given are the usual ones."""
     start, end = parse_local_time(starts_at), parse_local_time(ends_at)
     if start is None or end is None or end <= start or is_overnight(start, end):

@@ -30,7 +30,8 @@ class DayRow(NamedTuple):
     date: str
     hours: str
     badge: Badge | None
-    cancelled: bool
+    may_move: bool
+    may_cancel: bool
 
 
 class DayPages:
@@ -68,6 +69,8 @@ class DayPages:
     @signed_in
     async def move_form(self, visitor: Visitor) -> HttpResponse:
         event, day = await _event_and_day(visitor)
+        if not _row(visitor, event, day).may_move:
+            return visitor.go(_list_path(event))
         times = {"starts_at": day.starts_at[:16], "ends_at": day.ends_at[:16]}
         return await _times_dialog(visitor, event, day, times)
 
@@ -92,7 +95,10 @@ class DayPages:
     @console_page("GET", "/events/{event}/days/{day}/cancel", "cancelDayForm", Scope.WRITE)
     @signed_in
     async def cancel_form(self, visitor: Visitor) -> HttpResponse:
-        return await _cancel_dialog(visitor, *await _event_and_day(visitor), {})
+        event, day = await _event_and_day(visitor)
+        if not _row(visitor, event, day).may_cancel:
+            return visitor.go(_list_path(event))
+        return await _cancel_dialog(visitor, event, day, {})
 
     @console_page("POST", "/events/{event}/days/{day}/cancel", "cancelDay", Scope.WRITE)
     @signed_in
@@ -175,7 +181,8 @@ def _row(visitor: Visitor, event: EventOut, day: DayOut) -> DayRow:
     elif _has_passed(visitor, event, day.ends_at):
         badge = Badge(visitor.text["series"]["past"], "plain")
     date, hours = fmt.day(day.starts_at, zone, weekday=True), fmt.hours(day.starts_at, day.ends_at, zone)
-    return DayRow(day.key, date, hours, badge, day.cancelled)
+    may_move = not day.cancelled and (badge is None or event.status == "draft")
+    return DayRow(day.key, date, hours, badge, may_move, not day.cancelled and len(_scheduled(event)) > 1)
 
 
 async def _save_days(visitor: Visitor, event: EventOut, days: list[dict[str, Any]], fields: Fields) -> None:
@@ -224,7 +231,9 @@ async def _cancel_dialog(
         event=event,
         back=_list_path(event),
         day=_row(visitor, event, day),
-        count=len(_scheduled(event)),
+        keeps_price=event.status == "open"
+        and not _has_passed(visitor, event, day.ends_at)
+        and any(category.price.amount_minor for category in event.categories),
         impact=impact,
         fields=fields,
         reasons=[] if problem is None else list(visitor.faults(problem).values()),

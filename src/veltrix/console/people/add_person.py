@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Container
 
 from veltrix.console.common.events import read_event
-from veltrix.console.common.forms import new_key
+from veltrix.console.common.forms import new_key, price_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.people.edit_form import answers_in, new_parts
 from veltrix.domain.registration import Arrangement
 from veltrix.ports.access import Scope
 from veltrix.schemas.countries import country_names
-from veltrix.schemas.events import EventOut
+from veltrix.schemas.events import EventOut, Seats
 from veltrix.schemas.registration_responses import Registered
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
@@ -41,7 +41,8 @@ class AddPersonPages:
         category = fields.get("category", "")
         addons = [name.removeprefix(_ADDON) for name in fields if name.startswith(_ADDON)]
         of_event, of_seat = (answers_in(part, fields, [category, *addons]) for part in new_parts(event))
-        seat = {"category": category, "answers": of_seat} | ({"addons": addons} if addons else {})
+        seat: dict[str, object] = {"category": category, "answers": of_seat}
+        seat |= {"addons": addons} if addons else {}
         body: dict[str, object] = {
             "contact": {"name": fields.get("name", ""), "email": fields.get("email", "")},
             "seats": [seat],
@@ -53,6 +54,9 @@ class AddPersonPages:
             if _has_price(event, {category, *addons}):
                 chosen = fields.get("arrangement", Arrangement.PAY_LATER)
                 body |= {"paid": True} if chosen == _PAID else {"arrangement": chosen}
+                if chosen == _PAID and fields.get("price", "").strip():
+                    currency = event.categories[0].price.currency
+                    seat["price_minor"] = price_of(fields | {"currency": currency}, "price")["amount_minor"]
             elif event.holds:
                 body["arrangement"] = Arrangement.FREE
         try:
@@ -66,18 +70,24 @@ class AddPersonPages:
     async def _form(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
         faults, event = {} if problem is None else visitor.faults(problem), await read_event(visitor)
         may_arrange = _has_price(event) and await self.console.is_upgraded(event.id)
+        seats = await visitor.api.read(Seats, f"/v1/events/{event.id}/seats")
         return visitor.page(
             "add_person.html",
             problem,
             event=event,
+            is_full=not any(pool.free for pool in seats.pools),
             parts=new_parts(event),
             countries=country_names(visitor.language),
             arrangements=_ARRANGEMENTS if may_arrange else (),
             pays_online=event.payment is not None and event.payment.online is not None,
             fields={"arrangement": Arrangement.PAY_LATER.value, "mail": "1"} | fields,
-            faults={pointer.removeprefix("/contact/"): text for pointer, text in faults.items()},
+            faults={_field_of(pointer): text for pointer, text in faults.items()},
             key=new_key(visitor),
         )
+
+
+def _field_of(pointer: str) -> str:
+    return "price" if pointer.endswith("/price_minor") else pointer.removeprefix("/contact/")
 
 
 def _has_price(event: EventOut, keys: Container[str] | None = None) -> bool:

@@ -190,10 +190,10 @@ def _card(visitor: Visitor, fields: Fields, now: datetime) -> Card:
 
 
 async def _create_with_newest_rules(visitor: Visitor, body: dict[str, Any], fields: Fields) -> str:
-    """Create an event that limits unpaid tickets and, as a conference, has its days; without both if the
+    """Create an event that limits unpaid tickets and has days if it lasts several; without both if the
     rules are pinned to a version that cannot."""
     key, newer = fields.get("key", ""), dict[str, Any](unpaid_limit={})
-    if fields.get("kind") == "conference":
+    if fields.get("kind") != "course":  # its days are planned next
         newer["days"] = split_into_days(body["starts_at"], body["ends_at"])
     try:
         return await create(visitor, body | newer, key)

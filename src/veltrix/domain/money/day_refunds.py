@@ -1,34 +1,32 @@
-"""The price reduction for a cancelled day: each ticket costs that day's share of its present price less.
+"""The price reduction for a cancelled day. The days that were bought share a ticket's price equally.
 
-Eight evenings cost 180; after one is cancelled seven cost 157.50, and after another six cost 135. Add-ons
+Eight evenings cost 180, so each one that is refunded takes 22.50 off, whatever became of the others. Add-ons
 keep their price. Settling the account then decides what is owed to which payer, or is no longer due.
 """
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable, Set
+from copy import copy
 from dataclasses import replace
 
 from msgspec import UNSET
 
-from veltrix.domain.event import Day, EventSpec
+from veltrix.domain.event import Day, Event, EventSpec, EventStatus
+from veltrix.domain.money.allocation import settle
 from veltrix.domain.money.refunds import bought_ms, part_minor
 from veltrix.domain.registration import ACTIVE, Registration, Seat
 
 
 def pending_reductions(spec: EventSpec, day: Day, registration: Registration) -> dict[int, int]:
     """What is still to be taken off the prices for this day, by seat number."""
-    payment, refund = registration.payment, day.refund
-    if refund is None or payment is UNSET or registration.status not in ACTIVE:
+    if not _is_pending(day, registration):
         return {}
-    if has_day_refund(registration, day) or bought_ms(registration) > refund.before_ms:
-        return {}
-    reductions = {}
-    for ticket in registration.tickets():
-        categories = registration.admitted_to(ticket.number)
-        days = [key for key in refund.scheduled if spec.day_admits(key, categories)]
-        if ticket.price_minor and day.key in days:
-            reductions[ticket.number] = part_minor(ticket.price_minor, 1, len(days), ticket.currency)
-    return reductions
+    reductions = {
+        ticket.number: ticket.price_minor - _price_without(spec, registration, ticket, (day,))
+        for ticket in registration.tickets()
+    }
+    return {number: reduction_minor for number, reduction_minor in reductions.items() if reduction_minor}
 
 
 def apply_missed_reductions(spec: EventSpec, after: Registration) -> None:
@@ -45,5 +43,66 @@ def has_day_refund(registration: Registration, day: Day) -> bool:
     return registration.payment is not UNSET and day.key in (registration.payment.refunded_days or ())
 
 
+def refunded_days(spec: EventSpec, registration: Registration) -> list[Day]:
+    return [day for day in spec.days if has_day_refund(registration, day)]
+
+
 def reduced(seat: Seat, reductions: dict[int, int]) -> Seat:
     return replace(seat, price_minor=seat.price_minor - reductions.get(seat.number, 0))
+
+
+def less_refunded_days(spec: EventSpec, registration: Registration, seat: Seat) -> Seat:
+    """A seat that got the full price of a new category, less the days that were refunded already."""
+    days = refunded_days(spec, registration)
+    if not days or seat.addon is not UNSET:
+        return seat
+    addons = (other for other in registration.seats if other.addon and other.addon.ticket == seat.number)
+    categories = [seat.category, *(addon.category for addon in addons if addon.has_place)]
+    return replace(seat, price_minor=_without(seat, _bought(spec, registration, categories), days))
+
+
+def take_pending_shares(event: Event, after: Registration, numbers: Set[int]) -> Registration:
+    """Lower the prices of tickets that end before `RefundDay` has reached them. Changes the new version
+    `after`, and returns a copy to which the refund terms apply."""
+    days = [day for day in event.spec.days if _is_pending(day, after)]
+    if days and event.status is not EventStatus.CANCELLED:
+        ending = numbers & {ticket.number for ticket in after.tickets()}
+        after.seats = tuple(
+            replace(seat, price_minor=_price_without(event.spec, after, seat, days))
+            if seat.number in ending
+            else seat
+            for seat in after.seats
+        )
+        settle(event, after)
+    return copy(after)
+
+
+def _is_pending(day: Day, registration: Registration) -> bool:
+    if day.refund is None or registration.payment is UNSET or registration.status not in ACTIVE:
+        return False
+    return not has_day_refund(registration, day) and bought_ms(registration) <= day.refund.before_ms
+
+
+def _bought(spec: EventSpec, registration: Registration, categories: Collection[str]) -> list[Day]:
+    """The days that a ticket's price was for. Whoever bought before the event had days has all."""
+    keys = UNSET if registration.payment is UNSET else registration.payment.days
+    return [
+        day
+        for day in spec.days
+        if (keys is UNSET or day.key in keys) and spec.day_admits(day.key, categories)
+    ]
+
+
+def _price_without(spec: EventSpec, registration: Registration, ticket: Seat, days: Iterable[Day]) -> int:
+    bought = _bought(spec, registration, registration.admitted_to(ticket.number))
+    return _without(ticket, [day for day in bought if not has_day_refund(registration, day)], days)
+
+
+def _without(ticket: Seat, priced: list[Day], days: Iterable[Day]) -> int:
+    """The price of a ticket for the `priced` days, less the shares of `days`."""
+    price_minor, keys = ticket.price_minor, {day.key for day in priced}
+    for day in days:
+        if day.key in keys:
+            price_minor -= part_minor(price_minor, 1, len(keys), ticket.currency)
+            keys.remove(day.key)
+    return price_minor

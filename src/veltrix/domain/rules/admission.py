@@ -170,6 +170,11 @@ def _is_on_sale(context: Context, category: Category) -> bool:
     return category.window is None or category.window.contains(context.now_ms)
 
 
+def is_paid_to_organizer(context: Context, body: Register) -> bool:
+    """Then the organizer says what the price was."""
+    return body.paid is True and not context.by_registrant
+
+
 def price_refusal(context: Context, body: Register) -> Decided | None:
     """Why a price that the buyer chose is not accepted. The minimum does not apply to organizers."""
     if body.arrangement is not UNSET and context.by_registrant:
@@ -180,9 +185,9 @@ def price_refusal(context: Context, body: Register) -> Decided | None:
         category = context.event.event.spec.category(key)
         if price_minor is None or category is None:
             continue
-        if category.minimum_minor is None:
+        if category.minimum_minor is None and not is_paid_to_organizer(context, body):
             return refused(Refusal.PRICE_REFUSED, f"category {key!r} has a fixed price")
-        minimum_minor = category.minimum_minor if context.by_registrant else 0
+        minimum_minor = (category.minimum_minor or 0) if context.by_registrant else 0
         if not minimum_minor <= price_minor <= limits.PRICE_MAX_MINOR:
             return refused(Refusal.PRICE_REFUSED, f"category {key!r} costs at least {minimum_minor}")
     return None

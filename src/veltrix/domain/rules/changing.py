@@ -11,6 +11,7 @@ from veltrix.domain.commands import AddTicket, ChangeAnswers, Move
 from veltrix.domain.event import AccessCode
 from veltrix.domain.facts import TICKET_ADDED, TICKET_CLAIMED, FactKind
 from veltrix.domain.money.allocation import settle
+from veltrix.domain.money.day_refunds import less_refunded_days
 from veltrix.domain.money.fees import charge_downgrade_fee
 from veltrix.domain.money.pricing import price_with
 from veltrix.domain.money.unpaid import unpaid_tickets
@@ -94,6 +95,7 @@ def _moved_seat(
     assert target is not None, "an unknown category is refused"
     price_minor = max(0, price_with(code, target) - seat.covered_minor)
     moved = replace(seat, category=key, price_minor=price_minor, currency=target.currency)
+    moved = less_refunded_days(spec, registration, moved)
     if seat.addon is not UNSET:
         moved.code = code.hash if code is not None and code.opens((key,)) else UNSET
     if not seat.has_place or registration.status not in SEATED:

@@ -18,7 +18,7 @@ from veltrix.domain.rules.lookup import next_version, seats_with
 def check_in(context: Context, body: CheckIn) -> Decided:
     """Check in a ticket as often as its list allows, or undo a check-in. Without a list, once.
 
-    If the event has days, a scan without a list counts for the day that is on or next, at any time.
+    If the event has days, a scan without a list is one on the list of the day that is on or next.
     """
     scanned = _scanned_ticket(context, body)
     if isinstance(scanned, Decided):
@@ -35,7 +35,7 @@ def check_in(context: Context, body: CheckIn) -> Decided:
             return refused(Refusal.NOT_ON_LIST, f"there is no check-in list {key!r}")
         if not check_in_list.admits(registration.admitted_to(ticket.number)):
             return refused(Refusal.NOT_ON_LIST, f"the ticket is not valid for {key!r}")
-        window = None if body.undo or day is not None else check_in_list.window
+        window = None if body.undo else check_in_list.window
         if window is not None and not window.contains(at_ms):
             return refused(Refusal.LIST_NOT_OPEN, f"{key!r} does not admit anybody at this time")
         allowed_times = check_in_list.times

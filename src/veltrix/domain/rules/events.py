@@ -177,9 +177,7 @@ def with_changed_day(spec: EventSpec, body: MoveDay | CancelDay, now_ms: int) ->
     day = spec.day(body.day)
     if day is None:
         return Fault("day", "no_choice")
-    changed = (
-        _moved(spec, day, body, now_ms) if isinstance(body, MoveDay) else _cancelled(spec, day, body, now_ms)
-    )
+    changed = _moved(spec, day, body, now_ms) if isinstance(body, MoveDay) else _cancelled(day, body, now_ms)
     if isinstance(changed, Fault):
         return changed
     if changed == day:
@@ -204,15 +202,14 @@ def _moved(spec: EventSpec, day: Day, body: MoveDay, now_ms: int) -> Day | Fault
     for other in spec.scheduled_days():
         overlaps = other.starts_ms(zone) < moved.ends_ms(zone) and moved.starts_ms(zone) < other.ends_ms(zone)
         if overlaps and other is not day:
-            return Fault("starts_local", "day_overlap", {"given": other.starts_local})
+            return Fault("starts_local", "day_overlap", {"local_time": other.starts_local})
     return replace(moved, moved_from=day.starts_local)
 
 
-def _cancelled(spec: EventSpec, day: Day, body: CancelDay, now_ms: int) -> Day | Fault:
+def _cancelled(day: Day, body: CancelDay, now_ms: int) -> Day | Fault:
     if day.cancelled:
         return day if body.refund == (day.refund is not None) else Fault("refund", "day_refund_decided")
-    refund = DayRefund(now_ms, tuple(other.key for other in spec.scheduled_days()))
-    return replace(day, cancelled=True, refund=refund if body.refund else None)
+    return replace(day, cancelled=True, refund=DayRefund(now_ms) if body.refund else None)
 
 
 def _with_full_refund(spec: EventSpec, now_ms: int) -> EventSpec:

@@ -21,6 +21,7 @@ from veltrix.domain.event import EventSpec
 from veltrix.domain.facts import INVOICE_ISSUED, MISTAKEN, Fact, FactKind
 from veltrix.domain.holder_versions import earlier_versions
 from veltrix.domain.money.allocation import settle
+from veltrix.domain.money.day_refunds import refunded_days
 from veltrix.domain.money.invoicing import (
     Charged,
     amounts_of,
@@ -207,6 +208,7 @@ def _issue(event: EventState, after: Registration, now_ms: int, draft: _Draft) -
         partly=UNSET if credited is None else credited.partly,
         order=order,
         range=_range(event),
+        refunded_dates=tuple(day.starts_local[:10] for day in refunded_days(spec, after)) or UNSET,
     )
     after.invoices = (*(after.invoices or ()), invoice)
     if order == wished_order(after):

@@ -41,6 +41,7 @@ from veltrix.domain.rules.admission import (
     code_refusal,
     form_refusal,
     invitation_refusal,
+    is_paid_to_organizer,
     offered_methods,
     party_refusal,
     payment_method_refusal,
@@ -88,7 +89,7 @@ def register(context: Context, body: Register) -> Decided:
         return _record_refusal(context, body, refusal)
     if not is_seated:
         return accepted(context.fact(FactKind.REGISTRATION_WAITLISTED, registration))
-    if body.paid is True and not context.by_registrant:
+    if is_paid_to_organizer(context, body):
         _receive_total(context, registration)
     ttl_s = hold_s(event, registration)
     if ttl_s is None and body.booking is not UNSET:
@@ -241,7 +242,10 @@ def _tickets(context: Context, body: Register) -> tuple[Seat, ...]:
     for number, key in enumerate(body.categories, context.event.next_seat):
         category = context.event.event.spec.category(key)
         assert category is not None, "an unknown category is refused"
-        price_minor = price_with(None, category, next(chosen, None)) if body.visit is UNSET else 0
+        chosen_minor = next(chosen, None)
+        price_minor = price_with(None, category, chosen_minor) if body.visit is UNSET else 0
+        if chosen_minor is not None and is_paid_to_organizer(context, body):
+            price_minor = chosen_minor
         tickets.append(Seat(number, key, price_minor, category.currency))
     if body.guests is not UNSET:
         for ticket, guest in zip(tickets, body.guests, strict=False):
@@ -260,8 +264,10 @@ def _new_payment(context: Context, body: Register) -> Payment | UnsetType:
         method = PaymentMethod.TRANSFER
     else:
         return UNSET
-    promised = promised_now(context.event.event.spec, body.lead_ms or 0)
-    return Payment(method, promised=promised or UNSET, lead_ms=body.lead_ms)
+    spec = context.event.event.spec
+    promised = promised_now(spec, body.lead_ms or 0)
+    days = tuple(day.key for day in spec.coming_days(context.now_ms)) if spec.days else UNSET
+    return Payment(method, promised=promised or UNSET, lead_ms=body.lead_ms, days=days)
 
 
 def _apply_code(context: Context, code: AccessCode, registration: Registration) -> None:

@@ -78,25 +78,23 @@ class Invite:
 
 
 class DayInvites:
-    """The calendar files of an event with days: for the `only` day, or else for all that are not over."""
+    """The calendar files for some of an event's days."""
 
     def __init__(
         self,
         event: Event,
-        only: Day | None,
+        days: Sequence[Day],
         locale: str,
         method: str,
         organizer: tuple[str, str],
         base_url: str,
         join_url: str,
     ) -> None:
-        days = event.spec.scheduled_days() if only is None else (only,)
         self._days = [(day, replace(event, spec=event.spec.on_day(day))) for day in days]
         self._cancelled, self._join_url = method == CANCEL, join_url
         self._locale, self._organizer, self._base_url = locale, organizer, base_url
 
     def files(self, entry: Entry) -> list[tuple[str, str, bytes]]:
-        coming = [(day, event) for day, event in self._days if event.spec.ends_ms() > entry.stamp_ms]
         entries = [
             CalendarEntry(
                 event,
@@ -105,7 +103,7 @@ class DayInvites:
                 cancelled=self._cancelled,
                 join_url=self._join_url,
             )
-            for day, event in coming or self._days
+            for day, event in self._days
         ]
         attendee = entry.name, entry.email
         return calendar_files(

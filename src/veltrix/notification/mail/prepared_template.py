@@ -213,6 +213,8 @@ class Variant(NamedTuple):
     amount_label: str = ""
     paid_elsewhere: bool = False
     day: str = ""
+    days: tuple[str, ...] = ()
+    """The keys of the days that the reader's tickets are still good for."""
     reduced: bool = False
     join_url: str = ""
     """The link to join online, if the registration is valid. `has_new_join_url`: nothing else changed."""
@@ -292,8 +294,9 @@ class PreparedTemplate:
         )
         self._day = spec.day(variant.day)
         self._shown = spec if self._day is None else spec.on_day(self._day)
+        self._own_days = [day for day in spec.days if day.key in variant.days] or spec.scheduled_days()
         holds_ticket = layout.link and not (variant.transferred or self._is_gone(variant))
-        self._join_url = variant.join_url if holds_ticket else ""
+        self._join_url = variant.join_url if holds_ticket and layout.method != CANCEL else ""
         self.invite = self._invite(variant, sender)
         details = variant.details or _NO_DETAILS
         self.has_link = variant.transferred or (layout.link and (details.linked or not variant.single))
@@ -318,7 +321,8 @@ class PreparedTemplate:
         if method is None:
             return None
         if event.spec.days:
-            return DayInvites(event, self._day, self._locale, method, organizer, base_url, self._join_url)
+            days = self._own_days if self._day is None else (self._day,)
+            return DayInvites(event, days, self._locale, method, organizer, base_url, self._join_url)
         return Invite(event, self._locale, method, organizer, f"{base_url}/e/{event.id}", self._join_url)
 
     def _values(self, variant: Variant, details: Details) -> dict[str, object]:
@@ -391,9 +395,12 @@ class PreparedTemplate:
     def _card_values(self, variant: Variant) -> dict[str, object]:
         """The event for Veltrix's text. An invoice for several dates shows none of them."""
         lists_days = self._shown.days and (self.layout.tickets or self.layout.method == REQUEST)
-        card = (days_card if lists_days else event_card)(self._shown, self._locale, self._fmt)
+        shown = self._shown.with_days(self._own_days) if lists_days else self._shown
+        card = (days_card if lists_days else event_card)(shown, self._locale, self._fmt)
         fields = ("when", "venue", "venue_url", "month", "day", "months", "dates", "date_count", "weekday")
         values = {name: "" if variant.for_dates else getattr(card, name) for name in fields}
+        offers_link = self.invite is not None or variant.kind is NoticeKind.PAYMENT_RECORDED
+        values["join_url"] = self._join_url if offers_link else ""
         return {**values, "venue": clean(values["venue"]), "venue_url": clean(values["venue_url"])}
 
     def refund_terms(self, registration: Registration, balance: Balance, now_ms: int) -> str:

@@ -113,6 +113,8 @@ class Renderer:
             amount_label="" if balance is None else balance.main_label,
             pays_later_online=balance is not None and _pays_later_online(data, balance),
         )
+        if event.spec.days:
+            variant = variant._replace(days=_own_days(data, [seat for _, seat in seats]))
         template = self._template(event, variant, custom, self.brandings.find(notice.organizer, notice.event))
         if balance and balance.statement.total_minor and registration.status in SEATED and shows_seats:
             balance = balance._replace(terms=template.refund_terms(registration, balance, notice.created_ms))
@@ -304,6 +306,15 @@ def _with_day(variant: Variant, data: NoticeData) -> Variant:
     return variant._replace(day=day.key, moved_from=moved_from or "", reduced=fact.reason == DAY_REFUND)
 
 
+def _own_days(data: NoticeData, tickets: Sequence[Seat]) -> tuple[str, ...]:
+    """The coming days of these tickets, even if they were cancelled just now."""
+    spec, registration = data.event.spec, data.registration
+    if tickets:
+        admitted = (key for ticket in tickets for key in registration.admitted_to(ticket.number))
+        spec = spec.for_categories({*admitted, *(ticket.category for ticket in tickets)})
+    return tuple(day.key for day in spec.coming_days(data.notice.created_ms))
+
+
 def _pays_later_online(data: NoticeData, balance: Balance) -> bool:
     """Whether the organizer added them, and they can pay online what is due."""
     terms, seats = data.event.spec.payment, data.registration.seats
@@ -447,6 +458,7 @@ def _balance(data: NoticeData, kind: NoticeKind) -> Balance | None:
     balance = balance._replace(
         this_refund_minor=refunds[-1].amount_minor if kind is NoticeKind.REFUNDED and refunds else 0,
         booked=buyer is None and data.person.booked_with_others(data.registration),
+        hides_refunds=data.fact.kind in (FactKind.EVENT_DAY_CANCELLED, FactKind.EVENT_DAY_MOVED),
     )
     label, minor = balance.main_amount(kind)
     return balance._replace(main_label=label, main_minor=minor)

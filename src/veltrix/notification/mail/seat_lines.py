@@ -80,6 +80,8 @@ class Balance(NamedTuple):
     terms: str = ""
     main_label: str = ""
     main_minor: int = 0
+    hides_refunds: bool = False
+    """In a mail about a day that changes no price, an open refund would be taken for a new one."""
 
     @property
     def has_money(self) -> bool:
@@ -112,8 +114,8 @@ class Balance(NamedTuple):
             "kept" if is_only_fee else "total": statement.total_minor,
             "kept_part": 0 if is_only_fee else statement.fee_minor,
             **history,
-            "refund": statement.owed_minor + statement.sending_minor,
-            "undecided": statement.undecided_minor,
+            "refund": 0 if self.hides_refunds else statement.owed_minor + statement.sending_minor,
+            "undecided": 0 if self.hides_refunds else statement.undecided_minor,
             "at_door" if self.at_door else "due": statement.due_minor,
         }
 
@@ -305,11 +307,11 @@ class SeatLines:
         statement, terms, names = balance.statement, self._event.spec.payment, []
         if balance.pays_together:
             names += ["pay_at_door", "due_for_all"] if balance.at_door else ["due_for_all"]
-        elif statement.undecided_minor:
+        elif statement.undecided_minor and not balance.hides_refunds:
             names.append("refund_undecided_account" if statement.needs_refund_account else "refund_undecided")
-        elif statement.needs_refund_account:
+        elif statement.needs_refund_account and not balance.hides_refunds:
             names.append("refund_account")
-        if balance.refunds_others:
+        if balance.refunds_others and not balance.hides_refunds:
             names.append("refund_to_payer")
         if (
             statement.due_minor

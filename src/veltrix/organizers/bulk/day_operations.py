@@ -162,8 +162,7 @@ class DayOperations:
         entry, day = await self._load(request)
         event, impact, after = entry.event, DayImpact(0, None, 0, 0, 0, 0), -1
         if not day.cancelled:
-            keys = tuple(other.key for other in event.spec.scheduled_days())
-            day = Day(day.key, day.starts_local, day.ends_local, refund=DayRefund(limits.CLOCK_MAX_MS, keys))
+            day = Day(day.key, day.starts_local, day.ends_local, refund=DayRefund(limits.CLOCK_MAX_MS))
         notified = Filter(event.id, concerned(NoticeKind.DAY_CANCELLED))
         while page := await self._queries.registrations(notified, after, _PAGE):
             for registration in page:

@@ -20,7 +20,7 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import partition_of
-from veltrix.encoding.public_facts import PUBLIC_KINDS, SEQUENCE_DIGITS, CloudEvent, public_fact
+from veltrix.encoding.public_facts import SEQUENCE_DIGITS, CloudEvent, is_public, public_fact
 from veltrix.observability.logging import get_logger
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import PortError
@@ -100,7 +100,7 @@ class EventFactCache(RecentFactsCache):
             self._facts.popleft()
 
     def publish(self, numbered: NumberedFact) -> None:
-        if numbered.fact.kind not in PUBLIC_KINDS or (self._facts and numbered.seq <= self._facts[-1][0]):
+        if not is_public(numbered.fact) or (self._facts and numbered.seq <= self._facts[-1][0]):
             return
         self._facts.append((numbered.seq, encode_fact_event(numbered, self._settings)))
         self.last = max(self.last, numbered.seq)
@@ -196,7 +196,7 @@ class EventFactSource:
             messages += [
                 encode_fact_event(numbered, self._settings)
                 for numbered in page
-                if numbered.fact.event == cache.event and numbered.fact.kind in PUBLIC_KINDS
+                if numbered.fact.event == cache.event and is_public(numbered.fact)
             ]
         self._wake()  # the rest comes from the cache
         return b"".join(messages) or b": nothing missed\n\n", f"{cache.partition}-{seq}", False

@@ -237,7 +237,10 @@ def cancellation_policy_text(
 
 
 def bank_transfer_is_late(spec: EventSpec, now_ms: int) -> bool:
-    """Whether a bank transfer made now may arrive only after the event has begun. Never true for passes."""
+    """Whether a bank transfer made now may arrive only after the event has begun. Never true for passes,
+    or for a course that has begun."""
+    if spec.days and spec.starts_ms() <= now_ms:
+        return False
     return not spec.sells_cards and now_ms > spec.starts_ms() - limits.TRANSFER_TAKES_MS
 
 

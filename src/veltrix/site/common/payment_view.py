@@ -134,13 +134,14 @@ def with_transfer_code(view: BankTransferView, due_minor: int, currency: str) ->
 class CancellationPreview(NamedTuple):
     """What cancelling some seats adds to the holder's refunds (by method) and fees. `is_undecided`: the
     organizer decides about their money. `concerns_others`: a previous holder's money may be refunded.
-    `has_paid`: the holder has paid something themselves."""
+    `has_paid`: the holder has paid something themselves. `owed_minor` is theirs already."""
 
     refunds: Counter[str]
     fee_minor: int
     is_undecided: bool
     concerns_others: bool
     has_paid: bool
+    owed_minor: int
 
     @property
     def refunds_anything(self) -> bool:
@@ -153,12 +154,14 @@ def preview_cancellation(
     cancelled = if_cancelled(event, registration, numbers, now_ms)
     before, after = holder_statement([(event, registration)]), holder_statement([(event, cancelled)])
     others_before_minor = statement_of(event, registration).refundable_minor - before.refundable_minor
+    owed = _refunds_by_method(before)
     return CancellationPreview(
-        _refunds_by_method(after) - _refunds_by_method(before),
+        _refunds_by_method(after) - owed,
         after.fee_minor - before.fee_minor,
         after.undecided_minor > before.undecided_minor,
         statement_of(event, cancelled).refundable_minor - after.refundable_minor > others_before_minor,
         before.own_minor > 0,
+        owed.total(),
     )
 
 
@@ -173,7 +176,11 @@ def describe_cancellation(
     if not preview.refunds:
         is_only_for_others = preview.concerns_others and not preview.has_paid
         notes = [text["back_to_payer"]] if is_only_for_others else to_others
-        return RefundPreview(text["no_refund"], notes=" ".join(notes))
+        if preview.owed_minor:
+            notes = [text["refund_stays"].format(amount=fmt.money(preview.owed_minor, currency)), *notes]
+        return RefundPreview(
+            text["no_further_refund" if preview.owed_minor else "no_refund"], notes=" ".join(notes)
+        )
     notes = _refund_notes(preview.refunds, currency, fmt)
     if "online" in preview.refunds:
         notes.append(text["refund_takes"])

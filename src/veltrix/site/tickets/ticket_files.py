@@ -8,10 +8,11 @@ from typing import Any, Final
 from veltrix.commands.calendar_sequence import entry_identity, latest_sequence
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
+from veltrix.domain.event import EventSpec
 from veltrix.formatting.formats import format_event_time
 from veltrix.formatting.ical import build_calendar_entry, calendar_days, new_calendar, utc_datetime
 from veltrix.formatting.sanitizing import sanitize_multiline
-from veltrix.formatting.schedules import describe_days
+from veltrix.formatting.schedules import list_days
 from veltrix.formatting.venues import join_url_for
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
@@ -70,7 +71,7 @@ class TicketDownloads:
         latest = await latest_sequence(self._queries, subject.entry)
         uid, sequence = entry_identity(subject.registration.id, subject.seat, tickets.person, latest)
         calendar = new_calendar("PUBLISH")
-        for day_uid, day, cancelled in calendar_days(spec, uid):
+        for day_uid, day, cancelled in calendar_days(_own_spec(tickets), uid):
             entry = build_calendar_entry(
                 sanitize_multiline(spec.title.best(language)),
                 sanitize_multiline(spec.venue.best(language)) if spec.venue else None,
@@ -150,12 +151,12 @@ class TicketDownloads:
         language = self._pages.language(request)
         page_view = event_view(tickets.event, language, self._clock.now_ms())
         spec = tickets.event.spec
-        schedule = describe_days(spec.days, spec.time_zone, self._pages.formatter(request))
+        days = list_days(_own_spec(tickets).days, spec.time_zone, self._pages.formatter(request))
         return {
             "title": sanitize_multiline(page_view.title),
             "language": language,
             "organizer": sanitize_multiline(request.branding.name),
-            "when": f"{schedule.brief}, {schedule.hours}" if schedule else format_event_time(spec, language),
+            "when": days or format_event_time(spec, language),
             "venue": sanitize_multiline(page_view.venue or ""),
             "people": [
                 {
@@ -172,6 +173,14 @@ class TicketDownloads:
                 for seat in tickets.seats
             ],
         }
+
+
+def _own_spec(tickets: ValidTickets) -> EventSpec:
+    """The event with the days that these tickets are for."""
+    admitted_to = tickets.subject.registration.admitted_to
+    return tickets.event.spec.for_categories(
+        {key for seat in tickets.seats for key in admitted_to(seat.number)}
+    )
 
 
 def _attachment_headers(name: str) -> Headers:

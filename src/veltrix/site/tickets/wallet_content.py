@@ -42,4 +42,5 @@ def pass_content(
         ticket=seat.ticket,
         colour=branding.colour,
         language=language,
+        day_ends_at="" if day is None else format_iso_local(day.ends_ms(spec.time_zone), spec.time_zone),
     )

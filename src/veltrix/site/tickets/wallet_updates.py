@@ -374,4 +374,5 @@ class WalletUpdates:
 
 
 def _content_hash(content: WalletPassContent) -> str:
-    return hashlib.sha256(msgspec.json.encode(content)).hexdigest()
+    """Without days it is that of release 0.7.0, so that an update sends nothing to phones."""
+    return hashlib.sha256(msgspec.json.encode(content if content.day_ends_at else content[:-1])).hexdigest()

@@ -12,9 +12,10 @@ from veltrix.console.common.event_days import split_into_days
 from veltrix.console.event import days as day_pages
 from veltrix.domain.event import Day
 from veltrix.formatting.formatter import Formatter
-from veltrix.formatting.schedules import describe_days
+from veltrix.formatting.schedules import describe_days, list_days
 
 COURSE = {"kind": "course", "title": "Clay", "begins": "2031-01-16T18:00", "time_zone": "UTC"}
+HOURS = (10, 18), (17, 19), (24, 18)
 PRICE = {"price": "180", "currency": "EUR", "at_door": "1"}
 
 
@@ -78,7 +79,7 @@ async def test_a_day_is_moved_and_another_cancelled_with_a_refund():
         assert ada.page.status_code == 422
         await ada.send({"starts_at": "2031-01-24T18:00", "ends_at": "2031-01-24T20:00"})
         dialog = await ada.open(f"/console/events/{event}/days/day-3/cancel")
-        for expected in ("1 person gets an e-mail", "Refund 1/8 of the price", "€22.50 for 1 order"):
+        for expected in ("1 person gets an e-mail", "share of the price", "New buyers", "€22.50 for 1 order"):
             assert expected in dialog
         assert ">Cancelled<" in await ada.send({"refund": "1"})
         assert (await house.ledger.event(event)).event.spec.day("day-3").refund is not None
@@ -145,3 +146,61 @@ def test_days_are_named_by_their_pattern(dates, title):
     """Days without a gap are a period."""
     days = [Day(f"day-{day}", f"2031-05-0{day}T18:00", f"2031-05-0{day}T20:00") for day in dates]
     assert words(describe_days(days, "UTC", Formatter("en", days[0].starts_ms("UTC"))).title) == title
+
+
+@pytest.mark.parametrize(("ends", "count"), [("2031-01-17T20:00", 2), ("2031-01-17T03:00", 0)])
+async def test_any_new_event_over_several_days_gets_them(ends, count):
+    """So that it admits people on each. A night is not two days."""
+    async with a_console() as (house, _, browser):
+        ada = await browser()
+        await ada.open("/console/events/new")
+        await ada.send(COURSE | {"kind": "free", "ends": ends})
+        assert len((await house.organizer.get("/v1/events")).json()["items"][0]["days"]) == count
+
+
+async def test_only_what_can_be_done_to_a_day_is_offered():
+    """A past day is not moved. A cancelled one and the only one left are not cancelled."""
+    async with a_console() as (house, _, browser):
+        ada, today = await browser(), datetime.now(UTC)
+        times = {"starts_at": f"{today - timedelta(2):%Y-%m-%d}T13:00"}
+        times["ends_at"] = f"{today - timedelta(2):%Y-%m-%d}T15:00"
+        span = times | {"ends_at": f"{today + timedelta(5):%Y-%m-%d}T15:00"}
+        event = await house.open_event(**span, time_zone="UTC", days=times | {"rule": "FREQ=WEEKLY;COUNT=2"})
+        path = f"/console/events/{event}/days"
+        page = await ada.open(path)
+        assert "day-1/move" not in page and "day-1/cancel" in page and "day-2/move" in page
+        await house.organizer.post(f"/v1/events/{event}/days/day-1/cancel", json={})
+        for dialog in "day-1/move", "day-1/cancel", "day-2/cancel":
+            await ada.open(f"{path}/{dialog}")
+            assert ada.page.url.path == path
+
+
+async def test_money_tells_decided_refunds_from_undecided_ones():
+    """As the person's page does."""
+    async with a_console() as (house, _, browser):
+        ada = await browser()
+        event = await a_course(house, ada)
+        made = (await house.register(event, person(category="ticket"))).json()
+        path = f"/v1/registrations/{made['registration']['id']}"
+        await house.organizer.post(f"{path}/payments", json={"amount_minor": 18000})
+        await house.organizer.post(f"/v1/events/{event}/days/day-3/cancel", json={"refund": True})
+        await house.organizer.post(f"{path}/cancel", json={})
+        figures = words(await ada.open(f"/console/events/{event}/payments")).partition("To refund")[2]
+        assert "€22.50" in figures.partition("€157.50 undecided")[0][:200]
+
+
+async def test_adding_a_guest_to_a_full_event_says_so_first():
+    """With the way to add a seat."""
+    async with a_console() as (house, _, browser):
+        ada, event = await browser(), await house.open_event(pools=[{"key": "main", "capacity": 1}])
+        path = f"/console/events/{event}"
+        assert "All seats are taken" not in await ada.open(f"{path}/add")
+        await house.register(event)
+        assert f"{path}/tickets" in (await ada.open(f"{path}/add")).partition("All seats are taken")[2]
+
+
+def test_a_printed_ticket_lists_the_days():
+    """With the hours of those that differ."""
+    days = [Day(f"day-{day}", f"2031-05-{day}T{hour}:00", f"2031-05-{day}T21:00") for day, hour in HOURS]
+    listed = list_days(days, "UTC", Formatter("en", days[0].starts_ms("UTC")))
+    assert words(listed) == "18:00 to 21:00 · 10 May, 17 May (19:00 to 21:00), 24 May"

@@ -134,3 +134,14 @@ async def test_money_is_recorded_only_by_organizers_and_only_for_a_seat():
         assert (
             (await house.organizer.post(path, json=person("Bo", paid=True))).json()["type"].endswith("full")
         )
+
+
+async def test_a_guest_who_has_paid_another_price_owes_nothing():
+    """The amount becomes their ticket's price. It does not count with another arrangement."""
+    async with a_console() as (house, _, browser):
+        event, member = await house.open_event(**PAID), await browser()
+        for arrangement, sums in ("paid", (3750, 3750)), ("pay_later", (5000, 0)):
+            assert 'name="price"' in await member.open(f"/console/events/{event}/add")
+            fields = {"arrangement": arrangement, "price": "37.50", "email": f"{arrangement}@example.org"}
+            payment = (await added(house, member, event, fields))["payment"]
+            assert (payment["total_minor"], payment["paid_minor"]) == sums
