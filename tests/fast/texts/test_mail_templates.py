@@ -74,6 +74,7 @@ EXAMPLES = [
     update_mails.SeriesCancelledMail("en", TITLE, [CANCELLED._replace(booked_with_pass=False)], False),
     update_mails.SeriesCancelledMail("en", TITLE, [CANCELLED._replace(transferred=True)], False),
     update_mails.SeriesChangedMail("en", TITLE, [CHANGED, CHANGED._replace(paid_by_other=True)]),
+    update_mails.SeriesChangedMail("en", TITLE, [CHANGED], has_new_join_url=True),
 ]
 DIRECT = {example.template for example in EXAMPLES}
 
