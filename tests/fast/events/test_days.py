@@ -315,6 +315,8 @@ async def test_the_refund_job_is_not_misled_by_a_stale_read(monkeypatch):
         await change_day(house, event, "day-3", "cancel", {"refund": True})
         await jobs_done(house)
         assert await balance(house, ada) == (15_750, 0)
+
+
 async def test_a_course_that_has_begun_says_so():
     """Its page shows which days are over, and the price is for the others."""
     transfer = {"account_holder": "Acme", "iban": "DE02120300000000202051"}

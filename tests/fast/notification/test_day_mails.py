@@ -13,19 +13,26 @@ from veltrix.domain.commands import (
     Actor,
     AdoptRules,
     Approve,
-    CancelDay,
-    ExpireHold,
     Cancel,
     CancelDay,
     ChangeEvent,
+    ExpireHold,
     Move,
     MoveDay,
     RecordPayment,
     RefundDay,
     Remind,
 )
-from veltrix.domain.event import BankTransfer, Category, CheckInList, Day, PaymentTerms, PoolSpec, Waitlist
-from veltrix.domain.event import BankTransfer, Category, CheckInList, Day, PaymentTerms, PoolSpec, RefundStep
+from veltrix.domain.event import (
+    BankTransfer,
+    Category,
+    CheckInList,
+    Day,
+    PaymentTerms,
+    PoolSpec,
+    RefundStep,
+    Waitlist,
+)
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.statement import statement_of
 from veltrix.encoding.public_facts import is_public
@@ -184,6 +191,8 @@ async def test_an_applicant_who_joins_the_waitlist_meanwhile_hears_of_a_moved_da
     assert (await stage.ledger.registration(ada.id)).status == "waitlisted"
     subjects = [subject for name, subject, *_ in await new_mails(stage) if name == "Ada"]
     assert sum(subject.startswith("New time for one date") for subject in subjects) == 1
+
+
 async def paid(stage, event, name="Ada", tickets=1):
     registration = await stage.register(event, name, *["std"] * tickets)
     await stage.ask(RecordPayment(registration.id, person_of(name), 10_000 * tickets), event)

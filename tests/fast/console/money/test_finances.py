@@ -113,7 +113,12 @@ async def test_the_page_adds_up_all_events_and_lists_a_month():
         ).is_success
         owner, april = await browser(), f"{PAGE}?month=2026-04"
         page = await owner.open(april)
-        assert figures(page) == {"Received": "€30", "Refunded": "€0", "Still owed": "€25", "To refund or decide": "€5"}
+        assert figures(page) == {
+            "Received": "€30",
+            "Refunded": "€0",
+            "Still owed": "€25",
+            "To refund or decide": "€5",
+        }
         assert re.search(r">Ada<.*Bank transfer.*Spring.*€30\.00", page, re.DOTALL)
         for way in (f"/console/events/{ada['event']}/payments", "/console/invoices", f"{PAGE}/books"):
             assert f'href="{way}"' in page
