@@ -28,11 +28,9 @@ class _Change(NamedTuple):
 
 @dataclass(slots=True)
 class _Refund:
-    """A day that was cancelled with a refund, as one of so many `days`. `buyers` are the registrations from
-    before; `due` those of them that had a price then, and have kept one."""
+    """A day that was cancelled with a refund. `buyers` are the registrations that had bought it; `due` those
+    of them that had a price then, and have kept one."""
 
-    at_ms: int
-    days: int
     buyers: set[str]
     due: set[str]
     reduced: set[str] = field(default_factory=set)
@@ -41,13 +39,15 @@ class _Refund:
 @dataclass(slots=True)
 class _Course:
     """One event as its facts describe it. `refunds` are by day, and `reminded` has days with their starts.
-    `holders` has, for each move or cancellation, the people by registration who have kept it ever since."""
+    `holders` has, for each move or cancellation, the people by registration who have kept it ever since.
+    `bought` has, by registration, the days that were to come at its purchase."""
 
     event: Event
     registrations: dict[str, Registration] = field(default_factory=dict)
     refunds: dict[str, _Refund] = field(default_factory=dict)
     reminded: set[tuple[str, str]] = field(default_factory=set)
     holders: dict[_Change, dict[str, str]] = field(default_factory=dict)
+    bought: dict[str, set[str]] = field(default_factory=dict)
     giver: str = ""
 
 
@@ -93,8 +93,9 @@ def _read_event(course: _Course, numbered: NumberedFact, event: Event) -> Iterat
     if fact.kind is FactKind.EVENT_DAY_MOVED:  # it may come back to an earlier start
         course.reminded = {entry for entry in course.reminded if entry[0] != day.key}
     elif day.refund is not None:
-        due = {registration.id for registration in course.registrations.values() if _has_price(registration)}
-        course.refunds[day.key] = _Refund(numbered.log_time_ms, len(days) + 1, set(course.registrations), due)
+        buyers = {registration for registration, keys in course.bought.items() if day.key in keys}
+        due = {registration for registration in buyers if _has_price(course.registrations[registration])}
+        course.refunds[day.key] = _Refund(buyers, due)
 
 
 def _has_price(registration: Registration) -> bool:
@@ -106,6 +107,10 @@ def _read_registration(course: _Course, numbered: NumberedFact, after: Registrat
     course.registrations[after.id] = after
     if fact.kind is FactKind.REGISTRATION_TRANSFERRED:
         course.giver = after.id
+    if fact.kind is FactKind.REGISTRATION_RECEIVED:
+        course.bought[after.id] = course.bought[course.giver]
+    elif before is None:
+        course.bought[after.id] = {day.key for day in course.event.spec.coming_days(numbered.log_time_ms)}
     for holders in course.holders.values():
         if after.status not in ACTIVE or holders.get(after.id) != after.person:
             holders.pop(after.id, None)
@@ -114,8 +119,6 @@ def _read_registration(course: _Course, numbered: NumberedFact, after: Registrat
             for registrations in (refund.buyers, refund.due, refund.reduced):
                 if course.giver in registrations:
                     registrations.add(after.id)
-        elif before is None and numbered.log_time_ms <= refund.at_ms:
-            refund.buyers.add(after.id)  # in the same millisecond
         if after.tickets() and not _has_price(after):
             refund.due.discard(after.id)
     if before is not None and (keys := _refunded_days(after)[len(_refunded_days(before)) :]):
@@ -126,6 +129,7 @@ def _wrong_reductions(
     course: _Course, keys: Sequence[str], before: Registration, after: Registration
 ) -> Iterator[str]:
     prices = [ticket.price_minor for ticket in before.tickets()]
+    count = len(course.bought[after.id]) - len(_refunded_days(before))
     for key in keys:
         refund = course.refunds.get(key)
         if refund is None or after.id not in refund.buyers:
@@ -134,7 +138,8 @@ def _wrong_reductions(
         if after.id in refund.reduced:
             yield f"{after.id} is reduced twice for {key}"
         refund.reduced.add(after.id)
-        prices = [price_minor * (refund.days - 1) // refund.days for price_minor in prices]
+        prices = [price_minor * (count - 1) // count for price_minor in prices]
+        count -= 1
     if prices != [ticket.price_minor for ticket in after.tickets()]:
         yield f"the tickets of {after.id} do not cost {prices} without {', '.join(keys)}"
 
