@@ -50,6 +50,7 @@ def _course(random: Dice, slug: str, minute: int) -> dict[str, Any]:
         "time_zone": "UTC",
         "days": [_times(start) for start in (first, *later)],
         "reminders": [1],
+        "venue": "Studio",
         "join_url": f"https://meet.example.org/{slug}",
         "pools": [{"key": "main", "capacity": random.choice([6, 25, 100])}],
         "categories": [

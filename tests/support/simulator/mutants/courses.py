@@ -89,7 +89,8 @@ MUTANTS = (
         "a day refunded twice",
         _REFUND,
         "reduced twice",
-        Patch(_DAY_REFUNDS, "if has_day_refund(registration, day) or bought_ms", "if bought_ms"),
+        Patch(_DAY_REFUNDS, "not has_day_refund(registration, day) and bought_ms", "bought_ms"),
+        Patch(_DAY_REFUNDS, "[day for day in bought if not has_day_refund(registration, day)]", "bought"),
         Patch(
             "veltrix.organizers.bulk.day_operations",
             "        await self._system_commands.submit_all(entry, commands)\n",
@@ -102,7 +103,8 @@ MUTANTS = (
         "a day refunded to later buyers",
         _REFUND,
         "was not bought before",
-        Patch(_DAY_REFUNDS, " or bought_ms(registration) > refund.before_ms:", ":"),
+        Patch(_DAY_REFUNDS, " and bought_ms(registration) <= day.refund.before_ms", ""),
+        Patch(_DAY_REFUNDS, "keys is UNSET or day.key in keys", "True"),
     ),
     _mutant(
         "no refund of a day on the waitlist",
@@ -158,14 +160,15 @@ MUTANTS = (
         "has the link to join",
         Patch(
             "veltrix.formatting.venues",
-            "registration.status is RegistrationStatus.CONFIRMED",
-            "registration.status in (RegistrationStatus.CONFIRMED, RegistrationStatus.HELD)",
+            "registration.status is not RegistrationStatus.CONFIRMED",
+            "registration.status not in (RegistrationStatus.CONFIRMED, RegistrationStatus.HELD)",
         ),
         Patch(
             "veltrix.notification.mail.prepared_template",
-            'variant.join_url if holds_ticket else ""',
+            'variant.join_url if holds_ticket and layout.method != CANCEL else ""',
             "variant.join_url",
         ),
+        Patch("veltrix.notification.mail.prepared_template", "if offers_link else", "if True else"),
     ),
     _mutant(
         "unpaid seats without a limit",
