@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 
 _STARTS_PER_STEP: Final = 50  # their work takes about 15 ms
+_PASSES_PER_STEP: Final = 10
 _SAMPLE_MAX: Final = 10_000
 
 
@@ -29,13 +30,15 @@ class Intake:
     """Starts registrations in arrival order, only a few in each iteration of the event loop.
 
     So the first ones are decided while others are still being parsed, and other requests, responses and
-    timers do not wait for thousands.
+    timers do not wait for thousands. A registration passes the queue if nobody in it wants the same event.
     """
 
     def __init__(self) -> None:
         self._arrived = 0
         self._started = 0
         self._in_step = 0
+        self._passed_in_step = 0
+        self._waiting_for: Counter[str] = Counter()
         self._queue: deque[asyncio.Future[None]] = deque()
 
     @property
@@ -47,18 +50,25 @@ class Intake:
         """How many registrations arrived before this one and have not started."""
         return max(0, standing.number - self._started)
 
-    async def wait_for_turn(self, standing: QueueEntry | None = None) -> None:
+    async def wait_for_turn(self, event: str, standing: QueueEntry | None = None) -> None:
         """Wait until this registration may start. Sets the number of `standing`."""
+        if self._queue and event not in self._waiting_for and self._passed_in_step < _PASSES_PER_STEP:
+            self._passed_in_step += 1
+            return
         if standing is not None:
             standing.number = self._arrived
         self._arrived += 1
         if self._queue or self._in_step == _STARTS_PER_STEP:
             turn = asyncio.get_running_loop().create_future()
             self._queue.append(turn)
+            self._waiting_for[event] += 1
             try:
                 await turn
             finally:
                 self._started += 1
+                self._waiting_for[event] -= 1
+                if not self._waiting_for[event]:
+                    del self._waiting_for[event]
             return
         if not self._in_step:
             asyncio.get_running_loop().call_soon(self._next_step)
@@ -66,7 +76,7 @@ class Intake:
         self._started += 1
 
     def _next_step(self) -> None:
-        queue = self._queue
+        queue, self._passed_in_step = self._queue, 0
         self._in_step = min(_STARTS_PER_STEP, len(queue))
         if queue:
             asyncio.get_running_loop().call_soon(self._next_step)

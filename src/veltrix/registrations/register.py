@@ -214,8 +214,8 @@ class RegisterHandler:
     ) -> HttpResponse:
         """Submit a parsed registration and respond with its decision. `standing` is filled in for a caller
         that tracks the request's queue position."""
-        await self._submitter.gateway.intake.wait_for_turn(standing)
         event_id = request.params["event"]
+        await self._submitter.gateway.intake.wait_for_turn(event_id, standing)
         identity = self._submitter.request(request, REGISTER)
         cached_event = self._event_cache.get_cached(event_id) or await self._event_cache.find(event_id)
         if request.key is not None:  # organizers need no access code, and may register at any time

@@ -21,7 +21,7 @@ async def test_the_first_to_arrive_begin_first_and_others_know_how_many_are_befo
     standings = [QueueEntry() for _ in range(180)]
 
     async def arrive(number):
-        await intake.wait_for_turn(standings[number])
+        await intake.wait_for_turn("evt_a", standings[number])
         begun.append(number)
 
     tasks = [asyncio.create_task(arrive(number)) for number in range(180)]
@@ -33,6 +33,19 @@ async def test_the_first_to_arrive_begin_first_and_others_know_how_many_are_befo
     assert begun == [number for number in range(180) if number != 60]
     assert not intake.waiting
     assert intake.ahead(standings[179]) == 0
+
+
+async def test_a_rush_for_one_event_does_not_hold_up_the_others():
+    """Only a few pass in each step, so that the rush is not held up either."""
+    intake, begun = Intake(), []
+
+    async def arrive(event):
+        await intake.wait_for_turn(event)
+        begun.append(event)
+
+    others = [f"evt_{number}" for number in range(11)]
+    await asyncio.gather(*map(arrive, ["evt_rush"] * 500 + others + ["evt_rush"]))
+    assert begun == ["evt_rush"] * 50 + others[:10] + ["evt_rush"] * 450 + [others[10], "evt_rush"]
 
 
 def test_what_people_before_want_follows_from_what_others_wanted():
@@ -84,7 +97,7 @@ async def test_whoever_waits_longest_is_decided_too(monkeypatch):
     async with a_house(quick(line_shown_after_s=0.01, stream_heartbeat_s=0.01)) as house:
         event, turn = await house.open_event(), asyncio.Event()
 
-        async def late(_):
+        async def late(_event, _):
             await turn.wait()
 
         house.service.base.submitter.gateway.intake.wait_for_turn = late
