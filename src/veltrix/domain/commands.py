@@ -124,10 +124,12 @@ class Guest:
 
 @dataclass(frozen=True, slots=True)
 class Invited:
-    """An invitation, whose link the sender of the command has verified. `number` is unique in the event."""
+    """An invitation, whose link the sender of the command has verified. `number` is unique in the event.
+    Accepting it ends these `applications` of its address, if they are still open."""
 
     number: int
     companions: int = 0
+    applications: tuple[str, ...] = ()
 
 
 @dataclass(slots=True)
@@ -223,12 +225,14 @@ class ExpireHold:
 @dataclass(frozen=True, slots=True)
 class Cancel:
     """Cancel a registration, or only the seat with that number. `moved`: the person takes another date.
-    `fee_minor`: it is a date of a course, and bears so much of the fee for all (since rules version 10)."""
+    `fee_minor`: it is a date of a course, and bears so much of the fee for all (since rules version 10).
+    `declines`: it is a no to its invitation (since rules 11)."""
 
     registration: str
     seat: int | None = None
     moved: bool | UnsetType = UNSET
     fee_minor: int | UnsetType = UNSET
+    declines: bool | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)

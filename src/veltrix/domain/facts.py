@@ -65,6 +65,12 @@ APPROVED: Final = "approved"
 APPLICATION_WITHDRAWN: Final = "application_withdrawn"
 """The reason of a cancellation that ended an application."""
 
+APPLICATION_REPLACED: Final = "application_replaced"
+"""The same, because its address has accepted an invitation. It leads to no notice."""
+
+INVITATION_DECLINED: Final = "invitation_declined"
+"""The reason of a cancellation by a no to the invitation."""
+
 OPEN_APPLICATIONS: Final = "open_applications"
 """The reason of an event's end, if some applications were never decided."""
 

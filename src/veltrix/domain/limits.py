@@ -182,6 +182,7 @@ PRICE_MAX_MINOR: Final = 10**12
 WINDOWS_MAX: Final = 20
 WAITLIST_MAX: Final = 50_000
 APPLICATIONS_MAX: Final = 20_000  # that are open in one event
+APPLICATIONS_REPLACED_MAX: Final = 20  # of one address, by accepting its invitation
 APPROVAL_DAYS: Final = 7  # to pay; stored events omit it, so it never changes
 APPROVAL_DAYS_MAX: Final = 90
 APPROVAL_REMINDER_DAYS: Final = 1  # before the time to pay online ends
@@ -656,6 +657,8 @@ INVITATION_MESSAGE_MAX_CHARS: Final = 2_000
 INVITATION_PREVIEW_ROWS: Final = 20  # of the people, and of those left out for each reason
 INVITATION_REMINDERS_MAX: Final = 2
 INVITATION_REMINDER_GAP_MS: Final = 24 * 3_600_000
+INVITATION_REVIEW_POLL_S: Final = 5.0  # after which the webhook of an answer is queued
+INVITATION_REVIEW_MS: Final = 3_600_000  # the same if its fact was lost
 
 # -- messages of organizers ----------------------------------------------------------------------
 MESSAGE_MAX_CHARS: Final = 20_000  # less than a template's, which has room for the footer

@@ -29,6 +29,7 @@ from veltrix.domain.facts import (
     ACCOUNT_SETTLED,
     ADDRESS_CORRECTED,
     AFTER_RESTORE,
+    APPLICATION_REPLACED,
     APPLICATION_WITHDRAWN,
     CALLED_OFF,
     CARD_CORRECTED,
@@ -196,6 +197,7 @@ _STANDING: Final = {
 
 _SILENT: Final = frozenset(
     {
+        APPLICATION_REPLACED,
         ERASURE,
         FORMER_HOLDER_CORRECTED,
         PAYMENT_QUESTION,

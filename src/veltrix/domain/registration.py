@@ -521,7 +521,12 @@ class Registration:
     """The number of the invitation that it accepted."""
     origin: Origin | UnsetType = UNSET
     approved: bool | UnsetType = UNSET
-    """It began as an application, and has days to pay for its seats."""
+    """Set if it began as an application. Once approved, it has days to pay for its seats."""
+
+    @property
+    def is_application(self) -> bool:
+        """Whether it is an application, or has ended as one."""
+        return self.approved is False
 
     def held_since(self, holder: int) -> int:
         """The first holder version of the person who had this one; 1 stands for the very first."""

@@ -244,6 +244,8 @@ def collect_needs(envelope: Envelope, needs: Needs) -> None:
         needs.events.add(envelope.event)
     if isinstance(body, Register):
         needs.people.add((envelope.event, body.person))
+        if body.invitation is not UNSET:
+            needs.registrations.update(body.invitation.applications)
     elif isinstance(body, CreateEvent):
         needs.slugs.add((envelope.organizer, body.spec.slug))
     elif isinstance(body, CheckIn):

@@ -1,8 +1,8 @@
 """Webhooks about invoices, refunds, passes, series, disputes and invitations, which an endpoint gets only by
 name.
 
-Most are derived from a fact, and one fact can have several. Series and disputes are records outside the log,
-so their changes have no fact (`messaging/record_webhooks.py`). All these types are part of the API.
+Most are derived from a fact, and one fact can have several. Series, disputes and invitations are outside the
+log, so their changes have no fact (`messaging/record_webhooks.py`). All these are part of the API.
 """
 
 from __future__ import annotations
@@ -49,6 +49,7 @@ class ChangeKind(StrEnum):
     INVITATION_SENT = "invitation.sent"
     INVITATION_ACCEPTED = "invitation.accepted"
     INVITATION_DECLINED = "invitation.declined"
+    INVITATION_REOPENED = "invitation.reopened"
 
 
 CHANGE_KINDS: Final = frozenset(kind.value for kind in ChangeKind)
@@ -131,7 +132,7 @@ class RecordChange(msgspec.Struct):
 class FactChange(NamedTuple):
     kind: ChangeKind
     subject: str
-    detail: Invoice | Refund | int | None = None
+    detail: Invoice | Refund | None = None
 
 
 def changes_of(numbered: NumberedFact) -> list[FactChange]:
@@ -150,12 +151,6 @@ def changes_of(numbered: NumberedFact) -> list[FactChange]:
             changes.append(FactChange(kind, invoice.name, invoice))
     if fact.reason in (CARD_USED, CARD_CORRECTED):
         changes.append(FactChange(ChangeKind.PASS_CHANGED, registration.id))
-    if registration.invitation is not UNSET:
-        subject = invitation_subject(fact.event, registration.invitation)
-        if registration.version == 1:
-            changes.append(FactChange(ChangeKind.INVITATION_ACCEPTED, subject, registration.invitation))
-        elif fact.kind is FactKind.REGISTRATION_CANCELLED:
-            changes.append(FactChange(ChangeKind.INVITATION_DECLINED, subject, registration.invitation))
     return changes
 
 
@@ -193,8 +188,6 @@ def encode_fact_change(numbered: NumberedFact, position: int, base_url: str) -> 
         data.invoice = _public_invoice(registration, change.detail, base_url)
     elif isinstance(change.detail, Refund):
         data.refund = _public_refund(registration, change.detail)
-    elif isinstance(change.detail, int):
-        data.invitation = change.detail
     event = _event(f"{fact.id}-{position}", change.kind, change.subject, fact.time, data, base_url)
     event.partitionkey, event.sequence, event.traceparent = fact.partitionkey, fact.sequence, fact.traceparent
     return msgspec.json.encode(event)

@@ -28,20 +28,42 @@ class PastedPerson(NamedTuple):
 
 
 def read_people(text: str) -> Iterator[PastedPerson]:
-    """In the order of the text. A line without an address comes as a whole, so that it can be reported."""
+    """In the order of the text. A line without an address comes as a whole, so that it can be reported.
+
+    A name on a line of its own belongs to a single address on the next, unless the one before lacks a name.
+    """
+    name, lacks_name = None, False
+    for people in _lines(text):
+        alone = people[0] if len(people) == 1 and not people[0].name else None
+        is_address = alone is not None and "@" in alone.address
+        if alone and name and is_address:
+            yield alone._replace(name=_name(name.address))
+            name = None
+            continue
+        if name:
+            yield name
+        is_name = alone and not (is_address or lacks_name or alone.address.endswith(":"))
+        name = alone if alone and is_name and _is_name(alone.address) else None
+        lacks_name = is_address
+        yield from () if name else people
+    if name:
+        yield name
+
+
+def _lines(text: str) -> Iterator[list[PastedPerson]]:
     columns: list[str | None] = []
     for line in _LINE_BREAK.split(text.replace("\uff20", "@")):
         for prefix in (_HEADER_FIELD, _LIST_MARKER):
             line = line[match.end() :] if (match := prefix.match(line)) else line  # noqa: PLW2901 - it is trimmed
         cells = _cells(line)
         if "@" in line:
-            yield from _people_in(cells, columns)
+            yield list(_people_in(cells, columns))
         elif "email" in (
             headings := [standard_field_of(cell) for cell in cells[: limits.SPREADSHEET_COLUMNS_MAX]]
         ):
             columns = headings
         elif any(cells):
-            yield PastedPerson("", line.strip())
+            yield [PastedPerson("", line.strip())]
 
 
 def _cells(line: str) -> list[str]:

@@ -15,9 +15,7 @@ from veltrix.domain.commands import Actor, Cancel
 from veltrix.domain.credentials import Signer
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
-from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, invitation_subject
 from veltrix.invitations.schemas import InvitationAnswer
-from veltrix.messaging.record_webhooks import RecordWebhooks
 from veltrix.ports.people_search import GuestList, PeopleSearch
 from veltrix.ports.queries import EventView, Filter, Queries
 from veltrix.ports.system import Clock
@@ -25,7 +23,7 @@ from veltrix.records.invitations import Block, Invitation, InvitationStore
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest
 
-_ANSWERING: Final = ACTIVE | {RegistrationStatus.CANCELLED}
+_ANSWERING: Final = ACTIVE | {RegistrationStatus.CANCELLED, RegistrationStatus.EXPIRED}
 
 
 class OpenedInvitation(NamedTuple):
@@ -65,6 +63,14 @@ def registration_of(invitation: Invitation, guests: GuestList) -> str | None:
     return guests.active.get(str(invitation.number)) or guests.active.get(invitation.person)
 
 
+def has_expired(invitation: Invitation, guests: GuestList) -> bool:
+    """Whether it has no answer because a reservation has expired."""
+    last_ms = max(
+        guests.expired_ms.get(invitation.person, 0), guests.expired_ms.get(str(invitation.number), 0)
+    )
+    return last_ms >= invitation.invited_ms and answer_of(invitation, guests) is InvitationAnswer.NONE
+
+
 def may_remind(invitation: Invitation, now_ms: int) -> bool:
     """Whether it gets a reminder if it has no answer."""
     has_one_left = invitation.reminders < limits.INVITATION_REMINDERS_MAX and not invitation.is_suppressed
@@ -81,7 +87,6 @@ class InvitationAnswers:
         submitter: CommandSubmitter,
         people: PeopleSearch,
         store: InvitationStore,
-        webhooks: RecordWebhooks,
     ) -> None:
         self._queries = queries
         self._clock = clock
@@ -90,7 +95,8 @@ class InvitationAnswers:
         self._submitter = submitter
         self._people = people
         self._store = store
-        self._webhooks = webhooks
+        self.changed_events: dict[str, str] = {}
+        """The events whose answers may have changed, with their organizers, until `reviews.py` takes them."""
 
     async def guest_list(self, event: str) -> GuestList:
         """For the answers of all invitations."""
@@ -103,6 +109,10 @@ class InvitationAnswers:
         if invitation.declined_ms or is_invitation_used(uses, invitation.number):
             return False
         return (await self._look_up(event, invitation))[0] is InvitationAnswer.NONE
+
+    async def has_ordered(self, event: str, invitation: Invitation) -> bool:
+        """Also if that is an application, or has ended."""
+        return bool((await self._look_up(event, invitation))[1])
 
     async def counters(self, event: str) -> Mapping[str, int]:
         view = await self._queries.event(event)
@@ -117,7 +127,9 @@ class InvitationAnswers:
         invitation, message = await self._store.by_link(view.event, link)
         answer, registrations = await self._look_up(view.event.id, invitation)
         is_yes = answer is InvitationAnswer.YES
-        active = [registration for registration in registrations if is_yes and registration.status in ACTIVE]
+        active = [
+            order for order in registrations if is_yes and order.status in ACTIVE and not order.is_application
+        ]
         is_used = is_invitation_used(view.code_uses or {}, invitation.number)
         if is_used and not any(registration.uses_invitation for registration in registrations):
             answer = InvitationAnswer.YES  # its registration has another address by now
@@ -138,12 +150,8 @@ class InvitationAnswers:
                 if (invitation := block.get(number)) is not None:
                     invitation.declined_ms = now_ms
 
-            # The webhook comes first: after a failure in between, the repeated request sends no second one.
-            data = ChangeData(event.organizer, event.id, invitation=number)
-            await self._webhooks.queue(
-                ChangeKind.INVITATION_DECLINED, invitation_subject(event.id, number), "", data
-            )
             await self._store.update(event.organizer, event.id, number, mark)
+            self.changed_events[event.id] = event.organizer
 
     async def _look_up(
         self, event: str, invitation: Invitation
@@ -164,7 +172,7 @@ class InvitationAnswers:
         entry, submitter = opened.entry, self._submitter
         key = f"{registration.id} version {registration.version} of {entry.event.version}"
         identity = RequestIdentity("POST /i/{invitation} no", opened.link, key, False, Actor.REGISTRANT)
-        envelope = submitter.envelope(identity, entry, Cancel(registration.id), key.encode())
+        envelope = submitter.envelope(identity, entry, Cancel(registration.id, declines=True), key.encode())
         envelope.holder, envelope.version = registration.holder, registration.version
         await submitter.mail_limit.check_change(envelope, entry.event, registration)
         gateway = submitter.gateway

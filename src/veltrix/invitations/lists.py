@@ -10,7 +10,7 @@ from veltrix.domain import limits
 from veltrix.domain.event import Event
 from veltrix.events.operations import load_own_event
 from veltrix.formatting.name_matching import fold_name
-from veltrix.invitations.answers import InvitationAnswers, answer_of, may_remind, registration_of
+from veltrix.invitations.answers import InvitationAnswers, answer_of, has_expired, may_remind, registration_of
 from veltrix.invitations.removal import InvitationRemoval
 from veltrix.invitations.schemas import InvitationAnswer, InvitationCounts, InvitationOut, InvitationPage
 from veltrix.ports.access import Scope
@@ -84,7 +84,8 @@ class InvitationListOperations:
         "listInvitations",
         "List invitations and count their answers",
         INVITATIONS,
-        "Whoever has an active registration under the invited address has said yes, also without the link.",
+        "Whoever has an active registration under the invited address has said yes, also without the link. An"
+        " application is no answer.",
         scope=Scope.READ,
         query=(_ANSWER, _SEARCH, CURSOR, LIMIT),
         answers={200: BodySchema(InvitationPage, meaning="A page, the newest first")},
@@ -183,4 +184,5 @@ def _invitation_out(invitation: Invitation, guests: GuestList) -> InvitationOut:
         format_timestamp(invitation.invited_ms),
         format_timestamp(invitation.sent_ms) if invitation.sent_ms else None,
         invitation.reminders,
+        has_expired(invitation, guests),
     )

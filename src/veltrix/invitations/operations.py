@@ -14,11 +14,12 @@ from veltrix.domain import limits
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.bridge.versions import INVITATION_RULES
 from veltrix.events.operations import load_own_event
-from veltrix.formatting.sanitizing import has_encoding_error, sanitize_multiline
+from veltrix.formatting.sanitizing import has_encoding_error, sanitize_line, sanitize_multiline
 from veltrix.invitations.answers import InvitationAnswers
 from veltrix.invitations.lists import count_invitations
 from veltrix.invitations.quota import InvitationQuota
 from veltrix.invitations.recipients import RecipientSelector
+from veltrix.invitations.reviews import InvitationReviews
 from veltrix.invitations.schemas import InvitationPreview, InvitationsIn, Invitee
 from veltrix.invitations.sending import InvitationSender, SendingParams, closed_reason
 from veltrix.jobs.runner import Job, JobRunner
@@ -58,6 +59,7 @@ class InvitationOperations:
         selector: RecipientSelector,
         quota: InvitationQuota,
         sender: InvitationSender,
+        reviews: InvitationReviews,
     ) -> None:
         self._clock = clock
         self._settings = settings
@@ -70,6 +72,7 @@ class InvitationOperations:
         self._answers = answers
         self._selector = selector
         self._quota = quota
+        self._reviews = reviews
         self._job_kind = sender.job_kind
 
     @Operation(
@@ -137,7 +140,9 @@ class InvitationOperations:
                 )
             for invitation in invitations:
                 invitation.invited_ms, invitation.companions = now_ms, body.companions
+                invitation.host, invitation.answer_by = body.host, body.answer_by
             if invitations:
+                await self._reviews.follow(event)
                 await self._store.add(event, first, invitations, body.message)
         return _job_response(request, await self._jobs.run_now(job, 0))
 
@@ -193,8 +198,10 @@ async def _read_body(request: HttpRequest) -> InvitationsIn:
     """The addresses keep their tabs and line breaks."""
     request.query()
     body = await request.unsanitized_json(_decoder, limits.INVITATION_LIST_MAX_BYTES)
-    if has_encoding_error(body.message):
-        raise invalid_body(FieldFault("/message", "broken_text"))
+    for field, text in (("/message", body.message), ("/host", body.host)):
+        if has_encoding_error(text):
+            raise invalid_body(FieldFault(field, "broken_text"))
+    body.host = sanitize_line(body.host).strip()
     body.message = sanitize_multiline(body.message).strip()
     return body
 

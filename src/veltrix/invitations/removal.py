@@ -1,4 +1,4 @@
-"""Removes invitations with their stored mails: a single one, or all of a deleted event."""
+"""Removes invitations with their stored mails: a single one, or all of an event."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.event import Event
-from veltrix.jobs.runner import JobContext, JobKind, JobRunner, NoProgress
+from veltrix.jobs.runner import AnyJobContext, JobContext, JobKind, JobRunner, NoProgress
 from veltrix.ports.access import ApiKey
 from veltrix.ports.queries import Queries
 from veltrix.ports.registration import NotificationPorts
@@ -61,17 +61,26 @@ class InvitationRemoval:
 
     async def step(self, context: JobContext[DeletionParams, NoProgress]) -> int | None:
         """Delete the last block, unless the event's deletion was refused."""
+        if await self._queries.event(context.event) is not None:
+            return None
+        deleted = await self.delete_last_block(context)
+        if deleted is None:
+            return None
+        context.count("deleted", deleted)
+        return 0
+
+    async def delete_last_block(self, context: AnyJobContext) -> int | None:
+        """Of the job's event. Returns the number of its invitations; None if there is no block left."""
         organizer, event = context.organizer, context.event
         last = await self._store.last_number(organizer, event)
         block = await self._store.block_of(organizer, event, last) if last else None
-        if block is None or await self._queries.event(event) is not None:
+        if block is None:
             return None
         for invitation in block.invitations:
             await context.give_way()
             await self._forget_mails(invitation.mails)
         await self._store.remove_block_of(organizer, event, last)
-        context.count("deleted", len(block.invitations))
-        return 0
+        return len(block.invitations)
 
     async def _forget_mails(self, numbers: Iterable[int]) -> None:
         for number in numbers:

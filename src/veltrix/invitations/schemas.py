@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import date
 from enum import StrEnum
 from typing import Annotated
 
@@ -57,6 +58,17 @@ class InvitationsIn(msgspec.Struct, forbid_unknown_fields=True):
             examples=["You’d be our guest."],
         ),
     ] = ""
+    host: Annotated[
+        str,
+        Meta(max_length=limits.NAME_MAX_CHARS, description="Who invites, for the mail", examples=["Mary"]),
+    ] = ""
+    answer_by: Annotated[
+        date | None,
+        Meta(
+            description="The day by which the mail asks for an answer. Default: when registration closes",
+            examples=["2031-01-22"],
+        ),
+    ] = None
     companions: Annotated[
         int, Meta(ge=0, lt=limits.SEATS_PER_REGISTRATION_MAX, description="How many people each may bring")
     ] = 0
@@ -103,6 +115,9 @@ class InvitationOut(msgspec.Struct):
     invited_at: Annotated[str, Meta(description="When it was created")]
     sent_at: Annotated[str | None, Meta(description="When its mail was queued")]
     reminders: Annotated[int, Meta(description="How often they were reminded")]
+    has_expired: Annotated[
+        bool, Meta(description="Whether it has no answer because their reservation expired")
+    ]
     url: Annotated[str | UnsetType, Meta(description="The personal link. It needs the scope `write`")] = UNSET
 
 

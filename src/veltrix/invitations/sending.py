@@ -1,4 +1,4 @@
-"""The background job that mails invitations and their reminders.
+"""The background job that mails invitations, their reminders, and the cancellation of their event.
 
 Other mail has priority: a step waits while the mail queue has a backlog. Each mail is stored under a key made
 of its invitation and round, so a repeated step, or another job, queues none twice.
@@ -14,10 +14,12 @@ import msgspec
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.codes import locked_categories
+from veltrix.domain.event import Event, EventSpec, EventStatus, Window
 from veltrix.domain.notices import EVENT_INVITATION, INVITATIONS
 from veltrix.domain.outcomes import Refusal
 from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, invitation_subject
+from veltrix.formatting.formats import local_datetime
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.mail_cards import EventCard, event_card, event_deadline
 from veltrix.invitations.answers import InvitationAnswers, may_remind
@@ -32,6 +34,7 @@ from veltrix.ports.notification.admin_actions import AdminAction
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
 from veltrix.records.invitations import Block, Invitation, InvitationStore, first_of_next_block
+from veltrix.texts import texts
 from veltrix.web.links import Links
 
 _PAUSE_MS: Final = 1_000
@@ -46,6 +49,9 @@ class EventInvitationMail(DirectMail):
     with_cover: ClassVar[bool] = True
     card: EventCard
     message: Sequence[str]
+    host: str
+    price: str
+    has_several_prices: bool
     companions: int
     deadline: str
     is_reminder: bool
@@ -53,13 +59,21 @@ class EventInvitationMail(DirectMail):
     no_url: str
 
 
-class SendingParams(msgspec.Struct):
+@dataclass(frozen=True)
+class InvitationCancelledMail(DirectMail):
+    template: ClassVar[str] = "invitation_cancelled"
+    card: EventCard
+
+
+class SendingParams(msgspec.Struct, omit_defaults=True):
     """The numbers of the first and the last invitation. Those that were never sent are sent. With
-    `remind_before_ms`, those that were sent by then are reminded."""
+    `remind_before_ms`, those that were sent by then are reminded. With `is_cancellation`, those that were
+    sent and led to nothing get that instead, whatever the daily limit."""
 
     first: int
     last: int
     remind_before_ms: int = 0
+    is_cancellation: bool = False
 
 
 class SendingProgress(msgspec.Struct, omit_defaults=True):
@@ -106,7 +120,7 @@ class InvitationSender:
             progress.next_number or params.first,
         )
         block = await self._store.block_of(event.organizer, event.id, first) if first <= params.last else None
-        if block is None or closed_reason(event, self._clock.now_ms()) is not None:
+        if block is None or (closed_reason(event, self._clock.now_ms()) and not params.is_cancellation):
             return None
         if await self._backlog.exists(event.organizer, progress.last_action):
             return self._clock.now_ms() + _PAUSE_MS
@@ -117,7 +131,11 @@ class InvitationSender:
         categories = await suppressed_categories(self._notification, event.organizer, addresses)
         suppressed = {due[index].number for index, stopped in enumerate(categories) if INVITATIONS in stopped}
         wanted = [invitation for invitation in due if invitation.number not in suppressed]
-        batch = wanted[: await self._quota.take(event.organizer, len(wanted))]
+        batch = (
+            wanted
+            if params.is_cancellation
+            else wanted[: await self._quota.take(event.organizer, len(wanted))]
+        )
         if batch or suppressed:
             await self._send(context, event, block, batch, suppressed)
         if len(batch) < len(wanted):
@@ -133,10 +151,16 @@ class InvitationSender:
         params, now_ms, due = context.params, self._clock.now_ms(), list[Invitation]()
         uses = await self._answers.counters(context.event)
         for invitation in block.invitations:
-            is_wanted = invitation.sent_ms <= params.remind_before_ms and may_remind(invitation, now_ms)
+            if params.is_cancellation:
+                is_wanted = bool(invitation.sent_ms)
+            else:
+                is_wanted = invitation.sent_ms <= params.remind_before_ms and may_remind(invitation, now_ms)
             if is_wanted and first <= invitation.number <= params.last:
                 await context.give_way()
-                if await self._answers.is_unanswered(context.event, invitation, uses):
+                is_notified = params.is_cancellation and await self._answers.has_ordered(
+                    context.event, invitation
+                )
+                if not is_notified and await self._answers.is_unanswered(context.event, invitation, uses):
                     due.append(invitation)
             if len(due) == limits.INVITATIONS_PER_STEP:
                 break
@@ -148,7 +172,8 @@ class InvitationSender:
         actions, settings = list[AdminAction](), self._notification.notification_settings
         for invitation in batch:
             await context.give_way()
-            actions.append(await self._mail(event, invitation, block.messages[invitation.message]))
+            message = None if context.params.is_cancellation else block.messages[invitation.message]
+            actions.append(await self._mail(event, invitation, message))
         numbers = await settings.add_actions(actions) if actions else []
         first_mails = {
             invitation_subject(event.id, invitation.number): ChangeData(
@@ -179,6 +204,8 @@ class InvitationSender:
                 if mail is None or mail in invitation.mails:
                     continue
                 invitation.mails += (mail,)
+                if event.status is EventStatus.CANCELLED:
+                    continue
                 if invitation.sent_ms:
                     invitation.reminders, invitation.reminded_ms = invitation.reminders + 1, now_ms
                 else:
@@ -187,28 +214,69 @@ class InvitationSender:
         await self._store.update(event.organizer, event.id, min({*mails, *suppressed}), mark)
         return removed
 
-    async def _mail(self, event: Event, invitation: Invitation, message: str) -> AdminAction:
+    async def _mail(self, event: Event, invitation: Invitation, message: str | None) -> AdminAction:
+        """Without a `message`, the cancellation."""
         spec, links = event.spec, self._links
         fmt = Formatter(mail_language(invitation.locale, spec), self._clock.now_ms(), read_later=True)
         url = f"{links.invitation_page(event.id, invitation.number, invitation.person)}?lang={fmt.language}"
         address = email_hashes(links.signer, event.organizer, invitation.email)[0]
-        ends = [window.closes_ms or 0 for window in spec.windows]
-        mail = EventInvitationMail(
-            fmt.language,
-            event_card(spec, invitation.locale, fmt),
-            [line for line in message.splitlines() if line.strip()],
-            companions_allowed(event, invitation),
-            event_deadline(max(ends), spec, fmt, "by") if ends and all(ends) else "",
-            bool(invitation.sent_ms),
-            url,
-            f"{url}&answer=no",
-            event=event.id,
-            unsubscribe=links.unsubscribe_page(event.organizer, address, INVITATIONS),
+        card = event_card(spec, invitation.locale, fmt)
+        unsubscribe = links.unsubscribe_page(event.organizer, address, INVITATIONS)
+        mail: DirectMail = InvitationCancelledMail(
+            fmt.language, card, event=event.id, unsubscribe=unsubscribe
         )
-        once = f"invitation {event.id} {invitation.number} {len(invitation.mails)}"
+        if message is not None:
+            prices = _prices(spec, fmt.now_ms)
+            mail = EventInvitationMail(
+                fmt.language,
+                card,
+                [line for line in message.splitlines() if line.strip()],
+                invitation.host,
+                fmt.money(prices[0], spec.categories[0].currency) if any(prices) else "",
+                len(prices) > 1,
+                companions_allowed(event, invitation),
+                _deadline(spec, invitation, fmt),
+                bool(invitation.sent_ms),
+                url,
+                f"{url}&answer=no",
+                event=event.id,
+                unsubscribe=unsubscribe,
+            )
+        round_ = "cancelled" if message is None else len(invitation.mails)
+        once = f"invitation {event.id} {invitation.number} {round_}"
         return await self._mailer.prepare(
             event.organizer, invitation.email, invitation.name, mail, EVENT_INVITATION, once
         )
+
+
+def _prices(spec: EventSpec, now_ms: int) -> list[int]:
+    """Of the tickets that need no code and whose sale is not over, the lowest first."""
+    locked = locked_categories(spec)
+    return sorted(
+        {
+            category.price_minor
+            for category in spec.categories
+            if category.addon_to is None
+            and not (category.hidden or category.key in locked or _is_over(category.window, now_ms))
+        }
+    )
+
+
+def _is_over(window: Window | None, now_ms: int) -> bool:
+    return window is not None and window.closes_ms is not None and window.closes_ms <= now_ms
+
+
+def _deadline(spec: EventSpec, invitation: Invitation, fmt: Formatter) -> str:
+    """The organizer's day while it is ahead and before registration closes; otherwise that time."""
+    ends = [window.closes_ms or 0 for window in spec.windows]
+    closes_ms = max(ends) if ends and all(ends) else None
+    today, last = (
+        local_datetime(ms, spec.time_zone).date() for ms in (fmt.now_ms, closes_ms or spec.ends_ms())
+    )
+    if invitation.answer_by is not None and today <= invitation.answer_by < last:
+        day = fmt.day(invitation.answer_by, spec.time_zone)
+        return str(texts(fmt.language, "pages")["invitation"]["by_day"].format(day=day))
+    return "" if closes_ms is None else event_deadline(closes_ms, spec, fmt, "by")
 
 
 def closed_reason(event: Event, now_ms: int) -> Refusal | None:
@@ -216,9 +284,7 @@ def closed_reason(event: Event, now_ms: int) -> Refusal | None:
     if event.status is not EventStatus.OPEN:
         return _FINISHED.get(event.status, Refusal.NOT_OPEN)
     windows = event.spec.windows
-    is_over = windows and all(
-        window.closes_ms is not None and window.closes_ms <= now_ms for window in windows
-    )
+    is_over = windows and all(_is_over(window, now_ms) for window in windows)
     return Refusal.WINDOW_OVER if is_over else None
 
 

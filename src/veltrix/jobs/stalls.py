@@ -37,6 +37,7 @@ class WorkKind(StrEnum):
     INVOICE = "invoice"
     CANCELLED_EVENT = "cancelled_event"
     INVOICE_DELETION = "invoice_deletion"
+    INVITATION = "invitation"
     SERIES = "series"
     WALLET_PASS = "wallet_pass"  # noqa: S105 - a ticket in a phone's wallet
 
@@ -53,6 +54,7 @@ DOCUMENT_KINDS: Final = {
     WorkKind.INVOICE: "invoice_check",
     WorkKind.CANCELLED_EVENT: "event_settlement",
     WorkKind.INVOICE_DELETION: "invoice_key",
+    WorkKind.INVITATION: "invitation-review",
     WorkKind.SERIES: "series",
     WorkKind.WALLET_PASS: "wallet-pass",
 }

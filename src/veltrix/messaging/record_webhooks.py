@@ -25,6 +25,13 @@ class RecordWebhooks:
         self._clock = clock
         self._settings = None if notification is None else notification.notification_settings
 
+    async def endpoints_for(self, organizer: str, *kinds: ChangeKind) -> list[str]:
+        """The ids of the enabled endpoints that name one of these kinds."""
+        endpoints = [] if self._settings is None else await self._settings.endpoints(organizer)
+        return [
+            endpoint.id for endpoint in endpoints if endpoint.enabled and not endpoint.kinds.isdisjoint(kinds)
+        ]
+
     async def queue(self, kind: ChangeKind, subject: str, once: str, data: ChangeData) -> None:
         """Queue a change for the endpoints that name its kind. `once` tells a subject's changes apart."""
         await self.queue_all(data.organizer, kind, {subject: data}, once)
@@ -35,8 +42,7 @@ class RecordWebhooks:
         """The same for the changes of several subjects."""
         if self._settings is None or not changes:
             return
-        endpoints = await self._settings.endpoints(organizer)
-        targets = [endpoint.id for endpoint in endpoints if endpoint.enabled and kind in endpoint.kinds]
+        targets = await self.endpoints_for(organizer, kind)
         head = await self._queries.head(0) if targets else None
         if head is None or head.rules_version < JOURNAL_RULES:  # release 0.7.0 could not read the actions
             return

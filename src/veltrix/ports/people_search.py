@@ -158,13 +158,17 @@ class Movements:
 class GuestList:
     """Who is registered, by the hashes of contacts and guests and by the numbers of invitations, as text.
     `active` has the id of a registration, and `cancelled_ms` the log time at which a cancelled one changed
-    last. `complete` is as in `PeopleFound`."""
+    last; `expired_ms` is the same for expired ones. Applications are left out: anybody can apply under any
+    address. `complete` is as in `PeopleFound`."""
 
     active: dict[str, str] = field(default_factory=dict)
     cancelled_ms: dict[str, int] = field(default_factory=dict)
+    expired_ms: dict[str, int] = field(default_factory=dict)
     complete: bool = True
 
     def add(self, registration: Registration) -> None:
+        if registration.is_application:
+            return
         names = [
             registration.person,
             *(seat.person for seat in registration.seats if seat.active and seat.person),
@@ -176,6 +180,8 @@ class GuestList:
                 self.active[name] = registration.id
             elif registration.status is RegistrationStatus.CANCELLED:
                 self.cancelled_ms[name] = max(registration.changed_ms, self.cancelled_ms.get(name, 0))
+            elif registration.status is RegistrationStatus.EXPIRED:
+                self.expired_ms[name] = max(registration.changed_ms, self.expired_ms.get(name, 0))
 
 
 class PeopleSearch(Protocol):

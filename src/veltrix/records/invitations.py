@@ -8,6 +8,7 @@ registration.
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Sequence
+from datetime import date
 from typing import Final, NamedTuple
 
 import msgspec
@@ -27,7 +28,8 @@ _BLOCKS_PER_READ: Final = 4  # a few milliseconds of work
 
 class Invitation(msgspec.Struct, omit_defaults=True, gc=False):
     """`person` is the event's hash of the address, and `message` an index into the block's messages. `mails`
-    are the numbers of the admin actions that have its mails."""
+    are the numbers of the admin actions that have its mails. `announced` is the answer in the last of its
+    `announcements` by webhook."""
 
     email: str
     name: str
@@ -43,6 +45,10 @@ class Invitation(msgspec.Struct, omit_defaults=True, gc=False):
     reminded_ms: int = 0
     declined_ms: int = 0
     is_suppressed: bool = False
+    host: str = ""
+    answer_by: date | None = None
+    announced: str = "none"
+    announcements: int = 0
 
 
 class Block(msgspec.Struct):

@@ -33,7 +33,7 @@ from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.registrations.consents import record_permissions
-from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
+from veltrix.schemas.personal_data import PersonalData, decrypt_payloads, decrypt_registrations
 from veltrix.schemas.registration_requests import (
     UNANSWERED,
     AnswerList,
@@ -175,6 +175,7 @@ class CorrectionOperations:
             *BY_REF_CHANGING,
             "person_erased",
             "too_many_mails",
+            Refusal.ORGANIZER_MUST_CHANGE,
             Refusal.FORM_VERSION_OUTDATED,
             Refusal.ALREADY_REGISTERED,
             Refusal.SEATS_PER_PERSON,
@@ -201,6 +202,8 @@ class CorrectionOperations:
         if body.former_holder is not UNSET:
             return await self._build_former_holder_command(body, body.former_holder, subject, request)
         (decrypted,) = await decrypt_registrations(self._vault, [subject.registration])
+        if subject.link is not None and subject.registration.approved and _renames(body, subject, decrypted):
+            raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
         if subject.seat is not None:
             return await self._build_guest_command(body, subject, request, decrypted.seats.get(subject.seat))
         if decrypted.person is None:
@@ -436,6 +439,25 @@ class CorrectionOperations:
             faults += check_texts(f"{pointer}/answers", merged)
             answers[indexes[0]] = merged or None
         return faults
+
+
+def _renames(body: ChangeBody, subject: RegistrationAccess, data: PersonalData) -> bool:
+    """Whether the change replaces a name. A companion without one can still get it."""
+    contact, seats = data.person, subject.registration.seats
+    attendees = dict(zip((seat.number for seat in seats), contact.attendees if contact else (), strict=False))
+    names: dict[int | None, str] = {
+        number: person.name
+        for people in (attendees, data.seats)
+        for number, person in people.items()
+        if person
+    }
+    if contact is not None:
+        names = {None: contact.name, seats[0].number: contact.name} | names
+    wanted = {} if body.contact is None or body.contact.name is None else {subject.seat: body.contact.name}
+    for change in body.seats:
+        if change.attendee is not UNSET:
+            wanted[change.number] = change.attendee.name if change.attendee else names.get(None, "")
+    return any(name.strip() != names[number] for number, name in wanted.items() if number in names)
 
 
 def _drop_obsolete_answers(person: Person, form: Form) -> Person:

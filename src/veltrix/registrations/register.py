@@ -19,7 +19,7 @@ from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.intake import DemandEstimator, QueueEntry
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, canonical_json
-from veltrix.domain.commands import ChosenAddOn, Envelope, Guest, Invited, Register
+from veltrix.domain.commands import ChosenAddOn, Envelope, Guest, Register
 from veltrix.domain.event import Event, Form
 from veltrix.domain.money.pricing import ordered_minor
 from veltrix.domain.outcomes import UNPAID_REFUSALS, Refusal
@@ -37,8 +37,8 @@ from veltrix.formatting.sanitizing import is_clean_json
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import PortError
 from veltrix.ports.system import Clock
-from veltrix.records.invitations import InvitationStore
 from veltrix.registrations.consents import record_permissions
+from veltrix.registrations.invitation_links import InvitationLinks
 from veltrix.schemas.registration_requests import (
     UNANSWERED,
     RegisterBody,
@@ -132,7 +132,7 @@ class RegisterHandler:
         typed_codes: AccessCodeLookup,
         series_reader: SeriesReader,
         online_sales: OnlineSales,
-        invitations: InvitationStore,
+        invitations: InvitationLinks,
         wish: InvoiceWishBuilder | None,
     ) -> None:
         self._clock = clock
@@ -375,13 +375,6 @@ class RegisterHandler:
         )
         return form, email, form_version, categories
 
-    async def _invited(self, event: Event, link: str, register: Register) -> Invited:
-        """Raises `Problem`. The tickets go to the invited address, whoever the mail was forwarded to."""
-        invitation, _ = await self._invitations.by_link(event, link)
-        if invitation.person != register.person:
-            raise invalid_body(FieldFault("/contact/email", "invited_email"))
-        return Invited(invitation.number, invitation.companions)
-
     async def _check_payable(self, event: Event, register: Register) -> None:
         """Handle an organizer without an account for online payments: refuse a buyer who chose to pay online,
         and give a buyer who chose nothing another payment method, if there is one. Raises `Problem`."""
@@ -401,7 +394,9 @@ class RegisterHandler:
     async def _add_choices(self, cached_event: CachedEvent, body: RegisterBody, register: Register) -> None:
         """Copy the invitation, payment method or arrangement, add-ons and chosen prices to the command."""
         if body.invitation is not UNSET:
-            register.invitation = await self._invited(cached_event.event, body.invitation, register)
+            register.invitation = await self._invitations.verify(
+                cached_event.event, body.invitation, register.person
+            )
         register.arrangement = body.arrangement
         if body.paid is True and register.source is not Source.PUBLIC:
             register.arrangement, register.paid = Arrangement.PAY_LATER, True

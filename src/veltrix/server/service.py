@@ -116,6 +116,8 @@ class RegistrationService:
             "audit-log": base.audit_log.run(),
             "monitor": self.monitor.run(),
         }
+        if features.invitations.reviews is not None:
+            tasks["invitations"] = features.invitations.reviews.run()
         self._tasks = [asyncio.create_task(run, name=f"registration/{name}") for name, run in tasks.items()]
         base.state.started = True
 

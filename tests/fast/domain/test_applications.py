@@ -280,3 +280,13 @@ def test_any_sequence_keeps_the_laws_of_seats_and_money(seed):
             assert pool.taken == sum(key in spec.category(place).pools for place in places)
             assert pool.taken <= max(pool.capacity, ceilings[key])
         assert state.applications == partition.statuses(event).count("applied")
+
+
+def test_only_the_organizer_gives_an_approved_person_another_address():
+    """Also with a confirmation link from before the approval."""
+    partition, event = by_approval()
+    identity = partition.register(event).facts[0].registration.id
+    partition.ask(ask.Approve(identity), event)
+    correction = ask.Transfer(identity, "eve", BOX, corrects=True)
+    assert partition.ask(correction, event, **BY_LINK).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
+    assert partition.ask(correction, event).decision.refusal is None

@@ -7,9 +7,9 @@ import pytest
 
 from tests.support.house import person
 from tests.support.invitations import GRACE, PAID, Host, a_host
+from tests.support.notification.mails import opened
 from tests.support.outages import in_simulated_time
-from veltrix.domain.identifiers import partition_of
-from veltrix.encoding.change_webhooks import changes_of, encode_fact_change
+from veltrix.domain import limits
 from veltrix.ports.notification.admin_actions import AdminActionKind
 
 
@@ -106,30 +106,124 @@ async def test_the_link_cancels_nothing_that_costs_money_or_was_transferred():
         assert "bob" not in (await host.house.public.get(f"/v1/invitations/{link}")).text.lower()
 
 
+async def subscribe(host):
+    kinds = [f"invitation.{name}" for name in ("sent", "accepted", "declined", "reopened")]
+    body = {"url": "https://example.org/hook", "kinds": kinds}
+    created = await host.house.organizer.post("/v1/endpoints", json=body)
+    assert created.status_code == 201, created.text
+
+
+async def webhooks(host):
+    """Those that are queued after a review of the answers."""
+    await asyncio.sleep(15)
+    actions = await host.house.notification_settings.actions(0, 100)
+    return [json.loads(action.payload) for action in actions if action.kind is AdminActionKind.WEBHOOK]
+
+
+async def last_webhook_and_answer(host):
+    return (await webhooks(host))[-1]["kind"].removeprefix("invitation."), (await host.answers())["ada"]
+
+
 @in_simulated_time
 async def test_webhooks_name_the_invitation_and_no_person():
-    """Sending and a plain no are records; accepting and cancelling are facts."""
+    """Each change of the answer has one."""
     async with a_host() as host:
-        house, kinds = host.house, ["invitation.sent", "invitation.declined"]
-        created = await house.organizer.post(
-            "/v1/endpoints", json={"url": "https://example.org/hook", "kinds": kinds}
-        )
-        assert created.status_code == 201, created.text
+        await subscribe(host)
         link = await host.invite()
         await host.remind()
         for _ in range(2):
             await host.decline(link)
-        actions = await house.notification_settings.actions(0, 20)
-        records = [json.loads(action.payload) for action in actions if action.kind is AdminActionKind.WEBHOOK]
         data = {"organizer": "acme", "event": host.event, "invitation": 1}
-        assert [(record["kind"], record["data"]) for record in records] == [(kind, data) for kind in kinds]
-        await host.accept(link)
+        assert [(record["kind"], record["data"]) for record in await webhooks(host)] == [
+            ("invitation.sent", data),
+            ("invitation.declined", data),
+        ]
+        registration = (await host.accept(link)).json()["registration"]["id"]
+        assert (await webhooks(host))[-1]["data"]["registration"]["id"] == registration
         await host.decline(link)
-        facts = [
-            fact for fact in await house.ledger.facts(partition_of(host.event), 0, 50) if changes_of(fact)
-        ]
-        bodies = [json.loads(encode_fact_change(fact, 1, "")) for fact in facts]
-        assert [(body["type"], body["data"]["invitation"]) for body in bodies] == [
-            ("veltrix.invitation.accepted.v1", 1),
-            ("veltrix.invitation.declined.v1", 1),
-        ]
+        records = await webhooks(host)
+        assert [record["kind"] for record in records[2:]] == ["invitation.accepted", "invitation.declined"]
+        assert "ada" not in json.dumps([record["data"] for record in records]).lower().replace(
+            host.event, ""
+        ).replace(registration, "")
+
+
+@pytest.mark.parametrize("with_link", [True, False])
+@in_simulated_time
+async def test_webhooks_agree_with_the_counts(with_link):
+    """However the order was made, and also when the organizer releases it."""
+    async with a_host(**PAID) as host:
+        await subscribe(host)
+        link = await host.invite()
+        order = await (host.accept(link) if with_link else host.house.register(host.event))
+        assert await last_webhook_and_answer(host) == ("accepted", "yes")
+        await host.house.organizer.post(f"/v1/registrations/{order.json()['registration']['id']}/release")
+        assert await last_webhook_and_answer(host) == ("declined", "no")
+
+
+@in_simulated_time
+async def test_an_expired_reservation_reopens_the_invitation():
+    """The list says why, and the order's page leads back to the invitation."""
+    async with a_host(invited_only=True, holds={"ttl_s": 60}) as host:
+        await subscribe(host)
+        link = await host.invite()
+        order = (await host.accept(link)).json()
+        assert await last_webhook_and_answer(host) == ("accepted", "yes")
+        await asyncio.sleep(90)
+        assert await last_webhook_and_answer(host) == ("reopened", "none")
+        assert (await host.listed())["items"][0]["has_expired"] is True
+        assert f'href="/i/{link}?lang=en"' in (await host.house.public.get(f"/r/{order['link']}")).text
+
+
+@in_simulated_time
+async def test_answers_are_announced_although_their_facts_were_lost(monkeypatch):
+    """They are also compared every hour."""
+    monkeypatch.setattr("veltrix.invitations.reviews.InvitationReviews.apply_fact", lambda *_: None)
+    monkeypatch.setattr(limits, "INVITATION_REVIEW_MS", 60_000)
+    async with a_host() as host:
+        await subscribe(host)
+        link = await host.invite()
+        await webhooks(host)
+        await host.accept(link)
+        await asyncio.sleep(60)
+        assert await last_webhook_and_answer(host) == ("accepted", "yes")
+
+
+@pytest.mark.parametrize("limit", [{}, {"one_per_email": True}, {"seats_per_person": 1}])
+@in_simulated_time
+async def test_an_application_is_no_answer_and_the_link_replaces_it(limit):
+    """Anybody can type an invited address."""
+    async with a_host(needs_approval=True, **limit) as host:
+        link, house = await host.invite(), host.house
+        withdrawn = (await house.register(host.event)).json()
+        await house.public.post(f"/v1/registrations/{withdrawn['link']}/cancel")
+        application = (await house.register(host.event)).json()["registration"]
+        assert (application["status"], await host.answers()) == ("applied", {"ada": "none"})
+        assert "Yes, I’ll come" in (await house.public.get(f"/i/{link}")).text
+        assert (await host.accept(link)).json()["registration"]["status"] == "confirmed"
+        assert (await house.ledger.registration(application["id"])).status == "cancelled"
+        assert await host.answers() == {"ada": "yes"}
+
+
+@in_simulated_time
+async def test_a_refused_yes_leaves_the_application():
+    """Here the event has filled up."""
+    async with a_host(needs_approval=True, waitlist=None) as host:
+        link, house = await host.invite(), host.house
+        application = (await house.register(host.event)).json()["registration"]["id"]
+        await house.organizer.post(f"{host.base}/registrations", json=person("Eve", seats=3))
+        assert problem(await host.accept(link)) == "full"
+        assert (await house.ledger.registration(application)).status == "applied"
+
+
+@in_simulated_time
+async def test_the_mail_after_a_no_thanks_for_the_answer():
+    """It does not speak of an order that somebody cancelled."""
+    async with a_host() as host:
+        link = await host.invite()
+        await host.accept(link)
+        await asyncio.sleep(15)
+        await host.decline(link)
+        await asyncio.sleep(15)
+        last = opened([*host.mailbox.sent.values()][-1].content)
+        assert last.text.startswith("Thanks for letting us know")

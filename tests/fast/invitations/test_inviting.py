@@ -4,7 +4,8 @@ import asyncio
 from unittest.mock import AsyncMock
 
 from tests.support.house import person, quick
-from tests.support.invitations import ADA, GRACE, Host, a_host
+from tests.support.invitations import ADA, GRACE, PAID, Host, a_host
+from tests.support.notification.mails import opened
 from tests.support.outages import a_simulated_house, in_simulated_time, let_pass
 from veltrix.domain import limits
 from veltrix.invitations import sending
@@ -334,3 +335,69 @@ async def test_a_request_that_failed_after_starting_its_job_can_be_repeated(monk
             (await host.house.organizer.post(f"{host.base}/invitations", **request)).json()["id"]
         )
         assert len(host.invitations()) == 1
+
+
+@in_simulated_time
+async def test_the_mail_names_host_price_and_day_and_a_reminder_says_what_it_is():
+    """The day is only a request."""
+    async with a_host(**PAID) as host:
+        await host.invite(host="Mary", answer_by="2031-04-30", message="Do come.")
+        await host.remind()
+        first, reminder = host.invitations()
+        assert str(first.message["subject"]).startswith("Mary invites you: ")
+        for words in ("– Mary", "€65", "Please answer by", "30 April"):
+            assert words in first.text.replace("\N{NO-BREAK SPACE}", " ")
+        assert ["We haven’t had your answer yet." in mail.text for mail in (first, reminder)] == [False, True]
+
+
+@in_simulated_time
+async def test_those_without_an_answer_hear_of_a_cancellation():
+    """Once, and also beyond the daily limit. Not those who said no, or never got their invitation."""
+    async with a_host(quick(invitations_per_day=3)) as host:
+        await host.decline(await host.invite(GRACE))
+        await host.accept(await host.invite("Bob <bob@example.org>"), "Bob")
+        await host.invite()
+        await host.begin("eve@example.org")
+        await host.house.organizer.post(f"{host.base}/cancel")
+        await asyncio.sleep(60)
+        mails = [(mail.recipient, opened(mail.content).message) for mail in host.mailbox.sent.values()]
+        cancelled = [to for to, message in mails if str(message["subject"]).startswith("Cancelled")]
+        assert sorted(cancelled) == ["ada@example.org", "bob@example.org"]
+
+
+@in_simulated_time
+async def test_invitations_are_deleted_with_the_answers(monkeypatch):
+    """When the event's period for keeping answers is over."""
+    async with a_host(answers_kept_days=1) as host:
+        link = await host.invite()
+        monkeypatch.setattr("veltrix.organizers.privacy.answer_retention.answers_expire_ms", lambda _: 0)
+        await host.house.service.features.answer_deletion.start_due_jobs()
+        await asyncio.sleep(15)
+        assert await host.answers() == {}
+        assert (await host.house.public.get(f"/i/{link}")).status_code == 404
+
+
+@in_simulated_time
+async def test_sending_rests_while_people_register_for_another_event():
+    """Of 5,000 invitations, none is prepared while a crowd waits for its decisions."""
+    async with a_host(sending=False) as host:
+        house = host.house
+        gateway, other = house.service.base.submitter.gateway, await house.open_event(slug="other")
+        await house.pause()
+        orders = [
+            asyncio.create_task(house.register(other, person(f"P{number}")))
+            for number in range(limits.CROWD_HELD)
+        ]
+        while gateway.held < len(orders):  # noqa: ASYNC110 - no event signals the number of requests
+            await asyncio.sleep(0.01)
+        job = await host.begin(crowd(5_000))
+        await asyncio.sleep(limits.CROWD_FIRST_S / 2)
+        assert (await host.job(job))["status"] == "running"
+        assert (await host.job(job))["done"] == 0
+        await house.decide()
+        assert {order.status_code for order in await asyncio.gather(*orders)} == {201, 409}
+
+        async def has_begun():
+            return (await host.job(job))["done"] > 0
+
+        await host.until(has_begun)

@@ -161,3 +161,15 @@ async def test_invited_people_need_no_approval():
         assert "Send application" not in (await public.get(f"/i/{link}/order")).text
         await say_yes(host, link)
         assert heading(await public.get(f"/i/{link}")) == "You’re coming"
+
+
+@pytest.mark.parametrize("query", ["", "?answer=no"])
+@in_simulated_time
+async def test_an_accepted_invitation_says_that_payment_is_due_and_where_the_order_is(query):
+    """Also where no mail can bring its link."""
+    async with a_host(**PAID) as host:
+        link = await host.invite()
+        await host.accept(link)
+        page = await host.house.public.get(f"/i/{link}{query}")
+        assert heading(page) == "Reserved, please pay"
+        assert "Get the link to your order" in page.text or "ask the organizer for its link" in page.text

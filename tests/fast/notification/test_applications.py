@@ -5,7 +5,15 @@ import pytest
 from tests.support.notification.mails import opened
 from tests.support.notification.stage import Stage, address_of, event_spec
 from veltrix.domain import limits
-from veltrix.domain.commands import AdoptRules, Approve, CancelEvent, Decline, EndEvent
+from veltrix.domain.commands import (
+    AdoptRules,
+    Approve,
+    CancelEvent,
+    Decline,
+    EndEvent,
+    ExpireHold,
+    RecordPayment,
+)
 from veltrix.domain.event import BankTransfer, OnlinePayment, PaymentTerms
 from veltrix.encoding.encryption import Person
 
@@ -66,3 +74,13 @@ async def test_an_open_application_is_answered_when_the_event_is_over(command):
     await stage.ask(command, ada.event)
     _, answer = await mails(stage)
     assert "Your application is closed" in answer
+
+
+async def test_a_late_payer_reads_that_they_have_no_ticket():
+    """The receipt alone would sound like a confirmation."""
+    stage, ada = await application(payment=PaymentTerms(online=OnlinePayment(30)))
+    await stage.ask(Approve(ada.id), ada.event)
+    stage.clock.ms += 8 * limits.DAY_MS
+    await stage.ask(ExpireHold(ada.id, 1), ada.event)
+    await stage.ask(RecordPayment(ada.id, ada.person, 100), ada.event)
+    assert "so you have no ticket" in (await mails(stage))[-1]

@@ -15,7 +15,7 @@ from veltrix.domain.notices import TEMPLATED
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.mail_cards import EventCard, ListedDate, dates_card
-from veltrix.invitations.sending import EventInvitationMail
+from veltrix.invitations.sending import EventInvitationMail, InvitationCancelledMail
 from veltrix.messaging.direct_mail_rendering import render_mail
 from veltrix.messaging.mail_accounts import AccountTestMail
 from veltrix.notification.mail.built_in_texts import SHARED_TEMPLATES
@@ -48,8 +48,12 @@ EXAMPLES = [
     AddressCorrectedMail("en", TITLE, URL),
     AddressConfirmationMail("en", TITLE, URL, 24),
     InvitationMail("en", URL, TITLE),
-    EventInvitationMail("en", CARD, [TITLE, DAY], 2, DAY, False, URL, URL, unsubscribe=URL),
-    EventInvitationMail("en", CARD, [], 0, "", True, URL, URL, unsubscribe=URL),
+    EventInvitationMail(
+        "en", CARD, [TITLE, DAY], TITLE, AMOUNT, True, 2, DAY, False, URL, URL, unsubscribe=URL
+    ),
+    EventInvitationMail("en", CARD, [], "", AMOUNT, False, 0, "", True, URL, URL, unsubscribe=URL),
+    EventInvitationMail("en", CARD, [], "", "", False, 0, "", False, URL, URL, unsubscribe=URL),
+    InvitationCancelledMail("en", CARD, unsubscribe=URL),
     LowBookingsMail("en", TITLE, [DAY, DAY], URL),
     MyTicketsMail("en", "Club", [ListedRegistration(URL, TITLE, DAY, True, True, [(2, "Adult")], DAY)]),
     MyTicketsMail("en", "Club", [ListedRegistration(URL, TITLE, DAY, False, False, [], DAY, True)]),

@@ -208,6 +208,8 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
     """The question before a cancellation, with the money that goes back then, and what is not sent."""
     path, question = f"/v1/events/{event.id}", _CANCEL_DATE if _is_date(event) else "cancel_event"
     people, sums = await people_of(visitor, event), (await visitor.api.get(f"{path}/summary"))["payments"]
+    invited = (await visitor.api.get(f"{path}/invitations", limit=1))["counts"]
+    people += invited["none"] - invited["unsent"]
     if sums is None or not sums["payers"]:
         return ask(visitor, event, fields, question, people)
     unsent = await visitor.api.get(f"{path}/unsent-refunds")

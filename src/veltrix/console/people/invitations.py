@@ -10,6 +10,7 @@ from veltrix.console.common.confirmation import ask, confirmed
 from veltrix.console.common.events import read_event
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
+from veltrix.console.people.answers_view import erasure_preview
 from veltrix.domain import limits
 from veltrix.formatting.formats import language_of
 from veltrix.formatting.number_parsing import parse_count
@@ -121,14 +122,21 @@ class InvitationPages:
     @console_page("POST", "/events/{event}/invitations", "changeInvitations", Scope.WRITE)
     @signed_in
     async def change(self, visitor: Visitor) -> HttpResponse:
-        """Revoke an invitation, or remind those without an answer."""
+        """Revoke an invitation, erase its person, or remind those without an answer."""
         fields, event = await visitor.form(), await read_event(visitor)
         base, here = f"/v1/events/{event.id}", f"/console/events/{event.id}/invitations"
-        if "revoke" in fields:
+        if fields.get("revoke"):
             if not confirmed(fields):
                 return ask(visitor, event, fields, "revoke_invitation", 0, fields.get("who", ""))
             await visitor.api.ask("DELETE", f"{base}/invitations/{quote(fields['revoke'], safe='')}")
             return visitor.go(here, "invitation_revoked")
+        if email := fields.get("erase"):
+            if not confirmed(fields):
+                money, note = await erasure_preview(visitor, event, email)
+                question, sent = "erase_owed" if money else "erase_person", fields | {"key": new_key(visitor)}
+                return ask(visitor, event, sent, question, 0, fields.get("who", ""), money, note=note)
+            await visitor.api.post(f"{base}/erasures", {"email": email}, key=fields.get("key", ""))
+            return visitor.go(here, "erased")
         if not confirmed(fields):
             people = (await read_invited(visitor, event, 1)).counts.to_remind
             return ask(visitor, event, fields | {"key": new_key(visitor)}, "remind_invited", people)
@@ -141,6 +149,8 @@ def _body(fields: Fields) -> dict[str, object]:
         "addresses": fields.get("addresses", ""),
         "earlier": [name.removeprefix(_EARLIER) for name in fields if name.startswith(_EARLIER)],
         "message": fields.get("message", "").replace("\r\n", "\n"),
+        "host": fields.get("host", ""),
+        "answer_by": fields.get("answer_by") or None,
         "companions": parse_count(fields.get("companions", "").strip() or "0"),
         "locale": fields.get("locale") or None,
     }

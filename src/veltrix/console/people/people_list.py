@@ -121,11 +121,19 @@ def shortcuts_of(
     tickets = [total for total in totals.tickets if total.category not in extras]
     payments = totals.payments.registrations if totals.payments else {}
     sold = sorted(totals.tickets, key=lambda total: -total.taken) if len(totals.tickets) > 1 else []
+    asks = has_guest_list(event, totals) or bool(totals.registrations.get("declined"))
+    ended = (*_ENDED, "declined") if asks else _ENDED
+    waiting = sum(total.waiting for total in tickets)
+    going = (
+        words["going"],
+        sum(total.taken for total in tickets),
+        {"status": "confirmed,held"} if waiting else EVERYBODY,
+    )
     offered: list[tuple[str, int, Fields]] = [
-        (words["everybody"], sum(total.taken + total.waiting for total in tickets), EVERYBODY),
+        going if asks else (words["everybody"], going[1] + waiting, EVERYBODY),
         (words["due"], payments.get("due", 0), {"payment": "due"}),
         (words["refund"], payments.get("refund_owed", 0), {"payment": "refund_owed"}),
-        (words["waitlist"], sum(total.waiting for total in tickets), {"status": "waitlisted"}),
+        (words["waitlist"], waiting, {"status": "waitlisted"}),
         (words["returned"], totals.returned_mails, {"mail": "returned"}),
         (words["twice"], totals.registered_twice, {"twice": "true"}),
         (words["suspicious"], totals.suspicious_orders, {"suspicious": "true"}),
@@ -133,11 +141,10 @@ def shortcuts_of(
             (titles[total.category], total.taken, {"status": "confirmed,held", "category": total.category})
             for total in sold[:_TICKETS_SHOWN]
         ),
-        (words["declined"], totals.registrations.get("declined", 0), {"status": "declined"}),
         (
-            words["ended"],
-            sum(totals.registrations.get(name, 0) for name in _ENDED),
-            {"status": ",".join(_ENDED)},
+            words["not_going" if asks else "ended"],
+            sum(totals.registrations.get(name, 0) for name in ended),
+            {"status": ",".join(ended)},
         ),
     ]
     base = f"/console/events/{event.id}"

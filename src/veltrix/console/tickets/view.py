@@ -27,6 +27,7 @@ from veltrix.console.tickets.form_parsing import Sales
 from veltrix.console.tickets.form_values import Row, day_before, percent_text
 from veltrix.console.tickets.row_actions import STEP_FIELDS
 from veltrix.domain.event import Text
+from veltrix.domain.identifiers import SERIES
 from veltrix.kit.parts import Badge
 from veltrix.schemas.access_codes import AccessCodeOut
 from veltrix.schemas.events import CategoryOut, EventOut
@@ -100,6 +101,7 @@ class TicketsView:
         self._fmt = visitor.fmt
         self._event = event
         self._sales = sales
+        self._unavailable = ("approval",) if event.series or event.id.startswith(SERIES) else ()
         self._closed = closed_to_public(event)
         self._capacities = {pool.key: pool.capacity for pool in event.pools}
         self._own_vat = {ticket.key for ticket in with_own_vat(event)}
@@ -147,7 +149,7 @@ class TicketsView:
             options,
             [
                 *(["step"] if letter == "t" else []),
-                *(name for name in _OPTIONS[letter] if name not in options),
+                *(name for name in _OPTIONS[letter] if name not in options and name not in self._unavailable),
             ],
             steps,
             {name: text for name, text in siblings.items() if text},

@@ -5,6 +5,8 @@ Each `…_refusal` function returns the first reason to refuse, or None.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from msgspec import UNSET
 
 from veltrix.domain import limits
@@ -234,16 +236,19 @@ def bank_transfers_ended(context: Context) -> bool:
     return terms is not None and terms.transfer is not None and not offered_methods(context)
 
 
-def person_limit_refusal(context: Context, person: str, tickets: int) -> Decided | None:
-    """Why the person cannot get so many more tickets."""
+def person_limit_refusal(
+    context: Context, person: str, tickets: int, replaced: Sequence[Registration] = ()
+) -> Decided | None:
+    """Why the person cannot get so many more tickets, if their `replaced` registrations end."""
     spec = context.event.event.spec
     if not spec.limits_people:
         return None
     holdings = context.event.person(person)
-    if spec.one_per_email and holdings.registrations:
+    if spec.one_per_email and holdings.registrations > len(replaced):
         return refused(Refusal.ALREADY_REGISTERED, "this e-mail address has a registration")
-    if spec.seats_per_person is not None and holdings.seats + tickets > spec.seats_per_person:
-        detail = f"{holdings.seats} seats are held; {spec.seats_per_person} are allowed"
+    held = holdings.seats - sum(len(registration.tickets()) for registration in replaced)
+    if spec.seats_per_person is not None and held + tickets > spec.seats_per_person:
+        detail = f"{held} seats are held; {spec.seats_per_person} are allowed"
         return refused(Refusal.SEATS_PER_PERSON, detail)
     return None
 

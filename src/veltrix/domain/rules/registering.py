@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 
 from msgspec import UNSET, UnsetType
@@ -11,7 +12,7 @@ from veltrix.domain.account import Account, MoneySource, ReceivedPayment
 from veltrix.domain.codes import find_code, times_used
 from veltrix.domain.commands import Register
 from veltrix.domain.event import AccessCode
-from veltrix.domain.facts import FactKind
+from veltrix.domain.facts import APPLICATION_REPLACED, FactKind
 from veltrix.domain.identifiers import REGISTRATION, entity_id
 from veltrix.domain.money.allocation import bookkeeper_of
 from veltrix.domain.money.orders import payment_id
@@ -51,11 +52,32 @@ from veltrix.domain.rules.admission import (
     waitlist_refusal,
 )
 from veltrix.domain.rules.context import Context, accepted, refused
-from veltrix.domain.rules.lookup import addon_seats, payment_of
+from veltrix.domain.rules.lookup import addon_seats, next_version, payment_of
 from veltrix.domain.seating import can_seat, hold_end_ms, hold_s
 
 
 def register(context: Context, body: Register) -> Decided:
+    """An accepted invitation replaces the applications of its address, which anybody may have made."""
+    if body.invitation is UNSET:
+        return _register(context, body, ())
+    applications = [
+        application
+        for application in map(context.event.registrations.get, dict.fromkeys(body.invitation.applications))
+        if application
+        and application.status is RegistrationStatus.APPLIED
+        and application.person == body.person
+    ]
+    decided = _register(context, body, applications)
+    if decided.refusal is not None:
+        return decided
+    ended = [next_version(context, order, status=RegistrationStatus.CANCELLED) for order in applications]
+    kind = FactKind.REGISTRATION_CANCELLED
+    return accepted(
+        *decided.facts, *(context.fact(kind, order, reason=APPLICATION_REPLACED) for order in ended)
+    )
+
+
+def _register(context: Context, body: Register, replaced: Sequence[Registration]) -> Decided:
     """Seat or waitlist all tickets together. Add-ons are decided one by one, and never delay a ticket.
 
     An occurrence of a booking is always held at first, until the others have seats too.
@@ -69,7 +91,7 @@ def register(context: Context, body: Register) -> Decided:
         or combination_refusal(context, body)
         or price_refusal(context, body)
         or payment_method_refusal(context, body)
-        or person_limit_refusal(context, body.person, len(body.categories))
+        or person_limit_refusal(context, body.person, len(body.categories), replaced)
     )
     if refusal is not None:
         return _record_refusal(context, body, refusal)
@@ -123,7 +145,7 @@ def _apply(context: Context, body: Register, registration: Registration) -> Deci
     if context.event.applications >= limits.APPLICATIONS_MAX:
         detail = f"{limits.APPLICATIONS_MAX} applications are open already"
         return _record_refusal(context, body, refused(Refusal.FULL, detail))
-    registration.status = RegistrationStatus.APPLIED
+    registration.status, registration.approved = RegistrationStatus.APPLIED, False
     registration.origin = UNSET  # the organizer's approval replaces the limit of unpaid seats
     if registration.payment is not UNSET and body.payment is UNSET and (method := applicants_method(context)):
         registration.payment = replace(registration.payment, method=method)

@@ -246,6 +246,8 @@ def _correct_address(context: Context, body: Transfer) -> Decided:
     if not body.follows:
         if context.envelope.seat is not None:
             return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not change the contact")
+        if context.by_registrant and registration.approved:
+            return refused(Refusal.ORGANIZER_MUST_CHANGE, "an approval is for the address that applied")
         if body.person != registration.person and (
             refusal := person_limit_refusal(context, body.person, len(registration.tickets()))
         ):

@@ -222,6 +222,7 @@ class Variant(NamedTuple):
     pays_later_online: bool = False
     approved: bool = False
     has_decline_note: bool = False
+    has_declined: bool = False
 
 
 @dataclass(slots=True)
@@ -374,6 +375,7 @@ class PreparedTemplate:
             "paid_elsewhere": variant.paid_elsewhere,
             "approved": variant.approved,
             "has_decline_note": variant.has_decline_note,
+            "has_declined": variant.has_declined,
             "may_pay_online": spec.payment is not None and spec.payment.online is not None,
             "visit_back": variant.visit_back,
             "with_others": variant.with_others,

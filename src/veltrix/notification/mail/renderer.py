@@ -14,7 +14,7 @@ from veltrix.domain.account import RefundStatus
 from veltrix.domain.codes import find_code
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventSpec, EventStatus
-from veltrix.domain.facts import APPROVED, DAY_REFUND, LATE_PAYMENT, Fact, FactKind
+from veltrix.domain.facts import APPROVED, DAY_REFUND, INVITATION_DECLINED, LATE_PAYMENT, Fact, FactKind
 from veltrix.domain.money.invoicing import other_lines
 from veltrix.domain.money.orders import buyer_link
 from veltrix.domain.notices import NoticeKind, changes_only_join_url, choice_in, day_of, with_new_codes
@@ -282,6 +282,8 @@ def _variant(
         variant = variant._replace(
             approved=data.fact.reason == APPROVED, has_decline_note=bool(person.decline_note)
         )
+    if data.fact.reason == INVITATION_DECLINED:
+        variant = variant._replace(has_declined=True)
     if registration.visit:
         variant = variant._replace(by_card=True, visit_back=not single and _visit_back(data, kind))
     if person.instead_of is not None and kind in (NoticeKind.CONFIRMED, NoticeKind.HELD):

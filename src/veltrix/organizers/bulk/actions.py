@@ -57,6 +57,7 @@ from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 SELECTED: Final = "meant"
 DONE: Final = "done"
+WAITLISTED: Final = RegistrationStatus.WAITLISTED.value
 CHANGED: Final = "changed"
 REFUSED: Final = "refused"
 _SELECTION_PART_SIZE: Final = 5_000
@@ -485,7 +486,12 @@ class BulkActions:
                     first = not number  # the first request changes the version
                     key = plan.registration if first else f"{plan.registration}-{number}"
                     version = plan.version if first and not _ignores_version(context.params) else None
-                    await self._requests.send(context, "POST", path, body, key=key, version=version)
+                    answer = await self._requests.send(context, "POST", path, body, key=key, version=version)
+                    if (
+                        context.params.action is Action.APPROVE
+                        and answer["registration"]["status"] == WAITLISTED
+                    ):
+                        result.result = WAITLISTED
         except Problem as problem:
             if problem.is_retryable:
                 raise  # the chunk is retried

@@ -32,7 +32,7 @@ from veltrix.domain.outcomes import KEY_SEPARATOR
 from veltrix.domain.registration import EncryptedPayload, Registration
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.encoding.wire import WireError, decode_command
-from veltrix.jobs.runner import JobContext, JobKind, JobRunner
+from veltrix.jobs.runner import AnyJobContext, JobContext, JobKind, JobRunner
 from veltrix.jobs.system_commands import SystemCommands, system_command_id
 from veltrix.observability.logging import get_logger
 from veltrix.ports.access import ApiKey, Scope
@@ -98,13 +98,16 @@ class AnswerRetention:
         system_commands: SystemCommands,
         jobs: JobRunner,
         forget_files: Callable[[str, str], Awaitable[None]],
+        delete_invitations: Callable[[AnyJobContext], Awaitable[int | None]],
     ) -> None:
-        """`forget_files` deletes an organizer's files about an event."""
+        """`forget_files` deletes an organizer's files about an event. `delete_invitations` deletes some of
+        the invitations to the job's event, and returns None if none were left."""
         self._ports = ports
         self._event_cache = event_cache
         self._submitter = submitter
         self._jobs = jobs
         self._delete_files = forget_files
+        self._delete_invitations = delete_invitations
         self._commands = system_commands
         self._completed = RecordStore(ports.documents, signer, ports.entropy, "answers-deleted", int)
         self.job_kind = JobKind(KIND, AnswerDeletionParams, AnswerDeletionProgress, self.step)
@@ -139,8 +142,8 @@ class AnswerRetention:
                 after = page[-1].event.id
 
     async def step(self, context: _Context) -> int | None:
-        """Re-encrypt the next page of registrations without answers; finally destroy the old keys and the
-        event's files."""
+        """Re-encrypt the next page of registrations without answers; then delete the invitations, the old
+        keys and the event's files."""
         entry, progress = await self._event_cache.find(context.event), context.progress
         due_ms = answers_expire_ms(entry.event)
         if due_ms is None or due_ms > self._ports.clock.now_ms():
@@ -155,6 +158,8 @@ class AnswerRetention:
                     raise Problem("overloaded")  # changed concurrently; the step is retried
                 context.count("done")
             progress.last_arrival = page[-1].arrival
+            return 0
+        if await self._delete_invitations(context) is not None:
             return 0
         await self._destroy_unused_keys(entry, context)
         organizer, now_ms = context.organizer, self._ports.clock.now_ms()

@@ -9,7 +9,7 @@ from veltrix.server.wiring.foundation import Foundation
 
 def fact_follower(base: Foundation, features: Features) -> FactFollower:
     """The caches come first, so that features see them up to date."""
-    registrations = features.registrations
+    registrations, reviews = features.registrations, features.invitations.reviews
     return FactFollower(
         base.ports.feed,
         base.submitter.gateway,
@@ -20,6 +20,7 @@ def fact_follower(base: Foundation, features: Features) -> FactFollower:
             base.billing.reconciler.apply_fact,
             features.passes.visits.apply_fact,
             features.wallet_updates.learn,
+            *([] if reviews is None else [reviews.apply_fact]),
             registrations.changes.publish,
             features.door_lists.publish,
         ),

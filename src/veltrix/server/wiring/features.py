@@ -48,6 +48,7 @@ from veltrix.records.bookings import rebooking_records
 from veltrix.registrations.actions import RegistrationOperations
 from veltrix.registrations.corrections import CorrectionOperations
 from veltrix.registrations.exports import RegistrationExports
+from veltrix.registrations.invitation_links import InvitationLinks
 from veltrix.registrations.live.availability import SeatStreams
 from veltrix.registrations.live.changes import ChangeStreams
 from veltrix.registrations.live.queue_position import QueuePositionStreams
@@ -131,6 +132,7 @@ class RegistrationParts:
 
     def __init__(self, base: Foundation, invoices: InvoiceService) -> None:
         self.deliveries = None if base.notification is None else base.notification.deliveries
+        invitation_links = InvitationLinks(base.ports.queries, base.stores.invitations)
         self.register = RegisterHandler(
             base.ports.clock,
             base.settings,
@@ -140,7 +142,7 @@ class RegistrationParts:
             base.typed_codes,
             base.stores.series,
             base.stores.payment_accounts,
-            base.stores.invitations,
+            invitation_links,
             invoices.wish,
         )
         self.decisions = DecisionOperations(
@@ -156,7 +158,7 @@ class RegistrationParts:
             base.typed_codes,
             base.stores.series,
             base.stores.payment_accounts,
-            base.stores.invitations,
+            invitation_links,
             wish=None,
         )
         self.offers = TransferOfferOperations(
@@ -503,7 +505,6 @@ class Features:
             base.stores.brandings,
             base.stores.retries,
         )
-        self.answer_deletion = _answer_retention(base, self.jobs)
         self.exports = RegistrationExports(
             base.ports.queries, base.event_cache, base.rows, base.isolation, base.people
         )
@@ -515,6 +516,7 @@ class Features:
             base, self.jobs, self.exports, self.online_payments, self.registrations.register_without_invoice
         )
         self.invitations = InvitationParts(base, self.jobs.runner, self.mails.mailer, self.bulk.messages)
+        self.answer_deletion = _answer_retention(base, self.jobs, self.invitations)
         self.invoice_handlers = InvoiceHandlers(
             base, self.jobs, self.registrations, self.invoices, self.images
         )
@@ -653,7 +655,7 @@ def _images(base: Foundation) -> ImageOperations:
     )
 
 
-def _answer_retention(base: Foundation, jobs: JobParts) -> AnswerRetention:
+def _answer_retention(base: Foundation, jobs: JobParts, invitations: InvitationParts) -> AnswerRetention:
     return AnswerRetention(
         base.ports,
         base.signer,
@@ -662,6 +664,7 @@ def _answer_retention(base: Foundation, jobs: JobParts) -> AnswerRetention:
         base.system_commands,
         jobs.runner,
         jobs.files.delete_for_event,
+        invitations.removal.delete_last_block,
     )
 
 

@@ -11,6 +11,7 @@ from veltrix.invitations.operations import InvitationOperations
 from veltrix.invitations.quota import InvitationQuota
 from veltrix.invitations.recipients import RecipientSelector
 from veltrix.invitations.removal import InvitationRemoval
+from veltrix.invitations.reviews import InvitationReviews
 from veltrix.invitations.sending import InvitationSender
 from veltrix.jobs.runner import JobKind, JobRunner
 from veltrix.messaging.direct_mails import DirectMailer
@@ -29,13 +30,14 @@ class InvitationParts:
         webhooks = RecordWebhooks(ports.queries, ports.clock, base.notification)
         self.removal = InvitationRemoval(ports.queries, ports.clock, store, base.notification, jobs)
         self.answers = answers = InvitationAnswers(
-            ports.queries, ports.clock, base.signer, cache, base.submitter, base.people, store, webhooks
+            ports.queries, ports.clock, base.signer, cache, base.submitter, base.people, store
         )
         self.job_kinds: list[JobKind[Any, Any]] = [self.removal.job_kind]
         self.handlers: list[object] = [
             InvitationListOperations(ports.clock, base.links, cache, store, answers, self.removal),
             InviteeOperations(base.settings, answers),
         ]
+        self.reviews: InvitationReviews | None = None
         notification = base.notification
         if notification is None or mailer is None or messages is None:
             return
@@ -55,6 +57,9 @@ class InvitationParts:
         selector = RecipientSelector(
             base.settings, base.signer, store, answers, notification, messages.past_attendees
         )
+        self.reviews = InvitationReviews(
+            ports, base.links, base.stores.retries, jobs, store, answers, webhooks, sender.job_kind
+        )
         self.job_kinds.append(sender.job_kind)
         self.handlers.append(
             InvitationOperations(
@@ -70,5 +75,6 @@ class InvitationParts:
                 selector,
                 quota,
                 sender,
+                self.reviews,
             )
         )

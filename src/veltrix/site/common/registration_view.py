@@ -113,7 +113,8 @@ class RegistrationPageView(NamedTuple):
     tickets are cancelled now. `waiting` has hints for the waitlist. `visit` says until when cancelling
     returns the visit to the pass. `refunds_others`: a refund for the tickets goes to a previous holder.
     `pay_by` is the deadline of a hold that the reader pays for. `paid_otherwise` says how tickets without a
-    payment here were paid. `is_pending`: the registration may change without the reader doing anything."""
+    payment here were paid. `is_pending`: the registration may change without the reader doing anything.
+    `invitation` is the link of the invitation that an expired order can be made again with."""
 
     status: str
     status_text: str
@@ -135,6 +136,8 @@ class RegistrationPageView(NamedTuple):
     practice: bool
     waiting: list[str]
     visit: str
+    is_approved: bool
+    invitation: str
 
 
 def can_change(registration: Registration, event: Event) -> bool:
@@ -232,7 +235,19 @@ class RegistrationViewBuilder:
             practice=registration.is_practice,
             waiting=list(self._waitlist_hints()) if status is RegistrationStatus.WAITLISTED else [],
             visit=self._visit_deadline_text() if active and only_seat is None else "",
+            is_approved=active
+            and registration.approved is True
+            and status is not RegistrationStatus.CONFIRMED,
+            invitation=self._invitation_link(),
         )
+
+    def _invitation_link(self) -> str:
+        """Only for the address that was invited."""
+        order = self._registration
+        is_theirs = self._only_seat is None and order.held_since(order.holder) == 1 and not order.corrected
+        if order.invitation is UNSET or order.status is not RegistrationStatus.EXPIRED or not is_theirs:
+            return ""
+        return self._signer.invitation(order.event, order.invitation, order.person)
 
     def _hold_ends_ms(self) -> int:
         return min(self._registration.hold_deadline_ms or 0, self._event.spec.ends_ms())
@@ -347,7 +362,7 @@ class RegistrationViewBuilder:
             if self._only_seat is None and status in ACTIVE and registration.has_paid_elsewhere():
                 lead = f"{lead} {text['refund_elsewhere']}"
             return RegistrationStatus.CANCELLED, text["status_called_off"], lead
-        if status in (RegistrationStatus.APPLIED, RegistrationStatus.DECLINED):
+        if registration.is_application:
             return self._application_status(heading)
         is_past = status is RegistrationStatus.CONFIRMED and event.spec.ends_ms() <= self._now_ms
         if is_past or (event.status is EventStatus.ENDED and status in ACTIVE):
@@ -367,6 +382,8 @@ class RegistrationViewBuilder:
 
     def _application_status(self, heading: str) -> tuple[RegistrationStatus, str, str]:
         registration, text, person = self._registration, self._text, self._personal_data.person
+        if registration.status is RegistrationStatus.CANCELLED:
+            return registration.status, text["status_application_withdrawn"], ""
         if registration.status is RegistrationStatus.DECLINED:
             note = person.decline_note if person and self._only_seat is None else ""
             return registration.status, heading, note and text["lead_declined"].format(note=note)

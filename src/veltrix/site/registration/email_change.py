@@ -251,7 +251,13 @@ class EmailChangeOperations:
         open_to=Audience.CONTACT,
         body=(BodySchema(AddressBody, example={"email": "ada@example.org"}),),
         answers={204: None},
-        problems=(*BY_REF_CHANGING, "person_erased", "too_many_requests", "too_many_mails"),
+        problems=(
+            *BY_REF_CHANGING,
+            Refusal.ORGANIZER_MUST_CHANGE,
+            "person_erased",
+            "too_many_requests",
+            "too_many_mails",
+        ),
     )
     async def ask(self, request: HttpRequest) -> HttpResponse:
         body = await request.json(_decoder, self._settings.current.body_max_bytes)
@@ -294,6 +300,7 @@ class EmailChangeOperations:
             "address_link_over",
             Refusal.EVENT_CANCELLED,
             Refusal.NOT_ACTIVE,
+            Refusal.ORGANIZER_MUST_CHANGE,
             Refusal.ALREADY_REGISTERED,
             Refusal.SEATS_PER_PERSON,
             "upgrade_in_progress",
@@ -314,6 +321,8 @@ class EmailChangeOperations:
             raise invalid_body(*faults)
         if registration.status not in ACTIVE:
             raise Problem(Refusal.NOT_ACTIVE.value)
+        if registration.approved and subject.seat is None:
+            raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
         person = await self._person(registration, subject.seat)
         wait_s = self._rate_limits.take(
             self._rate_limits.address(request.scope, request.headers), registration.id

@@ -12,7 +12,7 @@ from typing import Final
 from markupsafe import Markup
 
 from veltrix.domain.event import EventSpec, EventStatus
-from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.registration import PaymentState, RegistrationStatus
 from veltrix.invitations.answers import InvitationAnswers, OpenedInvitation
 from veltrix.invitations.schemas import InvitationAnswer
 from veltrix.invitations.sending import companions_allowed
@@ -113,7 +113,9 @@ class InvitationPages:
 def _state(opened: OpenedInvitation) -> str:
     """The name of the page's heading."""
     if opened.registrations:
-        return _STATES.get(opened.registrations[0].status, "accepted")
+        order = opened.registrations[0]
+        is_unpaid = order.status is RegistrationStatus.HELD and order.payment_state() is PaymentState.DUE
+        return "unpaid" if is_unpaid else _STATES.get(order.status, "accepted")
     if opened.is_used:
         return "accepted"
     return "declined" if opened.answer is InvitationAnswer.NO else "open"

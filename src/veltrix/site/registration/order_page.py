@@ -99,7 +99,7 @@ class OrderPage(NamedTuple):
 
 PERSONAL_FIELDS: Final = field_indexes(
     {
-        RegistrationPageView: "lead name email seats payment permissions",
+        RegistrationPageView: "lead name email seats payment permissions invitation",
         SeatView: "number attendee email ticket qr addons claim",
         AddOnView: "number",
         PermissionView: "seat",

@@ -284,6 +284,7 @@ class RegistrationRenderer:
             trouble = await self._mail_reach.mail_trouble(event.organizer, view.email)
         parts = {name: await part(request, subject) for name, part in self._parts.items()}
         fmt, done = self._pages.formatter(request), lenient_query(request.scope).get("done", "")
+        changes_address = view.may_change and not (subject.registration.approved and subject.seat is None)
         page = OrderPageBuilder(subject, event, view, parts, fmt).build(
             request.branding.colour, translated.validity
         )
@@ -297,8 +298,8 @@ class RegistrationRenderer:
             "it": view,
             "reader_name": view.name,
             "trouble": trouble.value,
-            "better": suggest_email_correction(view.email) if view.may_change else None,
-            "changes_address": self._notification is not None and view.may_change,
+            "better": suggest_email_correction(view.email) if changes_address else None,
+            "changes_address": self._notification is not None and changes_address,
             "single": subject.seat,
             "version": subject.registration.version,
             "wallets": wallets_for_device(request.headers, self._settings.current.wallets),

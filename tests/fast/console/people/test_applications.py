@@ -6,7 +6,9 @@ import pytest
 
 from tests.support.console.browsing import a_console
 from tests.support.house import POLL_S, a_house, person
+from tests.support.invoices.business import SELLER
 from tests.support.payments.transfers import TERMS
+from tests.support.series.series import a_series
 from tests.support.site.ticket_form import blank_form, details
 from veltrix.events.copies import copy_request_body
 
@@ -128,6 +130,10 @@ async def test_approving_all_fills_seats_and_waitlist_in_order():
         assert await statuses(house, event) == dict(
             zip("ABCDEF", ["confirmed"] * 3 + ["waitlisted"] * 2 + ["applied"], strict=True)
         )
+        job = member.page.url.path.rpartition("/")[2]
+        counts = (await house.organizer.get(f"/v1/jobs/{job}")).json()["counts"]
+        assert counts == {"done": 3, "waitlisted": 2, "refused": 1}
+        assert (await member.open(member.page.url.path)).count("On the waitlist") == 3
         path = f"/console/events/{event}/actions?status=applied&action=decline"
         await member.open(path)
         await member.send({"action": "decline", "note": "Next time"}, path)
@@ -178,3 +184,64 @@ async def test_an_event_with_approval_cannot_be_repeated():
             "/v1/series", json={"event": event, "rule": "FREQ=WEEKLY;COUNT=3"}
         )
         assert "cannot combine a series with approval" in response.text
+
+
+async def test_an_approved_person_cannot_become_another():
+    """Answers can still be changed, and the organizer can correct the rest."""
+    async with a_console() as (house, _, _):
+        event, body = await house.open_event(**APPROVAL), person("Ada", seats=2)
+        body["seats"][1]["attendee"] = {"name": "Bob"}
+        ada = (await house.register(event, body)).json()
+        own, identity = f"/v1/registrations/{ada['link']}", ada["registration"]["id"]
+        assert (await house.public.patch(own, json={"contact": {"name": "Ada King"}})).status_code == 200
+        await house.organizer.post(f"/v1/registrations/{identity}/approve", json={})
+        second = ada["registration"]["seats"][1]["number"]
+        for change in (
+            {"contact": {"name": "Eve"}},
+            {"seats": [{"number": second, "attendee": {"name": "Eve"}}]},
+        ):
+            assert "organizer_must_change" in (await house.public.patch(own, json=change)).text
+        moved = await house.public.post(f"{own}/address", json={"email": "eve@example.org"})
+        assert "organizer_must_change" in moved.text
+        assert "Change e-mail address" not in (await house.public.get(f"/r/{ada['link']}/details")).text
+        same = {"contact": {"name": "Ada King"}, "answers": {"why": "Sails"}}
+        assert (await house.public.patch(own, json=same)).status_code == 200
+        corrected = {"contact": {"name": "Ada Byron"}}
+        assert (
+            await house.organizer.patch(f"/v1/registrations/{identity}", json=corrected)
+        ).status_code == 200
+
+
+async def test_pages_say_what_became_of_an_application():
+    """Approved, withdrawn, or left open by a cancelled event."""
+    async with a_console() as (house, _, browser):
+        event, member = await house.open_event(**APPROVAL), await browser()
+        ada, bob, _ = await applied(house, event, "Ada", "Bob", "Cy")
+        await house.organizer.post(f"/v1/registrations/{ada['registration']['id']}/approve", json={})
+        await house.public.post(f"/v1/registrations/{bob['link']}/cancel")
+        assert "Your application was approved." in (await house.public.get(f"/r/{ada['link']}")).text
+        assert "Application withdrawn" in (await house.public.get(f"/r/{bob['link']}")).text
+        page = await member.open(f"/console/events/{event}/guests")
+        assert ("Going 1" in page, "Not going 1" in page, "Everybody 1" in page) == (True, True, False)
+        await house.organizer.post(f"/v1/events/{event}/cancel")
+        page = await member.open(f"/console/events/{event}/guests")
+        assert ("1 application was not answered" in page, "seats left" in page) == (True, False)
+
+
+async def test_an_application_form_offers_an_invoice_without_a_payment_heading():
+    """There is nothing to pay yet."""
+    async with a_house() as house:
+        await house.organizer.put("/v1/invoice-details", json=SELLER)
+        form = await details(house, await house.open_event(**APPROVAL))
+        assert ('name="invoice"' in form, "paying-title" in form) == (True, False)
+
+
+async def test_the_tickets_of_a_series_offer_no_approval():
+    """The API would refuse it."""
+    async with a_console() as (house, _, browser):
+        event, member = await house.open_event(), await browser()
+        path = f"/console/events/{event}/tickets?edit=t-std"
+        assert "People apply for it" in await member.open(path)
+        await a_series(house, event=event)
+        page = await member.open(path)
+        assert (member.page.status_code, "People apply for it" in page) == (200, False)

@@ -78,3 +78,23 @@ async def test_an_event_becomes_one_for_invited_people_and_so_does_its_copy():
         body = copy_request_body((await house.organizer.get(f"/v1/events/{event}")).json(), [])
         copy = (await house.organizer.post("/v1/events", json=body | {"slug": "copy"})).json()
         assert (copy["invited_only"], await invitations(house, copy["id"])) == (True, [])
+
+
+async def test_somebody_who_was_only_invited_is_erased_in_the_console():
+    """It asks first."""
+    async with a_console() as (house, _, sign_in):
+        event, member = await house.open_event(), await sign_in()
+        await house.organizer.post(f"/v1/events/{event}/invitations", json={"addresses": ADDRESSES})
+        assert "Erase personal data" in await member.open(f"/console/events/{event}/invitations")
+        await member.send({"erase": "grace@example.org", "revoke": "", "who": "Grace Hopper"})
+        assert member.asked.startswith("Erase the data of Grace Hopper?")
+        assert [item["name"] for item in await invitations(house, event)] == ["Ada Lovelace"]
+
+
+async def test_a_closed_sale_says_so_instead_of_the_form():
+    """Nobody could accept an invitation."""
+    async with a_console() as (house, _, sign_in):
+        event, member = await house.open_event(), await sign_in()
+        await house.organizer.post(f"/v1/events/{event}/close")
+        page = await member.open(f"/console/events/{event}/invite")
+        assert ("Open the sale first" in page, "<textarea" in page) == (True, False)

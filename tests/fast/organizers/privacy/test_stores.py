@@ -47,7 +47,7 @@ WITHOUT_ATTENDEES_DATA = {
     ONLY_IDS: """
         another_date answers-deleted booking card_visit closed_month door_conflict event_settlement
         file-erasures invoice_check job-people job-report payment-answer payment_problem practice_payment
-        invitation-quota mail_catch_up waiting_refund
+        invitation-quota invitation-review mail_catch_up waiting_refund
         provider_comparison settled_payment
         refund-unsent stall turn
         coordinator.terms journal.journal_rows journal.journal_cursors journal.journal_states

@@ -60,7 +60,7 @@ _FIELD_VERSIONS: Final[dict[type[Command], dict[str, int]]] = {
         "invitation": 11, "paid": 11, "origin": 11,
     },
     Move: {"origin": 11},
-    Cancel: {"moved": 7, "fee_minor": 10},
+    Cancel: {"moved": 7, "fee_minor": 10, "declines": 11},
     Transfer: {"corrects": 7, "follows": 9, "order": 11},
     CheckIn: {"list_key": 5},
     RemoveAttendee: {"seat": 7, "order": 11},

@@ -1,0 +1,147 @@
+"""Follows what becomes of an event's invitations: sends a webhook for each changed answer, and has those
+without an answer notified of a cancellation.
+
+Webhooks come from the same function as the counts, so the two agree. An event with invitations has one
+record, which its facts make due. Because facts can be lost, it is also due every hour until the event's end.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import Final
+
+import msgspec
+
+from veltrix.domain import limits
+from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.facts import NumberedFact
+from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, invitation_subject
+from veltrix.encoding.public_facts import public_registration
+from veltrix.invitations.answers import InvitationAnswers, answer_of, registration_of
+from veltrix.invitations.schemas import InvitationAnswer
+from veltrix.invitations.sending import SendingParams, SendingProgress
+from veltrix.jobs.due_work import DueWork, Retries
+from veltrix.jobs.runner import JobKind, JobRunner
+from veltrix.jobs.stalls import DOCUMENT_KINDS, WorkKind
+from veltrix.messaging.record_webhooks import RecordWebhooks
+from veltrix.ports.access import ApiKey, Scope
+from veltrix.ports.errors import PortError
+from veltrix.ports.people_search import GuestList
+from veltrix.ports.registration import Ports
+from veltrix.records.invitations import Block, InvitationStore
+from veltrix.records.store import Record, RecordStore
+from veltrix.web.links import Links
+
+_KIND: Final = DOCUMENT_KINDS[WorkKind.INVITATION]
+_WEBHOOKS: Final = {
+    InvitationAnswer.YES: ChangeKind.INVITATION_ACCEPTED,
+    InvitationAnswer.NO: ChangeKind.INVITATION_DECLINED,
+    InvitationAnswer.NONE: ChangeKind.INVITATION_REOPENED,
+}
+
+
+class Review(msgspec.Struct):
+    has_sent_cancellation: bool = False
+
+
+class InvitationReviews:
+    def __init__(
+        self,
+        ports: Ports,
+        links: Links,
+        retries: Retries,
+        jobs: JobRunner,
+        store: InvitationStore,
+        answers: InvitationAnswers,
+        webhooks: RecordWebhooks,
+        sending: JobKind[SendingParams, SendingProgress],
+    ) -> None:
+        self._ports = ports
+        self._links = links
+        self._jobs = jobs
+        self._store = store
+        self._answers = answers
+        self._webhooks = webhooks
+        self._sending = sending
+        self._records = RecordStore(ports.documents, links.signer, ports.entropy, _KIND, Review)
+        self._work = DueWork(WorkKind.INVITATION, self._records, self._review, retries, at_once=1)
+        self._next_marking_s = 0.0
+
+    async def follow(self, event: Event) -> None:
+        """Call it before invitations are stored."""
+        now_ms = self._ports.clock.now_ms()
+        due_ms = now_ms + limits.INVITATION_REVIEW_MS
+        await self._records.add(
+            self._records.new(event.organizer, event.id, Review(), now_ms, event=event.id, due_ms=due_ms)
+        )
+
+    def apply_fact(self, numbered: NumberedFact) -> None:
+        self._answers.changed_events[numbered.fact.event] = numbered.fact.organizer
+
+    async def run(self) -> None:
+        """Until cancelled."""
+        await self._work.run(self._mark_changed_due, limits.INVITATION_REVIEW_POLL_S)
+
+    async def _mark_changed_due(self) -> None:
+        """Once in a poll's time, however busy an event is."""
+        now_s, changed = self._ports.clock.monotonic_s(), self._answers.changed_events
+        if now_s < self._next_marking_s:
+            return
+        self._next_marking_s = now_s + limits.INVITATION_REVIEW_POLL_S / 2
+        for event in list(changed):
+            organizer = changed.pop(event)
+            try:
+                while record := await self._records.get(organizer, event):
+                    if await self._records.change(record, record.value, due_ms=self._ports.clock.now_ms()):
+                        break
+            except PortError:
+                changed[event] = organizer
+                raise
+
+    async def _review(self, record: Record[Review]) -> None:
+        organizer, now_ms = record.document.organizer, self._ports.clock.now_ms()
+        view = await self._ports.queries.event(record.id)
+        event = None if view is None else view.event
+        is_cancelled = event is not None and event.status is EventStatus.CANCELLED
+        if is_cancelled and not record.value.has_sent_cancellation:
+            key = ApiKey(_KIND, organizer, frozenset({Scope.WRITE}), "", now_ms)
+            params = SendingParams(
+                1, await self._store.last_number(organizer, record.id), is_cancellation=True
+            )
+            await self._jobs.start(key, self._sending, params, event=record.id, once=str(params.last))
+        if event is not None and await self._webhooks.endpoints_for(organizer, *_WEBHOOKS.values()):
+            guests, give_way = await self._answers.guest_list(event.id), self._jobs.create_throttle()
+            async for block in self._store.blocks(organizer, event.id):
+                await give_way()
+                await self._announce(event, block, guests)
+        if event is None or now_ms >= event.spec.ends_ms():
+            await self._records.remove(organizer, record.id)
+        else:
+            await self._records.change(
+                record, Review(is_cancelled), due_ms=now_ms + limits.INVITATION_REVIEW_MS
+            )
+
+    async def _announce(self, event: Event, block: Block, guests: GuestList) -> None:
+        """The webhooks come first: a review that is repeated after a failure queues none twice."""
+        announced: dict[int, tuple[str, int]] = {}
+        batches = defaultdict[tuple[ChangeKind, int], dict[str, ChangeData]](dict)
+        for invitation in block.invitations:
+            answer, number = answer_of(invitation, guests), invitation.number
+            if answer == invitation.announced:
+                continue
+            data, identity = ChangeData(event.organizer, event.id), registration_of(invitation, guests)
+            data.invitation = number
+            if identity and (registration := await self._ports.queries.registration(identity)):
+                data.registration = public_registration(registration, self._links.base_url)
+            batches[_WEBHOOKS[answer], invitation.announcements][invitation_subject(event.id, number)] = data
+            announced[number] = answer.value, invitation.announcements + 1
+        for (kind, count), changes in batches.items():
+            await self._webhooks.queue_all(event.organizer, kind, changes, str(count))
+
+        def mark(stored: Block) -> None:
+            for number, (answer, count) in announced.items():
+                if (invitation := stored.get(number)) and invitation.announcements < count:
+                    invitation.announced, invitation.announcements = answer, count
+
+        if announced:
+            await self._store.update(event.organizer, event.id, min(announced), mark)
