@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 
 from msgspec import UNSET, UnsetType
 from starlette.types import Scope
@@ -11,14 +11,22 @@ from veltrix.commands.event_cache import CachedEvent
 from veltrix.domain.commands import Envelope, Register
 from veltrix.domain.registration import Origin, Registration
 from veltrix.formatting.email_addresses import mailbox_of
+from veltrix.ports.notification.accounts import MailState
 from veltrix.ports.vault import Vault
 from veltrix.schemas.personal_data import decrypt_registrations
+from veltrix.web.problems import Problem
 from veltrix.web.rate_limits import site_network
 from veltrix.web.requests import HttpRequest
 
 
 class Origins:
-    def __init__(self, vault: Vault, client_address: Callable[[Scope, Mapping[bytes, bytes]], str]) -> None:
+    def __init__(
+        self,
+        vault: Vault,
+        client_address: Callable[[Scope, Mapping[bytes, bytes]], str],
+        mail_state: Callable[[str], Awaitable[MailState]],
+    ) -> None:
+        self._mail_state = mail_state
         self._vault = vault
         self._address = client_address
 
@@ -29,7 +37,7 @@ class Origins:
             return UNSET
         return entry.hashes.origin(site_network(self._address(request.scope, request.headers)))
 
-    def add_to(self, envelope: Envelope, request: HttpRequest, entry: CachedEvent, email: str) -> None:
+    async def add_to(self, envelope: Envelope, request: HttpRequest, entry: CachedEvent, email: str) -> None:
         """Give a new registration its origin, unless it is free."""
         register, spec = envelope.body, entry.event.spec
         assert isinstance(register, Register)
@@ -37,6 +45,8 @@ class Origins:
             category.may_cost and category.key in register.categories for category in spec.categories
         ):
             register.origin = origin_of(entry, self.network(request, entry), email)
+            if register.origin and await self._mail_state(entry.event.organizer) is MailState.WORKING:
+                register.verifiable = True
 
     async def for_move(
         self, request: HttpRequest, entry: CachedEvent, registration: Registration
@@ -47,6 +57,13 @@ class Origins:
             return UNSET
         (data,) = await decrypt_registrations(self._vault, [registration])
         return origin_of(entry, network, "" if data.person is None else data.person.email)
+
+    async def mailbox(self, entry: CachedEvent, registration: Registration) -> str:
+        """The hash of the present contact's mailbox. Raises `Problem` if they were erased."""
+        (data,) = await decrypt_registrations(self._vault, [registration])
+        if data.person is None:
+            raise Problem("person_erased")
+        return entry.hashes.origin(mailbox_of(data.person.email))
 
 
 def origin_of(entry: CachedEvent, network: str | UnsetType, email: str) -> Origin | UnsetType:

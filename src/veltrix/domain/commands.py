@@ -171,6 +171,8 @@ class Register:
     """With the arrangement to pay later: the organizer has received the total already. Since rules 11."""
     origin: Origin | UnsetType = UNSET
     """Set if the event's limit on unpaid tickets applies to it; since rules 11."""
+    verifiable: bool | UnsetType = UNSET
+    """With an `origin`: mail works, so the contact could confirm the order with its code."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -191,10 +193,12 @@ class Decline:
 
 @dataclass(frozen=True, slots=True)
 class ConfirmHold:
-    """Turn a hold into a confirmed registration."""
+    """Turn a hold into a confirmed registration. With `mailbox`, the hash of the one whose mail had the code
+    that the sender has checked, a provisional order gets the usual terms of payment instead."""
 
     registration: str
     external_ref: str | None = None
+    mailbox: str | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)
@@ -226,13 +230,15 @@ class ExpireHold:
 class Cancel:
     """Cancel a registration, or only the seat with that number. `moved`: the person takes another date.
     `fee_minor`: it is a date of a course, and bears so much of the fee for all (since rules version 10).
-    `declines`: it is a no to its invitation (since rules 11)."""
+    `declines`: it is a no to its invitation (since rules 11).
+    `suspicious`: it is one of many unpaid orders of a network or mailbox."""
 
     registration: str
     seat: int | None = None
     moved: bool | UnsetType = UNSET
     fee_minor: int | UnsetType = UNSET
     declines: bool | UnsetType = UNSET
+    suspicious: bool | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)

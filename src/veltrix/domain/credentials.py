@@ -150,6 +150,7 @@ class Signer:
         "_choices",
         "_invitations",
         "_links",
+        "_mail_codes",
         "_offers",
         "_order_links",
         "_payers",
@@ -165,6 +166,7 @@ class Signer:
         self._links = _Tags(secret, b"link")
         self._seat_links = _Tags(secret, b"seat link")
         self._order_links = _Tags(secret, b"order link")
+        self._mail_codes = _Tags(secret, b"mail code")
         self._offers = _Tags(secret, b"offer")
         self._previews = _Tags(secret, b"preview")
         self._tickets = _Tags(secret, b"ticket")
@@ -189,6 +191,10 @@ class Signer:
     def link_holds(self, link: Link, holder: int) -> bool:
         """Whether the link belongs to the current holder."""
         return hmac.compare_digest(link.tag, self._links.of(raw_of(link.registration), holder))
+
+    def mail_code(self, registration: str, holder: int, person: str) -> str:
+        """What only the mails to this contact contain, so that it shows that they arrive."""
+        return _encode(self._mail_codes.of(raw_of(registration) + person.encode(), holder)).lower()
 
     def seat_link(self, registration: str, seat: int, holder: int) -> str:
         """The private link of a single ticket, for its attendee; `holder` is the seat's holder version."""

@@ -71,6 +71,12 @@ APPLICATION_REPLACED: Final = "application_replaced"
 INVITATION_DECLINED: Final = "invitation_declined"
 """The reason of a cancellation by a no to the invitation."""
 
+MAILBOX_VERIFIED: Final = "mailbox_verified"
+"""The reason why a provisional order is confirmed, or held for the usual time."""
+
+SUSPICIOUS: Final = "suspicious"
+"""The reason of a cancellation of one of many unpaid orders of a network or mailbox."""
+
 OPEN_APPLICATIONS: Final = "open_applications"
 """The reason of an event's end, if some applications were never decided."""
 

@@ -41,6 +41,7 @@ from veltrix.domain.facts import (
     FORMER_HOLDER_CORRECTED,
     INVOICE_ISSUED,
     KEPT_TOGETHER,
+    MAILBOX_VERIFIED,
     MISTAKEN,
     MONEY_KEPT,
     MONEY_RETURNS,
@@ -63,6 +64,7 @@ from veltrix.domain.identifiers import ORDER, REGISTRATION, split_arrival
 from veltrix.domain.journal import Entry, EntryKind
 from veltrix.domain.money.day_refunds import has_day_refund, pending_reductions
 from veltrix.domain.money.orders import order_of, refund_recipient
+from veltrix.domain.money.unpaid import needs_mail_code
 from veltrix.domain.registration import (
     ACTIVE,
     SEATED,
@@ -401,7 +403,7 @@ def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
         ]
     if kind is NoticeKind.PROMOTED and registration.status is RegistrationStatus.HELD:
         kind = NoticeKind.PROMOTED_HELD
-    if kind is NoticeKind.HOLD_EXTENDED and fact.reason == CLOCK:
+    if kind is NoticeKind.HOLD_EXTENDED and fact.reason in (CLOCK, MAILBOX_VERIFIED):
         if registration.status is not RegistrationStatus.HELD:
             return []  # only an add-on is held
         kind = NoticeKind.HELD  # it says until when, and not that there is more time
@@ -544,6 +546,8 @@ def payment_reminder_ms(registration: Registration, spec: EventSpec) -> int | No
 
 def has_days_to_pay(registration: Registration) -> bool:
     """Whether seats are held for a bank transfer, or for the online payment of an approved applicant."""
+    if needs_mail_code(registration):
+        return False
     return awaits_transfer(registration) or (registration.approved is True and awaits_payment(registration))
 
 

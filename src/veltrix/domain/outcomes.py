@@ -72,10 +72,9 @@ class Refusal(StrEnum):
     # unpaid seats
     MAILBOX_UNPAID = "mailbox_unpaid"
     NETWORK_UNPAID = "network_unpaid"
-    PAY_ONLINE = "pay_online"
 
 
-UNPAID_REFUSALS: Final = (Refusal.MAILBOX_UNPAID, Refusal.NETWORK_UNPAID, Refusal.PAY_ONLINE)
+UNPAID_REFUSALS: Final = (Refusal.MAILBOX_UNPAID, Refusal.NETWORK_UNPAID)
 
 
 class Outcome(StrEnum):

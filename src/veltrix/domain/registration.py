@@ -65,11 +65,15 @@ class EncryptedPayload:
 class Origin:
     """Where a visitor's order comes from, as hashes under the event's key. Its unpaid tickets count for both.
 
-    The network is a whole prefix, so even the key reveals no visitor's address.
+    The network is a whole prefix, so even the key reveals no visitor's address. `provisional`: the order was
+    beyond its network's allowance, and is held only briefly. `verified`: its contact has since shown that our
+    mail arrived, so it counts only for the mailbox.
     """
 
     network: str
     mailbox: str
+    provisional: bool | UnsetType = UNSET
+    verified: bool | UnsetType = UNSET
 
 
 class AddOnStatus(StrEnum):

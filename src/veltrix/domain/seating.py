@@ -10,6 +10,7 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.event import EventStatus, WaitlistMode
 from veltrix.domain.facts import Fact, FactKind, Skipped
+from veltrix.domain.money.unpaid import is_provisional
 from veltrix.domain.registration import (
     AddOn,
     AddOnStatus,
@@ -116,6 +117,15 @@ def hold_s(
     return None if is_paid else ttl_s
 
 
+def first_hold_s(event: EventState, registration: Registration, *, promoted: bool = False) -> int | None:
+    """`hold_s` for a registration that gets its seats now. A provisional one is held only briefly."""
+    ttl_s = hold_s(event, registration, promoted=promoted)
+    if not is_provisional(registration) or registration.total_minor() <= registration.spendable_minor():
+        return ttl_s
+    brief_s = limits.PROVISIONAL_PROMOTED_HOLD_S if promoted else limits.PROVISIONAL_HOLD_S
+    return min(ttl_s or brief_s, brief_s)
+
+
 def _is_arranged(registration: Registration) -> bool:
     """Whether it was made with an arrangement. What is added to it later cannot make it expire."""
     return bool(registration.seats) and registration.seats[0].arranged is not UNSET
@@ -210,7 +220,7 @@ def _may_promote(event: EventState, now_ms: int) -> bool:
 def give_seats(event: EventState, after: Registration, now_ms: int) -> None:
     """Hold or confirm the new version of a registration that has waited for its seats."""
     after.status = RegistrationStatus.CONFIRMED
-    ttl_s = hold_s(event, after, promoted=True)
+    ttl_s = first_hold_s(event, after, promoted=True)
     if ttl_s is None:
         after.hold_deadline_ms = None
     else:

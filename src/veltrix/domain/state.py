@@ -28,7 +28,7 @@ from veltrix.domain.event import Event, EventSpec
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.holder_versions import floor_after_restore
 from veltrix.domain.money.unpaid import unpaid_tickets
-from veltrix.domain.outcomes import Decision
+from veltrix.domain.outcomes import Decision, Refusal
 from veltrix.domain.registration import ACTIVE, SEATED, AddOnStatus, Registration, RegistrationStatus, Seat
 from veltrix.domain.waitlist import Need, WaitingLine
 
@@ -40,6 +40,8 @@ _RESTORED_MS: Final = "restored_ms"
 _SEATS_SKIPPED: Final = "seats_skipped"
 _HOLDER_FLOOR: Final = "holder_floor/"
 _UNPAID: Final = "unpaid_tickets"
+_TURNED_AWAY: Final = "turned_away"
+_TURNED_AWAY_MS: Final = "turned_away_ms"
 
 
 @dataclass(slots=True)
@@ -189,7 +191,7 @@ class EventState:
         origin = registration.origin
         if origin is UNSET or not (tickets := sign * unpaid_tickets(registration)):
             return 0
-        for key in (origin.network, origin.mailbox):
+        for key in (origin.mailbox,) if origin.verified else (origin.network, origin.mailbox):
             self.unpaid[key] += tickets
             if not self.unpaid[key]:
                 del self.unpaid[key]
@@ -298,6 +300,8 @@ def evolve(state: PartitionState, fact: Fact) -> None:
             assert event is not None
             put_registration(event, fact.registration)
             state.changed[fact.event] = event
+        elif fact.reason == Refusal.NETWORK_UNPAID:
+            state.changed[fact.event] = _count_turned_away(state, fact.registration)
     elif fact.event_after is not None:
         state.changed[fact.event] = _put_event(state, fact.event_after)
     elif fact.kind is FactKind.EVENT_RESTORED:
@@ -308,6 +312,20 @@ def evolve(state: PartitionState, fact: Fact) -> None:
         for known in state.events.values():
             if known is not None:
                 known.settled = False  # the new rules may give a seat to somebody who waits
+
+
+def turned_away(counters: Mapping[str, int], now_ms: int) -> int:
+    """How many orders the limit of their network has refused. The count ends after some days without one."""
+    is_recent = now_ms - counters.get(_TURNED_AWAY_MS, 0) < limits.TURNED_AWAY_SHOWN_MS
+    return counters.get(_TURNED_AWAY, 0) if is_recent else 0
+
+
+def _count_turned_away(state: PartitionState, refused: Registration) -> EventState:
+    event = state.events[refused.event]
+    assert event is not None
+    event.code_uses[_TURNED_AWAY] = turned_away(event.code_uses, refused.decided_ms) + 1
+    event.code_uses[_TURNED_AWAY_MS] = refused.decided_ms
+    return event
 
 
 def _put_restore(state: PartitionState, fact: Fact) -> EventState:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import ClassVar, Protocol
 
@@ -32,8 +33,18 @@ class PeopleQuery:
     mail_returned: bool = False
     twice: bool = False
     metadata: tuple[str, str] | None = None
-    suspicious: bool = False
-    """Only unpaid orders of which one network or mailbox has many."""
+    suspicious: str = ""
+    """Only the orders of the `SuspiciousGroup` with this id; "true" for all groups."""
+
+
+@dataclass(frozen=True, slots=True)
+class SuspiciousGroup:
+    """Many unpaid orders of one "mailbox" or "network". The id reveals neither."""
+
+    id: str
+    reason: str
+    registrations: frozenset[str]
+    seats: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,8 +84,7 @@ class Totals:
     metadata: dict[str, int] = field(default_factory=dict)
     mail_returned: int = 0
     twice: int = 0
-    suspicious_orders: int = 0
-    suspicious_seats: int = 0
+    suspicious: Sequence[SuspiciousGroup] = ()
 
 
 @dataclass(slots=True)

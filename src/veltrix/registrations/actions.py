@@ -7,12 +7,13 @@ Other handlers and pages use this module to resolve a `ref` and to submit comman
 
 from __future__ import annotations
 
+import hmac
 from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Annotated
 
 import msgspec
-from msgspec import UNSET, Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.commands.booked_occurrences import BookingLookup
 from veltrix.commands.buyers import previous_holders
@@ -90,15 +91,18 @@ from veltrix.web.requests import HttpRequest, HttpResponse, T, json_response
 
 
 class ConfirmBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Confirm a hold. Organizers can add an `external_ref`, such as a payment number."""
+    """Confirm a hold. Organizers can add an `external_ref`, such as a payment number. A registration that
+    `needs_mail_code` is confirmed with the `code` from the link in its mail, and is then paid as usual."""
 
     external_ref: Annotated[str, Meta(min_length=1, max_length=limits.EXTERNAL_REF_MAX_CHARS)] | None = None
+    mail_code: Annotated[str, Meta(max_length=64)] | UnsetType = UNSET
 
 
 class CancelBody(msgspec.Struct, forbid_unknown_fields=True):
     """Cancel the registration, or one seat."""
 
     seat: SeatNumber | None = None
+    suspicious: bool | UnsetType = UNSET
 
 
 class MoveBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -327,6 +331,9 @@ class RegistrationOperations:
         BodySchema(ConfirmBody, example={}),
         Refusal.NOT_HELD,
         Refusal.ORGANIZER_MUST_CONFIRM,
+        Refusal.MAILBOX_UNPAID,
+        "person_erased",
+        "wrong_mail_code",
         "organizers_only",
         body_required=False,
     )
@@ -340,7 +347,21 @@ class RegistrationOperations:
             if faults:
                 raise invalid_body(*faults)
         command = ConfirmHold(subject.registration.id, body.external_ref)
+        if body.mail_code is not UNSET:
+            command = await self.confirmation_by_mail(subject, body.mail_code)
         return await self.submit_action(request, "confirm", subject, command, body)
+
+    def is_mail_code(self, subject: RegistrationAccess, code: str) -> bool:
+        registration = subject.registration
+        expected = self._links.signer.mail_code(registration.id, registration.holder, registration.person)
+        return subject.seat is None and code.isascii() and hmac.compare_digest(code.lower(), expected)
+
+    async def confirmation_by_mail(self, subject: RegistrationAccess, code: str) -> ConfirmHold:
+        """Raises `Problem` unless the code is that of the contact's mail."""
+        if not self.is_mail_code(subject, code):
+            raise Problem("wrong_mail_code")
+        mailbox = await self._submitter.origins.mailbox(subject.entry, subject.registration)
+        return ConfirmHold(subject.registration.id, mailbox=mailbox)
 
     @change_operation(
         "cancel",
@@ -352,15 +373,17 @@ class RegistrationOperations:
         Refusal.SEAT_CHECKED_IN,
         Refusal.ORGANIZER_MUST_CHANGE,
         "only_together",
+        "organizers_only",
         body_required=False,
     )
     async def cancel(self, request: HttpRequest) -> HttpResponse:
         body = await self._optional_body(request, _cancel_decoder)
         subject = await self.resolve(request)
         await self.check_cancellable_separately(subject)
-        return await self.submit_action(
-            request, "cancel", subject, Cancel(subject.registration.id, body.seat), body
-        )
+        if body.suspicious and subject.link is not None:
+            raise Problem("organizers_only")
+        command = Cancel(subject.registration.id, body.seat, suspicious=body.suspicious or UNSET)
+        return await self.submit_action(request, "cancel", subject, command, body)
 
     @change_operation(
         "move",

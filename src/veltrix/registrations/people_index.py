@@ -34,6 +34,7 @@ from veltrix.ports.people_search import (
     PeopleFound,
     PeopleQuery,
     ReportQuery,
+    SuspiciousGroup,
     Totals,
 )
 from veltrix.ports.queries import Filter, Queries
@@ -41,7 +42,7 @@ from veltrix.ports.vault import Vault
 from veltrix.records.notes import NoteStore
 from veltrix.registrations.event_totals import EventTotals, payment_movements
 from veltrix.registrations.report_totals import ReportAnswers, ReportTotals, report_answers_of
-from veltrix.registrations.suspicious_holds import suspicious_holds
+from veltrix.registrations.suspicious_holds import suspicious_groups
 from veltrix.schemas.personal_data import PersonalData, decrypt_registrations
 
 _BATCH_SIZE: Final = 100
@@ -103,11 +104,11 @@ class _EventIndex:
             entry.payment_states = entry.statement.states
         self.totals.add(entry.registration, entry.statement)
 
-    def suspicious(self) -> dict[str, int]:
+    def suspicious(self) -> list[SuspiciousGroup]:
         if self.event is None or self.event.spec.payment is None:
-            return {}
+            return []
         orders = ((entry.registration, entry.mailbox) for entry in self.entries.values())
-        return suspicious_holds(self.event.spec, orders)
+        return suspicious_groups(self.event.spec, orders)
 
     def failed(self) -> bool:
         """Whether the initial load failed and must be retried."""
@@ -137,7 +138,8 @@ class PeopleIndex:
         if query.twice:
             entries = _duplicate_entries(entries)
         if query.suspicious:
-            suspicious = index.suspicious()
+            groups = [group for group in index.suspicious() if query.suspicious in ("true", group.id)]
+            suspicious = {key for group in groups for key in group.registrations}
             entries = [entry for entry in entries if entry.registration.id in suspicious]
         if query.registrations is not None:
             entries = [entry for entry in entries if entry.registration.id in query.registrations]
@@ -183,10 +185,9 @@ class PeopleIndex:
             len(_duplicate_entries(index.entries.values())),
             dict(metadata_counts.most_common()),
         )
-        suspicious = index.suspicious()
         return replace(
             index.totals.totals(complete=complete), tags=tags, metadata=metadata, twice=duplicates,
-            suspicious_orders=len(suspicious), suspicious_seats=sum(suspicious.values()),
+            suspicious=index.suspicious(),
         )  # fmt: skip
 
     async def counts(self, query: ReportQuery) -> Counts:

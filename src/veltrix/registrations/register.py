@@ -245,7 +245,7 @@ class RegisterHandler:
         if b"if-match" in request.headers:
             await self._check_if_match(request, cached_event, envelope)
         await self.limit_total(cached_event, envelope, shown_total_minor)
-        self.limit_unpaid(request, cached_event, envelope, body.contact.email)
+        await self.limit_unpaid(request, cached_event, envelope, body.contact.email)
         self._demand.add(event_id, [seat.category for seat in body.seats])
         if standing is not None:
             standing.email = body.contact.email
@@ -273,9 +273,11 @@ class RegisterHandler:
             assert isinstance(envelope.body, Register)
             envelope.body.max_total_minor = shown_minor
 
-    def limit_unpaid(self, request: HttpRequest, entry: CachedEvent, envelope: Envelope, email: str) -> None:
-        """Have the registration refused if its network or mailbox has too many unpaid tickets."""
-        self._submitter.origins.add_to(envelope, request, entry, email)
+    async def limit_unpaid(
+        self, request: HttpRequest, entry: CachedEvent, envelope: Envelope, email: str
+    ) -> None:
+        """Subject the registration to the event's limit on unpaid tickets."""
+        await self._submitter.origins.add_to(envelope, request, entry, email)
 
     async def _earlier_decision(
         self, identity: RequestIdentity, cached_event: CachedEvent, body: RegisterBody

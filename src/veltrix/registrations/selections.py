@@ -7,6 +7,7 @@ as `{"status": "waitlisted", "q": "müller"}` and evaluated again each time it i
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Mapping
 from enum import StrEnum
 from typing import Final, TypeVar
@@ -26,6 +27,7 @@ from veltrix.web.problems import invalid_query
 
 _Value = TypeVar("_Value", bound=StrEnum)
 _RETURNED: Final = "returned"
+_SUSPICIOUS: Final = "^(true|(mailbox|network)-reg_[0-9a-f]{32})$"
 
 
 def _enum_list_param(name: str, meaning: str, values: Collection[StrEnum]) -> QueryParam:
@@ -83,8 +85,9 @@ SEARCHES: Final = (
     ),
     QueryParam(
         "suspicious",
-        "`true`: only unpaid orders of which one network or mailbox has many.",
-        {"type": "string", "enum": ["true"]},
+        "`true`: only unpaid orders of which one network or mailbox has many. Or the id of one of the "
+        "summary's `suspicious_groups`.",
+        {"type": "string", "pattern": _SUSPICIOUS},
     ),
     QueryParam(
         "mail",
@@ -122,9 +125,10 @@ def people_query(signer: Signer, event: Event, parameters: Mapping[str, str]) ->
             raise invalid_query(name, "too_long", most=limits.SEARCH_TEXT_MAX_CHARS)
     if parameters.get("mail", _RETURNED) != _RETURNED:
         raise invalid_query("mail", "wrong_value", expected=_RETURNED)
-    for name in ("twice", "suspicious"):
-        if parameters.get(name, "true") != "true":
-            raise invalid_query(name, "wrong_value", expected="true")
+    if parameters.get("twice", "true") != "true":
+        raise invalid_query("twice", "wrong_value", expected="true")
+    if not re.fullmatch(_SUSPICIOUS, parameters.get("suspicious", "true")):
+        raise invalid_query("suspicious", "wrong_value", expected="true")
     return PeopleQuery(
         parse_filter(event, parameters),
         _search_text(signer, event, parameters.get("q", "")),
@@ -133,7 +137,7 @@ def people_query(signer: Signer, event: Event, parameters: Mapping[str, str]) ->
         registrations=_parse_registration_ids(parameters.get("registrations")),
         mail_returned="mail" in parameters,
         twice="twice" in parameters,
-        suspicious="suspicious" in parameters,
+        suspicious=parameters.get("suspicious", ""),
         metadata=parse_metadata_filter(parameters),
     )
 

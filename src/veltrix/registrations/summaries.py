@@ -10,9 +10,13 @@ from typing import Final
 import msgspec
 
 from veltrix.commands.event_cache import EventCache
+from veltrix.domain import limits
+from veltrix.domain.state import turned_away
 from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
 from veltrix.ports.people_search import PeopleSearch
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock
 from veltrix.records.invitations import InvitationStore
 from veltrix.registrations.event_totals import HOUR_MS
 from veltrix.schemas.registration_responses import format_timestamp
@@ -60,6 +64,15 @@ class HourTotal(msgspec.Struct):
     tickets: int
 
 
+class SuspiciousOrders(msgspec.Struct):
+    """Many unpaid orders of one mailbox or network."""
+
+    id: str
+    reason: str
+    orders: int
+    seats: int
+
+
 class EventSummary(msgspec.Struct):
     """The totals of an event. `complete` is false while registrations are still being counted. `tags` has the
     most frequent tags with the number of registrations. `returned_mails`: the number of registrations with a
@@ -76,11 +89,22 @@ class EventSummary(msgspec.Struct):
     registered_twice: int
     suspicious_orders: int
     suspicious_seats: int
+    suspicious_groups: list[SuspiciousOrders]
+    turned_away: int
     has_invitations: bool = False
 
 
 class SummaryOperations:
-    def __init__(self, event_cache: EventCache, people: PeopleSearch, invitations: InvitationStore) -> None:
+    def __init__(
+        self,
+        event_cache: EventCache,
+        people: PeopleSearch,
+        invitations: InvitationStore,
+        clock: Clock,
+        queries: Queries,
+    ) -> None:
+        self._clock = clock
+        self._queries = queries
         self._invitations = invitations
         self._event_cache = event_cache
         self._people = people
@@ -118,10 +142,17 @@ class SummaryOperations:
             HourTotal(format_timestamp(hour * HOUR_MS), count, totals.tickets.get(hour, 0))
             for hour, count in totals.hours.items()
         ]
+        groups = [
+            SuspiciousOrders(group.id, group.reason, len(group.registrations), group.seats)
+            for group in totals.suspicious
+        ]
+        view = await self._queries.event(cached_event.event.id)
         summary = EventSummary(
             cached_event.event.id, totals.complete, counted["registrations"], tickets, payments, hours,
             totals.tags, totals.mail_returned, totals.twice,
-            totals.suspicious_orders, totals.suspicious_seats,
+            sum(group.orders for group in groups), sum(group.seats for group in groups),
+            groups[: limits.SUSPICIOUS_GROUPS_SHOWN],
+            turned_away((view and view.code_uses) or {}, self._clock.now_ms()),
         )  # fmt: skip
         event = cached_event.event
         summary.has_invitations = await self._invitations.last_number(event.organizer, event.id) > 0

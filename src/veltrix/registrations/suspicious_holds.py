@@ -11,30 +11,48 @@ from veltrix.domain import limits
 from veltrix.domain.event import EventSpec
 from veltrix.domain.money.unpaid import is_releasable, paid_capacity
 from veltrix.domain.registration import Registration, Source
+from veltrix.ports.people_search import SuspiciousGroup
 
 
-def suspicious_holds(spec: EventSpec, orders: Iterable[tuple[Registration, str]]) -> dict[str, int]:
-    """The number of tickets of each suspicious registration, by its id.
+def suspicious_groups(spec: EventSpec, orders: Iterable[tuple[Registration, str]]) -> list[SuspiciousGroup]:
+    """The largest first. An order is in one group at most: its mailbox's, or else its network's.
 
-    Each of the `orders` comes with its contact's mailbox, or "" after an erasure. Networks are known only for
-    orders that were placed while the event had a limit.
+    Each of the `orders` comes with its contact's mailbox. Those of erased people have "", and are in no
+    group. A network whose buyers mostly confirmed their mails is a school or a company, and not suspicious.
     """
-    of_network, of_mailbox = (defaultdict[str, dict[str, int]](dict) for _ in range(2))
+    of_network, of_mailbox = (defaultdict[str, list[Registration]](list) for _ in range(2))
+    verified = defaultdict[str, set[str]](set)
     for registration, mailbox in orders:
         origin = registration.origin
         is_uninvited = registration.source is Source.PUBLIC and registration.invitation is UNSET
-        if (origin is UNSET and not is_uninvited) or not is_releasable(registration):
-            continue
-        tickets = len(registration.tickets())
-        if origin is not UNSET:
-            of_network[origin.network][registration.id] = tickets
-        if mailbox:
-            of_mailbox[mailbox][registration.id] = tickets
+        if origin is not UNSET and origin.verified:
+            verified[origin.network].add(origin.mailbox)
+        if mailbox and (origin is not UNSET or is_uninvited) and is_releasable(registration):
+            of_mailbox[mailbox].append(registration)
     share = paid_capacity(spec) * limits.SUSPICIOUS_PERCENT / 100
-    suspicious: dict[str, int] = {}
-    for groups, least in ((of_network, share), (of_mailbox, min(share, limits.SUSPICIOUS_MAILBOX_SEATS))):
-        for group in groups.values():
-            seats = sum(group.values())
-            if len(group) >= limits.SUSPICIOUS_ORDERS and seats >= max(least, limits.SUSPICIOUS_SEATS_MIN):
-                suspicious |= group
-    return suspicious
+    groups = []
+    for own in of_mailbox.values():
+        if _are_many(own, min(share, limits.SUSPICIOUS_MAILBOX_SEATS)):
+            groups.append(_group("mailbox", own))
+            continue
+        for registration in own:
+            if registration.origin is not UNSET and not registration.origin.verified:
+                of_network[registration.origin.network].append(registration)
+    for network, own in of_network.items():
+        if _are_many(own, share) and len(own) > len(verified[network]):
+            groups.append(_group("network", own))
+    return sorted(groups, key=lambda group: -group.seats)
+
+
+def _seats(orders: list[Registration]) -> int:
+    return sum(len(order.tickets()) for order in orders)
+
+
+def _are_many(orders: list[Registration], least_seats: float) -> bool:
+    least_seats = max(least_seats, limits.SUSPICIOUS_SEATS_MIN)
+    return len(orders) >= limits.SUSPICIOUS_ORDERS and _seats(orders) >= least_seats
+
+
+def _group(reason: str, orders: list[Registration]) -> SuspiciousGroup:
+    ids = frozenset(order.id for order in orders)
+    return SuspiciousGroup(f"{reason}-{min(ids)}", reason, ids, _seats(orders))

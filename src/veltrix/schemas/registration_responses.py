@@ -19,6 +19,7 @@ from veltrix.domain.event import Event, EventSpec, QuestionScope
 from veltrix.domain.identifiers import split_arrival
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.payment_reference import payment_reference
+from veltrix.domain.money.unpaid import needs_mail_code
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.passes import cards_of, valid_until_ms, visits_left, visits_of
 from veltrix.domain.registration import AddOnStatus, Arrangement, Registration, RegistrationStatus, Seat
@@ -189,6 +190,7 @@ class RegistrationOut(msgspec.Struct, kw_only=True):
     note: str | UnsetType = UNSET
     tags: list[str] | UnsetType = UNSET
     decline_note: str | UnsetType = UNSET
+    needs_mail_code: bool | UnsetType = UNSET
 
 
 class FormerHolderOut(msgspec.Struct):
@@ -346,6 +348,7 @@ def registration_out(
         version=registration.version,
         decided_at=format_timestamp(registration.decided_ms),
         practice=registration.is_practice or UNSET,
+        needs_mail_code=needs_mail_code(registration) or UNSET,
     )
 
 

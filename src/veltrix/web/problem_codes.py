@@ -63,7 +63,6 @@ REFUSALS: Final[dict[str, int]] = {
     Refusal.SEATS_PER_PERSON: 409,
     Refusal.MAILBOX_UNPAID: 409,
     Refusal.NETWORK_UNPAID: 409,
-    Refusal.PAY_ONLINE: 409,
     Refusal.FULL: 409,
     Refusal.WAITLIST_FULL: 409,
 }
@@ -132,6 +131,7 @@ REJECTIONS: Final[dict[str, int]] = {
     "too_many_invoices": 409,
     "no_electronic_invoice": 404,
     "person_erased": 409,
+    "wrong_mail_code": 422,
     "already_member": 409,
     "last_owner": 409,
     "too_many_mails": 409,

@@ -163,17 +163,16 @@ def _register_spec(reasons: Reasons, now_ms: int) -> EventSpec:
 def register_unpaid(reasons: Reasons) -> Judgement:
     """A second unpaid ticket in an event that limits them."""
     partition = reasons.partition()
-    online = None if R.NETWORK_UNPAID in reasons else OnlinePayment()
     spec = replace(
         with_capacity(SPEC, main=1 if R.WAITLIST_FULL in reasons else 5),
         categories=(category("std", price_minor=100),), seats_per_registration=1, waitlist=Waitlist(1),
-        holds=None, payment=PaymentTerms(at_door=True, online=online), unpaid_limit=UnpaidLimit(1, 1),
+        holds=None, payment=PaymentTerms(at_door=True), unpaid_limit=UnpaidLimit(1, 1),
     )  # fmt: skip
     event = partition.create(spec)
     order = {"form_version": 2, "payment": PaymentMethod.AT_DOOR}
     partition.registered(event, origin=Origin("network", "mailbox"), **order)
     partition.registered(event, **order)
-    network = "network" if reasons & {R.NETWORK_UNPAID, R.PAY_ONLINE} else "other network"
+    network = "network" if R.NETWORK_UNPAID in reasons else "other network"
     mailbox = "mailbox" if R.MAILBOX_UNPAID in reasons else "other mailbox"
     return partition.register(event, origin=Origin(network, mailbox), **order)
 
@@ -479,7 +478,7 @@ TABLE: dict[Case, tuple[R, ...]] = {
         R.FULL,
         R.WAITLIST_FULL,
     ),
-    register_unpaid: (R.WAITLIST_FULL, R.MAILBOX_UNPAID, R.NETWORK_UNPAID, R.PAY_ONLINE),
+    register_unpaid: (R.WAITLIST_FULL, R.MAILBOX_UNPAID, R.NETWORK_UNPAID),
     confirm: (*TOUCH, R.NOT_HELD, R.ORGANIZER_MUST_CONFIRM),
     approve: (*TOUCH, R.EVENT_ENDED, R.NOT_APPLIED, R.ORGANIZER_MUST_CONFIRM, R.FULL),
     decline: (*TOUCH, R.EVENT_ENDED, R.NOT_APPLIED, R.ORGANIZER_MUST_CONFIRM),
@@ -581,7 +580,6 @@ EXCLUSIVE = (
     {R.ACCESS_CODE_REQUIRED, R.ACCESS_CODE_INVALID},  # no code is not a wrong one
     {R.ACCESS_CODE_REQUIRED, R.ACCESS_CODE_USED_UP},
     {R.NOT_INVITED, R.INVITATION_USED},
-    {R.NETWORK_UNPAID, R.PAY_ONLINE},
     {R.ALREADY_CHECKED_IN, R.NOT_CHECKED_IN},
     {R.LIST_NOT_OPEN, R.NOT_CHECKED_IN},  # a mistake can be taken back at any time
     {R.UNKNOWN_REGISTRATION, R.LINK_REPLACED},  # of what is not there nothing else is true

@@ -6,45 +6,19 @@ import asyncio
 from collections import Counter
 from dataclasses import replace
 
-import httpx
 import pytest
 from msgspec import UNSET
 
 from tests.support.console.browsing import a_console
 from tests.support.console.jobs import finished
-from tests.support.house import EVENT, QUICK, a_house, person, strong_key
+from tests.support.house import a_house, person
 from tests.support.payments.shop import a_shop, begun, bought
+from tests.support.payments.unpaid import HOME, NO_MAIL, SALE, order, post, result
 from tests.support.series.date_changes import a_course
 from tests.support.site.ticket_form import blank_form
 from veltrix.domain import limits
 
-ACCOUNT = {"account_holder": "Club", "iban": "DE89370400440532013000", "days": 14}
-FREE = {"key": "free", "title": "Free", "price": {"amount_minor": 0, "currency": "EUR"}}
-SALE = {
-    "pools": [{"key": "main", "capacity": 200}],
-    "categories": [*EVENT["categories"], FREE],
-    "seats_per_registration": 4,
-    "payment": {"at_door": True, "transfer": ACCOUNT},
-    "unpaid_limit": {},
-}
 SMALL = SALE | {"pools": [{"key": "main", "capacity": 12}]}
-HOME = "192.0.2.1"
-
-
-async def post(house, path, body, address=HOME, **headers):
-    transport = httpx.ASGITransport(house.service.app, client=(address, 1))
-    async with httpx.AsyncClient(transport=transport, base_url="http://house", headers=headers) as client:
-        return await client.post(path, json=body, headers={"idempotency-key": strong_key()})
-
-
-async def order(house, event, name, address=HOME, seats=4, **more):
-    return await post(house, f"/v1/events/{event}/registrations", person(name, seats, **more), address)
-
-
-def result(response):
-    return (
-        "accepted" if response.is_success else response.json()["type"].rpartition("/")[2].rpartition(":")[2]
-    )
 
 
 async def pay(house, response):
@@ -55,13 +29,13 @@ async def pay(house, response):
 @pytest.mark.parametrize(
     ("method", "addresses", "accepted", "refusal"),
     [
-        ("transfer", "192.0.2.{}", 15, "pay_online"),
-        ("at_door", "2001:db8:1:{}::1", 15, "pay_online"),
-        ("online", HOME, 20, "network_unpaid"),
+        ("transfer", "192.0.2.{}", 25, "network_unpaid"),
+        ("at_door", "2001:db8:1:{}::1", 25, "network_unpaid"),
+        ("online", HOME, 25, "network_unpaid"),
     ],
 )
 async def test_one_network_cannot_hold_most_seats(method, addresses, accepted, refusal):
-    """Fifty orders race for 200 seats. Others still buy."""
+    """Fifty orders race for 200 seats, and get half of them for a while. Others still buy."""
     async with a_shop(**SALE | {"payment": SALE["payment"] | {"online": {}}}) as (house, _, event):
         orders = [order(house, event, f"G{n}", addresses.format(n + 1), payment=method) for n in range(50)]
         results = Counter(map(result, await asyncio.gather(*orders)))
@@ -84,7 +58,7 @@ async def test_a_mailbox_counts_with_its_variants_and_networks():
 
 async def test_a_campus_gets_all_seats_if_it_pays():
     """Free tickets and the organizer's own additions neither count nor are refused."""
-    async with a_house() as house:
+    async with a_house(NO_MAIL) as house:
         event = await house.open_event(**SMALL)
         await pay(house, await order(house, event, "Ada"))
         assert (await order(house, event, "Bo")).is_success
@@ -103,7 +77,7 @@ async def test_a_campus_gets_all_seats_if_it_pays():
 
 async def test_the_network_is_the_one_that_a_trusted_proxy_names_and_differs_by_event():
     """Anybody else's header is ignored."""
-    async with a_house(replace(QUICK, trusted_proxies=("10.0.0.1",))) as house:
+    async with a_house(replace(NO_MAIL, trusted_proxies=("10.0.0.1",))) as house:
         events = [await house.open_event(slug=slug, **SMALL) for slug in ("one", "two")]
         ids = [(await order(house, event, "Ada")).json()["registration"]["id"] for event in events]
         origins = [(await house.ledger.registration(made)).origin for made in ids]
@@ -116,7 +90,7 @@ async def test_the_network_is_the_one_that_a_trusted_proxy_names_and_differs_by_
 
 async def test_the_form_keeps_what_was_typed():
     """It says what helps."""
-    async with a_house() as house:
+    async with a_house(NO_MAIL) as house:
         event = await house.open_event(**SMALL)
         await house.register(event, person("Bo", 4))
         form = await blank_form(house, event) | {"name": "Cy Young", "email": "cy@example.org"}
@@ -127,7 +101,7 @@ async def test_the_form_keeps_what_was_typed():
 
 async def test_bookings_and_rebooking_count_at_each_date():
     """Unpaid tickets cannot be collected at one date from the others."""
-    async with a_house() as house:
+    async with a_house(NO_MAIL) as house:
         _, events = await a_course(house, **SMALL)
         dates = [{"event": event, "seats": [{"category": "std"}] * 4} for event in events[:2]]
         for name, expected in (("Ada", "accepted"), ("Bo", "network_unpaid")):
@@ -151,6 +125,8 @@ async def test_suspicious_holds_are_released_unless_paid_meanwhile(limit, names,
         assert f"{orders * 4} unpaid tickets look suspicious" in await member.open(f"/console/events/{event}")
         people = f"/console/events/{event}/people?suspicious=true"
         assert "ada@example.org" not in await member.open(people)
+        (group,) = (await house.organizer.get(f"/v1/events/{event}/summary")).json()["suspicious_groups"]
+        people = people.replace("true", group["id"])
         assert f"{orders * 4} tickets are cancelled" in await member.send({"action": "release"}, people)
         await pay(house, held[0])
         await member.send({"action": "begin"})

@@ -380,24 +380,21 @@ async def waitlist_full(house):
     return await house.register(event)
 
 
-async def second_unpaid_order(house, name, **payment):
+async def further_unpaid_order(house, name):
     event = await house.open_event(
-        payment={"at_door": True} | payment, seats_per_registration=1, unpaid_limit={"mailbox_seats": 1}
+        payment={"at_door": True}, seats_per_registration=1, unpaid_limit={"mailbox_seats": 1}
     )
-    await house.register(event, person(payment="at_door"))
+    for earlier in ("Ada", "Bo"):
+        await house.register(event, person(earlier, payment="at_door"))
     return await house.register(event, person(name, payment="at_door"))
 
 
 async def mailbox_unpaid(house):
-    return await second_unpaid_order(house, "Ada")
+    return await further_unpaid_order(house, "Ada")
 
 
 async def network_unpaid(house):
-    return await second_unpaid_order(house, "Eve")
-
-
-async def pay_online(house):
-    return await second_unpaid_order(house, "Eve", online={})
+    return await further_unpaid_order(house, "Eve")
 
 
 async def malformed_json(house):
@@ -535,6 +532,11 @@ async def request_timeout(house):
         return await stalled(house, f"/v1/events/{event}/registrations")
     finally:
         requests.BODY_TIMEOUT_S = timeout  # type: ignore[misc]  # as it was
+
+
+async def wrong_mail_code(house):
+    link = (await house.register(await house.open_event())).json()["link"]
+    return await house.public.post(f"/v1/registrations/{link}/confirm", json={"mail_code": "guessed"})
 
 
 async def person_erased(house):

@@ -145,6 +145,7 @@ class Partition:
         visit: CardVisit | UnsetType = UNSET,
         invitation: Invited | UnsetType = UNSET,
         origin: Origin | UnsetType = UNSET,
+        verifiable: bool | UnsetType = UNSET,
         **rest: Any,
     ) -> Judgement:
         """Ask for one seat for each category, `std` by default, as a new person unless one is named.
@@ -156,7 +157,7 @@ class Partition:
         box = sealed(envelope.id, form_version)
         envelope.body = body = Register(person, box, categories or ("std",), form_version, access_code)
         body.payment, body.prices, body.invoice, body.booking = payment, prices, invoice, booking
-        body.visit, body.invitation, body.origin = visit, invitation, origin
+        body.visit, body.invitation, body.origin, body.verifiable = visit, invitation, origin, verifiable
         if addons:
             body.addons = tuple(ChosenAddOn(seat, key) for seat, key in addons)
         if guests:

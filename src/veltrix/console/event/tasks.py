@@ -133,6 +133,8 @@ def _of_people(event: EventOut, totals: EventSummary) -> Iterator[_Need]:
     yield _Need("returned_mails", "/people?mail=returned", "bad", totals.returned_mails)
     if event.status in ("open", "closed"):
         yield _Need("suspicious", "/people?suspicious=true", "warn", totals.suspicious_seats)
+    if event.status == "open":
+        yield _Need("turned_away", "/settings/unpaid", "warn", totals.turned_away)
     if takes_answers(event):
         yield _Need("applications", "/guests", "warn", totals.registrations.get("applied", 0))
     if sums := totals.payments:

@@ -67,6 +67,11 @@ class PeoplePages:
             selection=selection,
             shortcuts=shortcuts,
             result=result,
+            suspicious=[
+                group
+                for group in totals.suspicious_groups
+                if selection.get("suspicious") in ("true", group.id)
+            ],
             is_loading=not page.complete,
             is_empty=bool(page.complete) and not totals.registrations,
             next_page=page.next_cursor and "?" + urlencode(selection | {"cursor": page.next_cursor}),

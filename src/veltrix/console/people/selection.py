@@ -93,7 +93,7 @@ def _describe_value(visitor: Visitor, titles: dict[str, str], name: str, value: 
         "payment": text["payment"],
         "checked_in": {"true": words["came"], "false": words["not_came"]},
         "twice": {"true": text["shortcuts"]["twice"]},
-        "suspicious": {"true": text["shortcuts"]["suspicious"]},
+        "suspicious": {value: text["shortcuts"]["suspicious"]},
         "mail": text["shortcuts"],
         **dict.fromkeys(("category", "addon", "answer"), titles),
     }.get(name, {})

@@ -10,7 +10,14 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.event import EventSpec, UnpaidLimit
-from veltrix.domain.registration import ACTIVE, SEATED, PaymentState, Registration
+from veltrix.domain.registration import (
+    ACTIVE,
+    SEATED,
+    PaymentMethod,
+    PaymentState,
+    Registration,
+    RegistrationStatus,
+)
 
 
 def unpaid_tickets(registration: Registration) -> int:
@@ -55,9 +62,28 @@ def mailbox_allowance(spec: EventSpec, limit: UnpaidLimit) -> int:
     return max(limit.mailbox_seats, spec.seats_per_registration)
 
 
-def network_allowance(spec: EventSpec, limit: UnpaidLimit, *, online: bool) -> int:
-    """Buyers who pay online get more: their holds are short, so room comes back within minutes, even after
-    others of a large network have used up the allowance with bank transfers."""
-    capacity, order = paid_capacity(spec), spec.seats_per_registration
-    allowance = max(order, -(-capacity * limit.network_percent // 100))
-    return allowance + max(order, capacity * limits.UNPAID_ONLINE_PERCENT // 100) if online else allowance
+def network_allowance(spec: EventSpec, limit: UnpaidLimit) -> int:
+    return max(spec.seats_per_registration, -(-paid_capacity(spec) * limit.network_percent // 100))
+
+
+def provisional_allowance(spec: EventSpec) -> int:
+    """How many more a network may have in provisional orders. Within minutes these are confirmed by mail,
+    paid or expired, so a large network with real mailboxes always gets room again."""
+    return max(spec.seats_per_registration, paid_capacity(spec) * limits.UNPAID_PROVISIONAL_PERCENT // 100)
+
+
+def is_provisional(registration: Registration) -> bool:
+    return registration.origin is not UNSET and registration.origin.provisional is True
+
+
+def asks_for_mail_code(registration: Registration) -> bool:
+    """Whether it is provisional and not paid online, which takes no longer than opening a mail."""
+    payment = registration.payment
+    return (
+        is_provisional(registration) and payment is not UNSET and payment.method is not PaymentMethod.ONLINE
+    )
+
+
+def needs_mail_code(registration: Registration) -> bool:
+    """Whether its hold ends soon, unless the contact confirms it with the code in their mail."""
+    return registration.status is RegistrationStatus.HELD and asks_for_mail_code(registration)

@@ -14,12 +14,11 @@ from veltrix.domain.codes import find_code, is_invitation_used, times_used
 from veltrix.domain.commands import Register
 from veltrix.domain.event import AccessCode, Category, EventStatus
 from veltrix.domain.money.pricing import ordered_minor
-from veltrix.domain.money.unpaid import mailbox_allowance, network_allowance
+from veltrix.domain.money.unpaid import mailbox_allowance, network_allowance, provisional_allowance
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import PaymentMethod, Registration, Seat
+from veltrix.domain.registration import Origin, PaymentMethod, Registration, Seat
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.events import finished_refusal
-from veltrix.domain.rules.lookup import payment_of
 from veltrix.domain.seating import could_ever_fit
 
 
@@ -253,22 +252,32 @@ def person_limit_refusal(
     return None
 
 
-def unpaid_refusal(context: Context, registration: Registration, more: int) -> Decided | None:
-    """Why the registration's origin cannot get so many more unpaid tickets (`money/unpaid.py`)."""
-    spec, origin, unpaid = context.event.event.spec, registration.origin, context.event.unpaid
-    limit = spec.unpaid_limit
-    if limit is None or origin is UNSET or more <= 0:
+def mailbox_refusal(context: Context, mailbox: str, more: int) -> Decided | None:
+    """Why the mailbox cannot get so many more unpaid tickets (`money/unpaid.py`)."""
+    spec, unpaid = context.event.event.spec, context.event.unpaid[mailbox]
+    if spec.unpaid_limit is None or more <= 0:
         return None
-    of_mailbox, allowance = unpaid[origin.mailbox], mailbox_allowance(spec, limit)
-    if of_mailbox + more > allowance:
-        detail = f"this mailbox has {of_mailbox} unpaid seats; {allowance} are allowed"
-        return refused(Refusal.MAILBOX_UNPAID, detail)
-    wanted = unpaid[origin.network] + more
-    if wanted <= spec.seats_per_registration or wanted <= network_allowance(spec, limit, online=False):
+    allowance = mailbox_allowance(spec, spec.unpaid_limit)
+    if unpaid + more <= allowance:
         return None
-    detail = f"this network has {wanted - more} unpaid seats"
-    offers_online = spec.payment is not None and spec.payment.online is not None
-    if not offers_online or wanted > network_allowance(spec, limit, online=True):
-        return refused(Refusal.NETWORK_UNPAID, detail)
-    is_online = payment_of(registration).method is PaymentMethod.ONLINE
-    return None if is_online else refused(Refusal.PAY_ONLINE, detail)
+    return refused(Refusal.MAILBOX_UNPAID, f"this mailbox has {unpaid} unpaid seats; {allowance} are allowed")
+
+
+def network_refusal(
+    context: Context, origin: Origin, more: int, *, provisional: bool = False
+) -> Decided | None:
+    """The same for an order's network."""
+    spec, unpaid = context.event.event.spec, context.event.unpaid[origin.network]
+    if (
+        spec.unpaid_limit is None
+        or origin.verified
+        or more <= 0
+        or unpaid + more <= spec.seats_per_registration
+    ):
+        return None
+    allowance = network_allowance(spec, spec.unpaid_limit) + (
+        provisional_allowance(spec) if provisional else 0
+    )
+    if unpaid + more <= allowance:
+        return None
+    return refused(Refusal.NETWORK_UNPAID, f"this network has {unpaid} unpaid seats")

@@ -7,7 +7,13 @@ from dataclasses import replace
 from msgspec import UNSET
 
 from veltrix.domain.commands import Cancel
-from veltrix.domain.facts import APPLICATION_WITHDRAWN, DATE_CHANGED, INVITATION_DECLINED, FactKind
+from veltrix.domain.facts import (
+    APPLICATION_WITHDRAWN,
+    DATE_CHANGED,
+    INVITATION_DECLINED,
+    SUSPICIOUS,
+    FactKind,
+)
 from veltrix.domain.money.allocation import settle
 from veltrix.domain.money.course_fees import with_fee
 from veltrix.domain.money.day_refunds import take_pending_shares
@@ -66,6 +72,8 @@ def cancel(context: Context, body: Cancel) -> Decided:
     settle(context.event.event, after)
     grant_paid_addons(context, after)
     reason = DATE_CHANGED if body.moved else INVITATION_DECLINED if body.declines else None
+    if body.suspicious:
+        reason = SUSPICIOUS
     if registration.status is RegistrationStatus.APPLIED and kind is FactKind.REGISTRATION_CANCELLED:
         reason = APPLICATION_WITHDRAWN
     fact = context.fact(kind, after, seat=seat_number, reason=reason)

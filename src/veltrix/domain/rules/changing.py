@@ -19,7 +19,13 @@ from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.passes import cards_of
 from veltrix.domain.registration import SEATED, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.addons import move_conflict
-from veltrix.domain.rules.admission import category_refusal, form_refusal, ticket_code, unpaid_refusal
+from veltrix.domain.rules.admission import (
+    category_refusal,
+    form_refusal,
+    mailbox_refusal,
+    network_refusal,
+    ticket_code,
+)
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import active_seat, find_active_registration, next_version, seats_with
 from veltrix.domain.rules.settlement import confirm_if_paid, grant_paid_addons
@@ -67,7 +73,10 @@ def move(context: Context, body: Move) -> Decided:
         after.origin = registration.origin or body.origin
     if context.by_registrant and after.origin is not UNSET:
         counted = 0 if registration.origin is UNSET else unpaid_tickets(registration)
-        if refusal := unpaid_refusal(context, after, unpaid_tickets(after) - counted):
+        origin, more = after.origin, unpaid_tickets(after) - counted
+        if refusal := mailbox_refusal(context, origin.mailbox, more) or network_refusal(
+            context, origin, more
+        ):
             return refusal
     grant_paid_addons(context, after)
     fact = context.fact(FactKind.REGISTRATION_MOVED, after, seat=body.seat)

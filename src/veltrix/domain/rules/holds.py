@@ -12,9 +12,18 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.commands import ConfirmHold, CorrectHold, ExpireHold, ExtendHold, ReleaseHold
-from veltrix.domain.facts import AFTER_RESTORE, CLOCK, NEARLY_PAID, PAYMENT_QUESTION, FactKind
+from veltrix.domain.facts import (
+    AFTER_RESTORE,
+    CLOCK,
+    MAILBOX_VERIFIED,
+    NEARLY_PAID,
+    PAYMENT_QUESTION,
+    FactKind,
+)
+from veltrix.domain.money.unpaid import needs_mail_code, unpaid_tickets
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import SEATED, Registration, RegistrationStatus
+from veltrix.domain.registration import SEATED, Origin, Registration, RegistrationStatus
+from veltrix.domain.rules.admission import mailbox_refusal
 from veltrix.domain.rules.bookings import is_incomplete
 from veltrix.domain.rules.checkouts import hold_until_closed
 from veltrix.domain.rules.context import Context, accepted, refused
@@ -38,6 +47,8 @@ def confirm_hold(context: Context, body: ConfirmHold) -> Decided:
     registration = find_registration(context, body.registration)
     if isinstance(registration, Decided):
         return registration
+    if body.mailbox is not UNSET:
+        return _verify_mailbox(context, registration, body.mailbox)
     if registration.hold_deadline_ms is None:
         was_confirmed = registration.status is RegistrationStatus.CONFIRMED and registration.hold_number
         return accepted() if was_confirmed else _not_held(registration)
@@ -51,6 +62,26 @@ def confirm_hold(context: Context, body: ConfirmHold) -> Decided:
         tuple(seat if seat.held_until_ms is None else granted_addon(seat) for seat in after.seats)
     )
     return accepted(context.fact(FactKind.REGISTRATION_CONFIRMED, after))
+
+
+def _verify_mailbox(context: Context, registration: Registration, mailbox: str) -> Decided:
+    """Give a provisional order the usual terms of payment. It then counts for the mailbox that confirmed it,
+    or one mailbox could confirm any number of orders that were passed on to it."""
+    origin = registration.origin
+    if origin is UNSET or not needs_mail_code(registration):
+        return accepted() if registration.status in SEATED else _not_held(registration)
+    more = 0 if mailbox == origin.mailbox else unpaid_tickets(registration)
+    if refusal := mailbox_refusal(context, mailbox, more):
+        return refusal
+    after = next_version(context, registration)
+    after.origin = Origin(origin.network, mailbox, verified=True)
+    if (ttl_s := hold_s(context.event, after)) is None:
+        after.status = RegistrationStatus.CONFIRMED
+        after.set_seats(after.seats)
+        return accepted(context.fact(FactKind.REGISTRATION_CONFIRMED, after, reason=MAILBOX_VERIFIED))
+    until_ms = max(context.now_ms + ttl_s * 1000, registration.hold_deadline_ms or 0)
+    set_next_deadline(after, hold_end_ms(context.event, until_ms))
+    return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after, reason=MAILBOX_VERIFIED))
 
 
 def _organizer_must_confirm(context: Context, registration: Registration) -> bool:

@@ -43,17 +43,18 @@ from veltrix.domain.rules.admission import (
     form_refusal,
     invitation_refusal,
     is_paid_to_organizer,
+    mailbox_refusal,
+    network_refusal,
     offered_methods,
     party_refusal,
     payment_method_refusal,
     person_limit_refusal,
     price_refusal,
-    unpaid_refusal,
     waitlist_refusal,
 )
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import addon_seats, next_version, payment_of
-from veltrix.domain.seating import can_seat, hold_end_ms, hold_s
+from veltrix.domain.seating import can_seat, first_hold_s, hold_end_ms
 
 
 def register(context: Context, body: Register) -> Decided:
@@ -107,13 +108,13 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
         return _apply(context, body, registration)
     if _is_for_series(body) and (refusal := _bank_transfer_refusal(context, body, registration)):
         return _record_refusal(context, body, refusal)
-    if body.origin is not UNSET and (refusal := _origin_refusal(context, registration)):
+    if body.origin is not UNSET and (refusal := _limit_unpaid(context, body, registration)):
         return _record_refusal(context, body, refusal)
     if not is_seated:
         return accepted(context.fact(FactKind.REGISTRATION_WAITLISTED, registration))
     if is_paid_to_organizer(context, body):
         _receive_total(context, registration)
-    ttl_s = hold_s(event, registration)
+    ttl_s = first_hold_s(event, registration)
     if ttl_s is None and body.booking is not UNSET:
         ttl_s = limits.BOOKING_HOLD_S
     if ttl_s is None:
@@ -179,9 +180,20 @@ def _total_refusal(body: Register, registration: Registration) -> Decided | None
     return refused(Refusal.PRICE_REFUSED, f"the total is {total_minor} now")
 
 
-def _origin_refusal(context: Context, registration: Registration) -> Decided | None:
+def _limit_unpaid(context: Context, body: Register, registration: Registration) -> Decided | None:
+    """Refuse a new registration beyond its allowances, or make it provisional if it can be settled within
+    minutes. The dates of a booking have no mail of their own that could confirm them."""
+    origin, payment = registration.origin, registration.payment
+    if origin is UNSET or payment is UNSET:
+        return None
     priced = sum(ticket.price_minor > 0 for ticket in registration.tickets())
-    return unpaid_refusal(context, registration, 0 if registration.payment is UNSET else priced)
+    if refusal := mailbox_refusal(context, origin.mailbox, priced):
+        return refusal
+    if network_refusal(context, origin, priced) is None:
+        return None
+    registration.origin = replace(origin, provisional=True)
+    is_quick = payment.method is PaymentMethod.ONLINE or (body.verifiable is True and body.booking is UNSET)
+    return network_refusal(context, origin, priced, provisional=is_quick)
 
 
 def _waitlist_refusal(context: Context, body: Register) -> Decided | None:

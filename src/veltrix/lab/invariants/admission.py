@@ -12,8 +12,13 @@ from msgspec import UNSET
 from veltrix.domain.commands import Actor, Envelope
 from veltrix.domain.event import EventSpec
 from veltrix.domain.facts import APPROVED, Fact, FactKind, NumberedFact
-from veltrix.domain.money.unpaid import mailbox_allowance, network_allowance, unpaid_tickets
-from veltrix.domain.registration import ACTIVE, SEATED, PaymentMethod, Registration, RegistrationStatus
+from veltrix.domain.money.unpaid import (
+    mailbox_allowance,
+    network_allowance,
+    provisional_allowance,
+    unpaid_tickets,
+)
+from veltrix.domain.registration import ACTIVE, SEATED, Registration, RegistrationStatus
 from veltrix.ports.notification.notices import Notice
 
 _APPLIED: Final = RegistrationStatus.APPLIED
@@ -136,15 +141,18 @@ def _too_many_unpaid(
     """Only an order is judged: unpaid tickets also come back when a payment is reversed."""
     for registration, sign in ((before, -1), (after, 1)):
         if registration is not None and registration.origin is not UNSET:
-            for key in (registration.origin.network, registration.origin.mailbox):
-                guests.unpaid[key] += sign * unpaid_tickets(registration)
+            guests.unpaid[registration.origin.mailbox] += sign * unpaid_tickets(registration)
+            if not registration.origin.verified:
+                guests.unpaid[registration.origin.network] += sign * unpaid_tickets(registration)
     spec, origin, limit = guests.spec, after.origin, guests.spec.unpaid_limit
     if not is_new or limit is None or origin is UNSET or not unpaid_tickets(after):
         return
-    online = after.payment is not UNSET and after.payment.method is PaymentMethod.ONLINE
+    if origin.provisional and after.status is RegistrationStatus.CONFIRMED:
+        yield "a provisional order is confirmed at once"
+    further = provisional_allowance(spec) if origin.provisional else 0
     for name, tickets, allowance in (
         ("mailbox", guests.unpaid[origin.mailbox], mailbox_allowance(spec, limit)),
-        ("network", guests.unpaid[origin.network], network_allowance(spec, limit, online=online)),
+        ("network", guests.unpaid[origin.network], network_allowance(spec, limit) + further),
     ):
         if tickets > allowance:
             yield f"its {name} has {tickets} unpaid tickets, and {allowance} are allowed"

@@ -223,6 +223,9 @@ class Variant(NamedTuple):
     approved: bool = False
     has_decline_note: bool = False
     has_declined: bool = False
+    provisional: bool = False
+    """The order must be confirmed from this mail, or has expired because it was not."""
+    suspicious: bool = False
 
 
 @dataclass(slots=True)
@@ -374,6 +377,8 @@ class PreparedTemplate:
             "by_card": variant.by_card,
             "paid_elsewhere": variant.paid_elsewhere,
             "approved": variant.approved,
+            "provisional": variant.provisional,
+            "suspicious": variant.suspicious,
             "has_decline_note": variant.has_decline_note,
             "has_declined": variant.has_declined,
             "may_pay_online": spec.payment is not None and spec.payment.online is not None,

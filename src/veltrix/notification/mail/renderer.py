@@ -14,9 +14,18 @@ from veltrix.domain.account import RefundStatus
 from veltrix.domain.codes import find_code
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventSpec, EventStatus
-from veltrix.domain.facts import APPROVED, DAY_REFUND, INVITATION_DECLINED, LATE_PAYMENT, Fact, FactKind
+from veltrix.domain.facts import (
+    APPROVED,
+    DAY_REFUND,
+    INVITATION_DECLINED,
+    LATE_PAYMENT,
+    SUSPICIOUS,
+    Fact,
+    FactKind,
+)
 from veltrix.domain.money.invoicing import other_lines
 from veltrix.domain.money.orders import buyer_link
+from veltrix.domain.money.unpaid import asks_for_mail_code, needs_mail_code
 from veltrix.domain.notices import NoticeKind, changes_only_join_url, choice_in, day_of, with_new_codes
 from veltrix.domain.passes import cards_of, has_visit
 from veltrix.domain.registration import (
@@ -63,6 +72,15 @@ _LOCALE_MAX_CHARS = 35  # RFC 5646, 4.4.1
 _ABOUT_ADDON: Final = frozenset(
     {NoticeKind.SEAT_CANCELLED, NoticeKind.MOVED, NoticeKind.ADDON_CHOSEN, NoticeKind.ADDON_PROMOTED}
 )
+_ABOUT_HOLD: Final = frozenset(
+    {
+        NoticeKind.HELD,
+        NoticeKind.PROMOTED_HELD,
+        NoticeKind.HOLD_EXTENDED,
+        NoticeKind.RECEIVED,
+        NoticeKind.TICKETS,
+    }
+)
 
 
 class MailImpossible(Exception):
@@ -95,11 +113,10 @@ class Renderer:
         if recipient is None:
             raise MailImpossible("invalid e-mail address")
         single = data.is_for_attendee
-        kind = NoticeKind(notice.kind)
-        event = data.event
-        locale = self._locale(event, person.locale)
-        custom = self._custom(notice, kind, person.locale[:_LOCALE_MAX_CHARS], event)
-        variant = _variant(data, kind, locale, files, single=single)
+        event, asks_for_code = data.event, _asks_for_code(data)
+        kind = NoticeKind.HELD if asks_for_code else NoticeKind(notice.kind)
+        variant = _variant(data, kind, self._locale(event, person.locale), files, single=single)
+        custom = self._custom(notice, variant, person.locale[:_LOCALE_MAX_CHARS], event)
         shows_seats = not variant.for_dates and not variant.transferred
         seats = [
             (index, seat)
@@ -107,7 +124,8 @@ class Renderer:
             if seat.addon is UNSET and shows_seats and _shown(seat, data, single=single)
         ]
         lines = self._lines(seats, data, kind)
-        balance = None if single or variant.for_dates or not LAYOUTS[kind].seats else _balance(data, kind)
+        shows_money = LAYOUTS[kind].seats and not (single or variant.for_dates or asks_for_code)
+        balance = _balance(data, kind) if shows_money else None
         variant = variant._replace(
             ticket_count=max(1, len(lines if single else registration.tickets())),
             amount_label="" if balance is None else balance.main_label,
@@ -121,16 +139,13 @@ class Renderer:
         deadline_ms = registration.hold_deadline_ms if template.layout.deadline else None
         if kind is NoticeKind.WITHDRAWN:  # it says when that arrived
             deadline_ms = notice.created_ms
-        link = self._reader_link(data, seats[0][1] if single else None) if template.has_link else ""
-        if data.rebooked is not None:
-            link = buyer_link(self.signer, data.rebooked)
         personal = PersonalValues(
             notice=notice.id,
             created_ms=notice.created_ms,
             name=person.name,
             email=recipient,
             registration=notice.registration,
-            link=link and f"{self.sender.base_url}/r/{link}",
+            link=self._main_url(data, seats[0][1] if single else None, template),
             deadline_ms=deadline_ms or 0,
             seats=lines,
             entry=self._entry(data, seats[0][1].number if single else None, recipient)
@@ -146,15 +161,27 @@ class Renderer:
         )
         return Mail(notice.id, self._envelope_sender(notice.id), recipient, template.write(personal))
 
-    def _custom(self, notice: Notice, kind: NoticeKind, locale: str, event: Event) -> CustomText | None:
+    def _custom(self, notice: Notice, variant: Variant, locale: str, event: Event) -> CustomText | None:
         """The organizer's text for this mail, if there is one. Raises `MailImpossible`."""
-        default = event.spec.title.default
+        if variant.provisional or variant.suspicious:
+            return None  # it would not say what happened
+        default, kind = event.spec.title.default, variant.kind
         if kind is not NoticeKind.MESSAGE:
             return self.custom_texts.find(event.organizer, kind, locale, default)
         custom = self.messages.find(notice, locale, default)
         if custom is None:
             raise MailImpossible("the message cannot be read")
         return custom
+
+    def _main_url(self, data: NoticeData, ticket: Seat | None, template: PreparedTemplate) -> str:
+        """Where the mail's button leads; empty if it has none."""
+        pages, registration = f"{self.sender.base_url}/r/", data.registration
+        if data.rebooked is not None:
+            return pages + buyer_link(self.signer, data.rebooked)
+        if _asks_for_code(data):
+            code = self.signer.mail_code(registration.id, registration.holder, registration.person)
+            return f"{self._page(registration)}?code={code}"
+        return pages + self._reader_link(data, ticket) if template.has_link else ""
 
     def _reader_link(self, data: NoticeData, ticket: Seat | None = None) -> str:
         """The recipient's own link: to their ticket, their registration, or the order that they keep."""
@@ -262,6 +289,12 @@ class Renderer:
         return Entry(uid, sequence, data.notice.created_ms, data.person.name, recipient)
 
 
+def _asks_for_code(data: NoticeData) -> bool:
+    """Whether the mail asks the contact to confirm a provisional order, whatever else it was about."""
+    is_for_contact = data.payload is data.registration.box
+    return needs_mail_code(data.registration) and data.notice.kind in _ABOUT_HOLD and is_for_contact
+
+
 def _variant(
     data: NoticeData, kind: NoticeKind, locale: str, files: Sequence[Attachment], *, single: bool
 ) -> Variant:
@@ -284,6 +317,10 @@ def _variant(
         )
     if data.fact.reason == INVITATION_DECLINED:
         variant = variant._replace(has_declined=True)
+    if kind in (NoticeKind.HELD, NoticeKind.EXPIRED) and not single and asks_for_mail_code(registration):
+        variant = variant._replace(provisional=True)
+    if data.fact.reason == SUSPICIOUS and kind is NoticeKind.CANCELLED:
+        variant = variant._replace(suspicious=True)
     if registration.visit:
         variant = variant._replace(by_card=True, visit_back=not single and _visit_back(data, kind))
     if person.instead_of is not None and kind in (NoticeKind.CONFIRMED, NoticeKind.HELD):

@@ -453,7 +453,8 @@ class BulkActions:
         elif action is Action.RETURN_PART:
             plan.requests = [(f"{path}/money-returns", {"percent": params.percent})]
         elif action in (Action.CANCEL, Action.RELEASE_UNPAID):
-            plan.requests = [(f"{path}/cancel", {})]
+            is_suspicious = action is Action.RELEASE_UNPAID and "suspicious" in params.people
+            plan.requests = [(f"{path}/cancel", {"suspicious": True} if is_suspicious else {})]
         elif action is Action.DECLINE:
             plan.requests = [(f"{path}/decline", {"note": params.note or ""})]
         elif action is Action.APPROVE:

@@ -360,7 +360,7 @@ class BookingOperations:
         )
         assert isinstance(envelope.body, Register)
         envelope.body.booking = booking_id
-        self._register.limit_unpaid(request, entry, envelope, body.contact.email)
+        await self._register.limit_unpaid(request, entry, envelope, body.contact.email)
         if is_course and method is PaymentMethod.TRANSFER and request.key is None:
             envelope.body.course = True
         envelope.fingerprint = entry.hashes.request(canonical_json(register_body) + booking_id.encode())

@@ -288,7 +288,9 @@ def _lists(base: Foundation, features: Features) -> list[object]:
             features.jobs.runner.create_throttle,
         ),
         PrintPreviewOperations(base.settings, base.event_cache, isolation, printed, layouts),
-        SummaryOperations(base.event_cache, people, base.stores.invitations),
+        SummaryOperations(
+            base.event_cache, people, base.stores.invitations, base.ports.clock, base.ports.queries
+        ),
         reports,
         ReportFileOperations(base.ports.clock, base.event_cache, isolation, reports),
         ImportOperations(

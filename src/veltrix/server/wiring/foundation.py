@@ -207,6 +207,7 @@ class Foundation:
         self.demand = DemandEstimator()
         self.code_guesses = _code_guesses(ports.clock, settings)
         self.typed_codes = AccessCodeLookup(self.code_guesses)
+        self.mail_states, self.mail_reach = self._build_mail_checks()
         self.submitter = self._build_submitter(settings)
 
         self.system_commands = SystemCommands(self.ports.clock, self.submitter.gateway)
@@ -225,7 +226,6 @@ class Foundation:
             self.journal_balance.rows_stored,
         )
         self.rows = RegistrationRows(self.ports.vault, self.signer, self.stores.notes)
-        self.mail_states, self.mail_reach = self._build_mail_checks()
 
     def _build_mail_checks(self) -> tuple[MailStates, DeliverabilityChecker]:
         states = MailStates(self.ports.clock, self.settings, self.stores.mail_accounts, self.notification)
@@ -278,7 +278,7 @@ class Foundation:
             ),
             self.links,
             ports.clock,
-            Origins(ports.vault, self.code_guesses.address),
+            Origins(ports.vault, self.code_guesses.address, self.mail_states.of),
         )
 
 

@@ -22,6 +22,7 @@ from veltrix.domain.event import Event, EventStatus, QuestionKind, QuestionScope
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.pricing import AppliedCode
 from veltrix.domain.money.refunds import may_return
+from veltrix.domain.money.unpaid import needs_mail_code
 from veltrix.domain.passes import is_late, visit_returns_until_ms
 from veltrix.domain.registration import (
     ACTIVE,
@@ -257,7 +258,7 @@ class RegistrationViewBuilder:
         registration = self._registration
         if registration.status is not RegistrationStatus.HELD or registration.payment is UNSET:
             return False
-        return registration.payment.method is not PaymentMethod.AT_DOOR
+        return registration.payment.method is not PaymentMethod.AT_DOOR and not needs_mail_code(registration)
 
     def _payment_deadline(self) -> str:
         if self._only_seat is not None or not self._awaits_payment():
@@ -370,6 +371,8 @@ class RegistrationViewBuilder:
         if status is RegistrationStatus.HELD:
             lead = "lead_held" if self._may_confirm() else "lead_held_organizer"
             deadline = self._fmt.deadline(self._hold_ends_ms(), event.spec.time_zone)
+            if needs_mail_code(registration) and self._only_seat is None:
+                return status, text["mail_code_heading"], text["lead_provisional"].format(deadline=deadline)
             key = "lead_held_unpaid" if self._awaits_payment() else lead
             return status, heading, text[key].format(deadline=deadline)
         if status is RegistrationStatus.WAITLISTED:

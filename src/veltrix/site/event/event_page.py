@@ -498,7 +498,7 @@ class EventPages:
         envelope = await self._register_handler.build_envelope(
             request_identity, entry, body, Source.PUBLIC, locale
         )
-        self._register_handler.limit_unpaid(request, entry, envelope, body.contact.email)
+        await self._register_handler.limit_unpaid(request, entry, envelope, body.contact.email)
         return envelope
 
     def _render(

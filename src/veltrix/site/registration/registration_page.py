@@ -21,6 +21,7 @@ from veltrix.commands.waitlist_positions import WaitlistPositions
 from veltrix.domain.commands import Cancel, ChooseAddOn, Command, ConfirmHold
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.money.unpaid import needs_mail_code
 from veltrix.domain.registration import FormerHolder, Registration, RegistrationStatus, Seat
 from veltrix.domain.statement import holder_statement
 from veltrix.formatting.formatter import Formatter
@@ -202,6 +203,13 @@ class RegistrationRenderer:
             return self._pages.redirect(request, f"/r/{subject.link}")
         return self._render(request, subject, values, problem)
 
+    async def mail_code_page(
+        self, request: HttpRequest, subject: RegistrationAccess, code: str
+    ) -> HttpResponse:
+        """The button behind the link in a provisional order's mail, which mail scanners do not press."""
+        values = await self._values(request, subject)
+        return self._render(request, subject, values | {"code": code}, None, "mail_code.html")
+
     def _render(
         self,
         request: HttpRequest,
@@ -301,6 +309,7 @@ class RegistrationRenderer:
             "better": suggest_email_correction(view.email) if changes_address else None,
             "changes_address": self._notification is not None and changes_address,
             "single": subject.seat,
+            "needs_mail_code": view.may_change and not subject.seat and needs_mail_code(subject.registration),
             "version": subject.registration.version,
             "wallets": wallets_for_device(request.headers, self._settings.current.wallets),
         }
@@ -344,6 +353,8 @@ class RegistrationPages:
         if subject.former_holder is not None:
             message = self._confirmation(request, subject) if query.get("done") in _ORDER_ACTIONS else ""
             return await self._renderer.page(request, subject, message)
+        if needs_mail_code(registration) and self._registrations.is_mail_code(subject, query.get("code", "")):
+            return await self._renderer.mail_code_page(request, subject, query["code"])
         await self._payments.poll_soon(subject.entry.event.organizer, registration)
         if subject.is_unclaimed and can_change(registration, subject.entry.event):
             return self._pages.redirect(request, f"/r/{subject.link}/change")
@@ -385,7 +396,10 @@ class RegistrationPages:
     @html_page("POST", "/r/{link}/confirm", "confirmForm", Audience.CONTACT)
     async def confirm(self, request: HttpRequest) -> HttpResponse:
         values, subject = await self._pages.read_registration_form(request)
-        return await self._submit(request, "confirm", values, subject, ConfirmHold(subject.registration.id))
+        command = ConfirmHold(subject.registration.id)
+        if "code" in values:
+            command = await self._registrations.confirmation_by_mail(subject, values["code"])
+        return await self._submit(request, "confirm", values, subject, command)
 
     @html_page("POST", "/r/{link}/cancel", "cancelForm", Audience.HOLDER)
     async def cancel(self, request: HttpRequest) -> HttpResponse:

@@ -11,10 +11,11 @@ from msgspec import UNSET
 
 from tests.support.domain.partition import category, event_spec, sealed, under_rules
 from veltrix.domain import commands as ask
+from veltrix.domain import limits
 from veltrix.domain.event import BankTransfer, OnlinePayment, PaymentTerms, PoolSpec, UnpaidLimit, Waitlist
 from veltrix.domain.money.unpaid import paid_capacity
 from veltrix.domain.outcomes import UNPAID_REFUSALS
-from veltrix.domain.registration import ACTIVE, Origin, PaymentMethod
+from veltrix.domain.registration import ACTIVE, Origin, PaymentMethod, RegistrationStatus
 
 PRICE = 1_000
 SPEC = event_spec(
@@ -25,7 +26,7 @@ SPEC = event_spec(
     payment=PaymentTerms(True, BankTransfer("Club", "DE89370400440532013000", 14), OnlinePayment()),
     unpaid_limit=UnpaidLimit(30, 6),
 )
-MAILBOX, NETWORK, NETWORK_ONLINE = 6, 12, 16
+MAILBOX, NETWORK, NETWORK_BRIEFLY = 6, 12, 20
 
 
 def recounted(partition, event) -> Counter[str]:
@@ -35,12 +36,13 @@ def recounted(partition, event) -> Counter[str]:
         if order.origin is not UNSET and order.status in ACTIVE:
             priced = sum(seat.price_minor > 0 for seat in order.tickets())
             unpaid = max(0, priced - order.spendable_minor() // PRICE)
-            counts.update({order.origin.network: unpaid, order.origin.mailbox: unpaid})
+            counts[order.origin.mailbox] += unpaid
+            counts[order.origin.network] += 0 if order.origin.verified else unpaid
     return +counts
 
 
 def change(chance, partition, event, origin):
-    """Pay, cancel, move, transfer or expire something."""
+    """Pay, confirm by mail, cancel, move, transfer or expire something."""
     orders = [order for order in partition.of(event).registrations.values() if order.status in ACTIVE]
     if not orders:
         return
@@ -51,6 +53,7 @@ def change(chance, partition, event, origin):
     command, sender = chance.choice(
         [
             (ask.RecordPayment(order.id, order.person, chance.randint(1, 2) * PRICE), {}),
+            (ask.ConfirmHold(order.id, mailbox=origin.mailbox), registrant),
             (ask.Cancel(order.id, chance.choice([None, seat])), {}),
             (ask.Move(order.id, seat, "std", origin), registrant),
             (ask.Transfer(order.id, f"friend-{partition.asked}", sealed(f"cmd_{partition.asked}"), seat), {}),
@@ -72,22 +75,51 @@ def test_no_origin_exceeds_its_allowance_and_nobody_below_it_is_refused(seed):
         else:
             tickets = chance.choices(["std", "free"], [4, 1], k=chance.randint(1, 4))
             method, before = chance.choice(list(PaymentMethod)), recounted(partition, event)
-            more, most = tickets.count("std"), NETWORK_ONLINE if method is PaymentMethod.ONLINE else NETWORK
+            has_mail, more = chance.random() < 0.8, tickets.count("std")
+            most = NETWORK_BRIEFLY if has_mail or method is PaymentMethod.ONLINE else NETWORK
             fits = not more or (
                 before[origin.mailbox] + more <= MAILBOX and before[origin.network] + more <= most
             )
             decision = partition.register(
-                event, *tickets, payment=method, origin=origin if more else UNSET
+                event,
+                *tickets,
+                payment=method,
+                origin=origin if more else UNSET,
+                verifiable=has_mail or UNSET,
             ).decision
             assert decision.refusal not in (UNPAID_REFUSALS if fits else (None,))
             refusals += decision.refusal in UNPAID_REFUSALS
+            if more and decision.refusal is None:
+                order = partition.registration(decision.subject)
+                is_beyond = before[origin.network] + more > NETWORK
+                assert bool(order.origin.provisional) == is_beyond
+                if is_beyond and order.status is not RegistrationStatus.WAITLISTED:
+                    assert order.hold_deadline_ms <= partition.now_ms + limits.PROVISIONAL_HOLD_S * 1000
         counts, state = recounted(partition, event), partition.of(event)
         assert dict(state.unpaid) == counts
-        assert state.unpaid_total * 2 == counts.total()
+        assert state.unpaid_total == sum(count for key, count in counts.items() if "mailbox" in key)
         assert all(
-            count <= (MAILBOX if "mailbox" in key else NETWORK_ONLINE) for key, count in counts.items()
+            count <= (MAILBOX if "mailbox" in key else NETWORK_BRIEFLY) for key, count in counts.items()
         )
     assert refusals
+
+
+def test_a_provisional_order_from_the_waitlist_has_a_day():
+    """Its buyer is not at the checkout. Paying at the door does not confirm it."""
+    partition = under_rules()
+    event = partition.create(replace(SPEC, pools=(PoolSpec("main", 4),)))
+    first, second = (
+        partition.registered(
+            event,
+            *["std"] * 4,
+            payment=PaymentMethod.AT_DOOR,
+            origin=Origin("network", name),
+            verifiable=True,
+        )
+        for name in ("ada", "bo")
+    )
+    partition.ask(ask.Cancel(first), event)
+    assert partition.registration(second).hold_deadline_ms == partition.now_ms + limits.DAY_MS
 
 
 @pytest.mark.parametrize(

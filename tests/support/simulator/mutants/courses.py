@@ -174,6 +174,7 @@ MUTANTS = (
         "unpaid seats without a limit",
         "nobody exceeds the limit on unpaid seats",
         "unpaid tickets",
-        Patch(_ADMISSION, "if limit is None or origin is UNSET or more <= 0:", "if True:"),
+        Patch(_ADMISSION, "if spec.unpaid_limit is None or more <= 0:", "if True:"),
+        Patch(_ADMISSION, "or origin.verified", "or True"),
     ),
 )

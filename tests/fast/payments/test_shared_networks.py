@@ -1,0 +1,142 @@
+"""A class behind one address buys all seats by confirming its mails; invented addresses cannot."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+
+import pytest
+
+from tests.support.console.browsing import a_console
+from tests.support.invitations import a_host, opened
+from tests.support.outages import in_simulated_time
+from tests.support.payments.unpaid import NO_MAIL, SALE, order, post, result
+from veltrix.domain import limits
+
+CLASS = SALE | {"pools": [{"key": "main", "capacity": 60}]}
+SMALL = SALE | {"pools": [{"key": "main", "capacity": 12}], "unpaid_limit": {"mailbox_seats": 4}}
+
+
+async def let_brief_holds_end():
+    asyncio.get_running_loop().now_s += limits.PROVISIONAL_HOLD_S
+    await asyncio.sleep(30)
+
+
+async def mail_to(host, name, words):
+    """The text of the first mail with these words, once it has arrived."""
+
+    def texts():
+        mails = [mail for mail in host.mailbox.sent.values() if mail.recipient == f"{name}@example.org"]
+        return [text for mail in mails if words in (text := opened(mail.content).text)]
+
+    async def has_arrived():
+        return texts()
+
+    async with asyncio.timeout(30):
+        await host.until(has_arrived)
+    return texts()[0]
+
+
+async def mailed_link(host, name):
+    return re.search(r"/r/(\w+)\?code=(\w+)", await mail_to(host, name, "?code=")).groups()
+
+
+async def confirm(host, link, code):
+    return await post(host.house, f"/v1/registrations/{link}/confirm", {"mail_code": code})
+
+
+async def summary(house, event):
+    return (await house.organizer.get(f"/v1/events/{event}/summary")).json()
+
+
+@pytest.mark.parametrize(("method", "status"), [("transfer", "held"), ("at_door", "confirmed")])
+@in_simulated_time
+async def test_a_class_buys_all_seats(method, status):
+    """The first 18 notice nothing, and nobody looks suspicious."""
+    async with a_host(**CLASS) as host:
+        for number in range(60):
+            made = (await order(host.house, host.event, f"S{number}", seats=1, payment=method)).json()
+            assert made["registration"].get("needs_mail_code", False) == (number >= 18)
+            if number >= 18:
+                assert (await confirm(host, *await mailed_link(host, f"s{number}"))).is_success
+        assert await mail_to(host, "s59", "DE89" if method == "transfer" else "T1")
+        await let_brief_holds_end()
+        totals = await summary(host.house, host.event)
+        assert (totals["registrations"], totals["suspicious_groups"]) == ({status: 60}, [])
+
+
+@in_simulated_time
+async def test_invented_addresses_keep_only_the_allowance():
+    """Neither the order's link nor another order's code confirms. Opening the mail's link does nothing."""
+    async with a_host(**CLASS) as host:
+        house = host.house
+        made = [await order(house, host.event, f"G{n}", seats=3, payment="transfer") for n in range(11)]
+        assert [result(response) for response in made] == ["accepted"] * 10 + ["network_unpaid"]
+        link, code = await mailed_link(host, "g9")
+        assert "DE89" not in await mail_to(host, "g9", code)
+        page = (await house.public.get(f"/r/{link}")).text
+        assert "Please confirm your e-mail address" in page
+        assert not any(secret in page + made[9].text for secret in (code, "DE89 3704"))
+        assert code in (await house.public.get(f"/r/{link}?code={code}")).text
+        assert result(await post(house, f"/v1/registrations/{link}/confirm", {})) == "organizer_must_confirm"
+        assert (await confirm(host, made[8].json()["link"], code)).status_code == 422
+        await let_brief_holds_end()
+        assert result(await confirm(host, link, code)) == "not_held"
+        assert await mail_to(host, "g9", "address wasn’t confirmed")
+        assert (await summary(house, host.event))["registrations"]["held"] == 6
+
+
+@in_simulated_time
+async def test_the_button_confirms_and_shows_the_account():
+    """Afterwards, the mail's link leads to the order."""
+    async with a_host(**SMALL) as host:
+        for name in ("Ada", "Bo"):
+            await order(host.house, host.event, name, payment="transfer")
+        (link, code), public = await mailed_link(host, "bo"), host.house.public
+        page = await public.get(f"/r/{link}?code={code}")
+        fields = dict(re.findall(r'type="hidden"\s+name="(\w+)"\s+value="([^"]*)"', page.text))
+        assert (await public.post(f"/r/{link}/confirm", data=fields)).status_code == 303
+        assert "DE89 3704" in (await public.get(f"/r/{link}?code={code}")).text
+
+
+@in_simulated_time
+async def test_an_order_counts_for_the_mailbox_that_confirms_it():
+    """Orders under invented addresses cannot be passed on to one real mailbox and confirmed there."""
+    async with a_host(**SMALL) as host:
+        await order(host.house, host.event, "Real", payment="at_door")
+        made = (await order(host.house, host.event, "Invented", payment="at_door")).json()
+        contact = {"contact": {"name": "Real", "email": "real+2@example.org"}}
+        path = f"/v1/registrations/{made['registration']['id']}"
+        assert (await host.house.organizer.post(f"{path}/transfer", json=contact)).is_success
+        assert result(await confirm(host, *await mailed_link(host, "real+2"))) == "mailbox_unpaid"
+
+
+@in_simulated_time
+async def test_a_group_is_released_alone_and_told_why():
+    """The hoarder's mailbox is one group and the rest of the network another, without erased people."""
+    async with a_host(**CLASS | {"unpaid_limit": {"network_percent": 50}}) as host:
+        house = host.house
+        for name, seats in [(f"greedy+{n}", 3) for n in range(3)] + [(f"S{n}", 1) for n in range(13)]:
+            await order(house, host.event, name, seats=seats, payment="transfer")
+        erasure = await house.organizer.post(f"{host.base}/erasures", json={"email": "s0@example.org"})
+        assert erasure.is_success
+        await asyncio.sleep(5)
+        network, mailbox = (await summary(house, host.event))["suspicious_groups"]
+        assert (network["reason"], network["orders"]) == ("network", 12)
+        assert (mailbox["reason"], mailbox["seats"]) == ("mailbox", 9)
+        body = {"action": "release_unpaid", "people": {"suspicious": mailbox["id"]}, "at_once": True}
+        await host.finished((await house.organizer.post(f"{host.base}/actions", json=body)).json()["id"])
+        assert "Already sent the money?" in await mail_to(host, "greedy+1", "many unpaid orders")
+        assert (await summary(house, host.event))["registrations"] == {"held": 13, "cancelled": 3}
+
+
+async def test_the_organizer_learns_who_was_turned_away():
+    """Without mail, nobody could confirm. The count survives a restart."""
+    async with a_console(NO_MAIL) as (house, _, browser):
+        event, member = await house.open_event(**SMALL), await browser()
+        for name in ("Ada", "Bo"):
+            await order(house, event, name)
+        await house.pause()
+        await house.decide()
+        await order(house, event, "Cy")
+        assert "2 orders were turned away" in await member.open(f"/console/events/{event}")

@@ -1,0 +1,37 @@
+"""A sale with a limit on unpaid seats, and orders from chosen addresses."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import httpx
+
+from tests.support.house import EVENT, QUICK, person, strong_key
+
+ACCOUNT = {"account_holder": "Club", "iban": "DE89370400440532013000", "days": 14}
+FREE = {"key": "free", "title": "Free", "price": {"amount_minor": 0, "currency": "EUR"}}
+SALE = {
+    "pools": [{"key": "main", "capacity": 200}],
+    "categories": [*EVENT["categories"], FREE],
+    "seats_per_registration": 4,
+    "payment": {"at_door": True, "transfer": ACCOUNT},
+    "unpaid_limit": {},
+}
+HOME = "192.0.2.1"
+NO_MAIL = replace(QUICK, mail_leaves=False)
+
+
+async def post(house, path, body, address=HOME, **headers):
+    transport = httpx.ASGITransport(house.service.app, client=(address, 1))
+    async with httpx.AsyncClient(transport=transport, base_url="http://house", headers=headers) as client:
+        return await client.post(path, json=body, headers={"idempotency-key": strong_key()})
+
+
+async def order(house, event, name, address=HOME, seats=4, **more):
+    return await post(house, f"/v1/events/{event}/registrations", person(name, seats, **more), address)
+
+
+def result(response):
+    return (
+        "accepted" if response.is_success else response.json()["type"].rpartition("/")[2].rpartition(":")[2]
+    )
