@@ -50,6 +50,16 @@ CODE_GUESS_S: Final = 30.0
 LISTEN_BACKLOG: Final = 16_384
 OPERATIONS_BACKLOG: Final = 128
 
+# -- predicting an on-sale -----------------------------------------------------------------------
+PLAN_PEOPLE_MAX: Final = 10_000_000
+PLAN_EVENTS_MAX: Final = 10_000
+PLAN_CORES_MAX: Final = 10_000
+PLAN_COUNT_MAX: Final = 1_000  # questions, and seats of an order
+PLAN_DURATION_MAX_S: Final = 86_400
+PLAN_STEPS: Final = 1_000  # beyond about so many seconds, the model's steps get longer
+PLAN_PATIENCE_S: Final = 900
+PLAN_ARRIVALS_READ: Final = 20_000
+
 # -- connections of the HTTP server --------------------------------------------------------------
 FILES_OF_PROCESS: Final = 200  # databases, mails and webhooks need files, too
 FILES_RESERVED_SHARE: Final = 0.1

@@ -1,0 +1,71 @@
+"""Takes the situation of an on-sale from an existing event."""
+
+from __future__ import annotations
+
+import math
+from bisect import bisect_right
+from dataclasses import replace
+from typing import Final
+
+from veltrix.domain import limits
+from veltrix.planning.inputs import Arrival, Payment, Situation
+from veltrix.ports.queries import EventView, Filter, Queries
+
+_HOUR_MS: Final = 3_600_000
+_PERIODS_MAX: Final = 720
+
+
+def situation_of(view: EventView, people: int) -> Situation:
+    """Return the sale of an event's free seats to so many people, who come at once."""
+    spec = view.event.spec
+    tickets = [category for category in spec.categories if category.addon_to is None]
+    free, seats = {pool.key: pool.free for pool in view.pools}, 0
+    for ticket in sorted(tickets, key=lambda ticket: len(ticket.pools)):
+        available = max(0, min((free[pool] for pool in ticket.pools), default=0))
+        seats += available
+        for pool in ticket.pools:
+            free[pool] -= available
+    payment = Payment.FREE
+    if any(ticket.price_minor for ticket in tickets):
+        payment = Payment.ONLINE if spec.payment and spec.payment.online else Payment.LATER
+    situation = Situation(
+        people=people,
+        seats=seats,
+        waitlist=max(0, spec.waitlist.size - view.waiting) if spec.waitlist else 0,
+        questions=len(spec.form.questions),
+        payment=payment,
+    )
+    most = min(spec.seats_per_registration, spec.seats_per_person or spec.seats_per_registration)
+    return replace(situation, seats_per_order=min(situation.seats_per_order, most))
+
+
+async def arrival_at(queries: Queries, event: str) -> Arrival | None:
+    """Return how an earlier event's first registrations came in their busiest hour; None without any.
+
+    People who got no registration have left no trace, and are assumed to have come in the same way.
+    """
+    times_ms: list[int] = []
+    after = -1
+    while len(times_ms) < limits.PLAN_ARRIVALS_READ and (
+        page := await queries.registrations(Filter(event), after, limits.PAGE_MAX_ROWS)
+    ):
+        times_ms += [registration.decided_ms for registration in page]
+        after = page[-1].arrival
+    return arrival_of(times_ms)
+
+
+def arrival_of(times_ms: list[int]) -> Arrival | None:
+    """Return the pattern of the busiest hour of these times; None without any."""
+    if not times_ms:
+        return None
+    times_ms = sorted(times_ms)
+    hours = ((first, bisect_right(times_ms, time_ms + _HOUR_MS)) for first, time_ms in enumerate(times_ms))
+    first, end = max(hours, key=lambda hour: hour[1] - hour[0])
+    start_ms, span_ms = times_ms[first], times_ms[end - 1] - times_ms[first]
+    if not span_ms:
+        return Arrival()
+    periods = min(_PERIODS_MAX, math.ceil(span_ms / 1000))
+    weights = [0.0] * periods
+    for time_ms in times_ms[first:end]:
+        weights[min(periods - 1, (time_ms - start_ms) * periods // span_ms)] += 1
+    return Arrival(span_ms / 1000, tuple(weights))

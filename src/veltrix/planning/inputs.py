@@ -1,0 +1,202 @@
+"""What a prediction needs: the on-sale, the installation, and what was measured on it.
+
+Impossible values raise `ValueError`, with the field's name.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass, field
+from enum import StrEnum
+
+from veltrix.domain import limits
+
+
+def _require(name: str, value: float, least: float, most: float = math.inf) -> None:
+    if not least <= value <= most or not math.isfinite(value):
+        allowed = f"{least:,} or more" if most == math.inf else f"{least:,} to {most:,}"
+        raise ValueError(f"{name} is {value:,}; use {allowed}")
+
+
+class Payment(StrEnum):
+    """`LATER` is at the door or by bank transfer."""
+
+    FREE = "free"
+    LATER = "later"
+    ONLINE = "online"
+
+
+class Tls(StrEnum):
+    """The key of the proxy's certificate. `NONE`: no TLS, or on another machine."""
+
+    NONE = "none"
+    ECDSA = "ecdsa"
+    RSA = "rsa"
+
+
+@dataclass(frozen=True, slots=True)
+class Arrival:
+    """People arrive within so many seconds; with 0, at once. `weights` are those of equally long periods."""
+
+    within_s: float = 0.0
+    weights: tuple[float, ...] = (1.0,)
+
+    def __post_init__(self) -> None:
+        _require("within_s", self.within_s, 0, limits.PLAN_DURATION_MAX_S)
+        if not self.weights or min(self.weights) < 0 or not self.weights[-1] > 0:
+            raise ValueError("weights must not be negative, and the last must be positive")
+
+    def share_by(self, time_s: float) -> float:
+        """Return the share of the people who have arrived by then."""
+        if time_s >= self.within_s:
+            return 1.0
+        periods, part = divmod(time_s / self.within_s * len(self.weights), 1)
+        return (sum(self.weights[: int(periods)]) + part * self.weights[int(periods)]) / sum(self.weights)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Situation:
+    """An on-sale. `people`, free `seats` and free places on the `waitlist` are totals of all `events`.
+
+    `reloads` is the share of people who reload pages, and `typing_s` their time for the form.
+    """
+
+    people: int
+    seats: int
+    waitlist: int = 0
+    events: int = 1
+    seats_per_order: float = 2.0
+    questions: int = 0
+    payment: Payment = Payment.FREE
+    arrival: Arrival = field(default_factory=Arrival)
+    reloads: float = 0.2
+    typing_s: float = 0.0
+
+    def __post_init__(self) -> None:
+        _require("people", self.people, 1, limits.PLAN_PEOPLE_MAX)
+        _require("seats", self.seats, 0)
+        _require("waitlist", self.waitlist, 0)
+        _require("events", self.events, 1, limits.PLAN_EVENTS_MAX)
+        _require("seats_per_order", self.seats_per_order, 1, limits.PLAN_COUNT_MAX)
+        _require("questions", self.questions, 0, limits.PLAN_COUNT_MAX)
+        _require("reloads", self.reloads, 0, 1)
+        _require("typing_s", self.typing_s, 0, limits.PLAN_DURATION_MAX_S)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Setup:
+    """The installation. In a cluster, cores and memory are those of all nodes.
+
+    Without `http_processes`, the deciding process answers HTTP too. `connections` is the limit of each
+    process that does. Other programs take `cores_taken`. `mails_per_s` is 0 without a limit.
+    `has_generator`: the people are those of `veltrix load --browsers`, on the same cores.
+    """
+
+    cores: int
+    memory_bytes: int
+    http_processes: int
+    deciders: int = 1
+    is_cluster: bool = False
+    connections: int = limits.CONNECTIONS_MAX
+    cores_taken: float = 0.0
+    tls: Tls = Tls.ECDSA
+    has_cache: bool = False
+    bandwidth_mbit: float = 1_000.0
+    mails_per_s: float = 0.0
+    payments_per_s: float = limits.PROVIDER_REQUESTS_PER_S / 2  # one request starts it, one confirms it
+    has_generator: bool = False
+
+    def __post_init__(self) -> None:
+        _require("cores", self.cores, 1, limits.PLAN_CORES_MAX)
+        _require("memory_bytes", self.memory_bytes, 1)
+        _require("http_processes", self.http_processes, int(self.is_cluster), limits.PLAN_CORES_MAX)
+        _require("deciders", self.deciders, 1, limits.PLAN_CORES_MAX if self.is_cluster else 1)
+        _require("connections", self.connections, 1)
+        _require("cores_taken", self.cores_taken, 0, self.cores - 0.1)
+        _require("bandwidth_mbit", self.bandwidth_mbit, 1)
+        _require("mails_per_s", self.mails_per_s, 0)
+        _require("payments_per_s", self.payments_per_s, 0.01)
+
+
+@dataclass(frozen=True, slots=True)
+class Cost:
+    """CPU time in each kind of process, and bytes sent to the browser."""
+
+    http_s: float = 0.0
+    decider_s: float = 0.0
+    generator_s: float = 0.0
+    sent_bytes: float = 0.0
+    proxy_s: float = 0.0
+
+    def __add__(self, other: Cost) -> Cost:
+        return Cost(
+            self.http_s + other.http_s,
+            self.decider_s + other.decider_s,
+            self.generator_s + other.generator_s,
+            self.sent_bytes + other.sent_bytes,
+            self.proxy_s + other.proxy_s,
+        )
+
+    def __mul__(self, times: float) -> Cost:
+        return Cost(
+            self.http_s * times,
+            self.decider_s * times,
+            self.generator_s * times,
+            self.sent_bytes * times,
+            self.proxy_s * times,
+        )
+
+    @property
+    def server_s(self) -> float:
+        return self.http_s + self.decider_s
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Costs:
+    """What one person's steps cost.
+
+    `page` is the event's page with its files, and `form` the second step. An order is refused, or accepted
+    as `free_order` or `paid_order`; each `question` adds to it. `ticket` is the order's own page.
+    """
+
+    page: Cost
+    reload: Cost
+    form: Cost
+    seats_poll: Cost
+    refusal: Cost
+    free_order: Cost
+    paid_order: Cost
+    question: Cost
+    ticket: Cost
+    online_payment: Cost
+    mail_s: float
+    ecdsa_handshake: Cost
+    rsa_handshake: Cost
+    process_bytes: int
+    connection_bytes: int
+    restart_s: float
+
+
+@dataclass(frozen=True, slots=True)
+class Recovery:
+    """The longest pause of a cluster after losing a process or a node, as `make rehearse` measures it.
+
+    The defaults are the published times of docs/operations.md.
+    """
+
+    process_s: float = 3.8
+    node_s: float = 25.6
+    is_process_rehearsed: bool = False
+    is_node_rehearsed: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Calibration:
+    """What `veltrix plan` found out about an installation. It holds for one `version` on one `machine`."""
+
+    version: str
+    machine: str
+    measured_ms: int
+    costs: Costs
+    setup: Setup
+    recovery: Recovery = field(default_factory=Recovery)

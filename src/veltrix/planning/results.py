@@ -1,0 +1,123 @@
+"""A prediction, as data: the command line and the console find their own words. Times count from the start
+of the on-sale."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+from veltrix.planning.inputs import Recovery
+
+
+class Resource(StrEnum):
+    """What can be the bottleneck. `TLS` is the cores, if handshakes take most of them. `GENERATOR` occurs
+    only in load tests."""
+
+    HTTP = "http"
+    DECIDER = "decider"
+    CORES = "cores"
+    TLS = "tls"
+    BANDWIDTH = "bandwidth"
+    GENERATOR = "generator"
+
+
+@dataclass(frozen=True, slots=True)
+class Range:
+    low: float
+    likely: float
+    high: float
+
+
+@dataclass(frozen=True, slots=True)
+class Series:
+    """People without an answer at the start, and then after each step. A step is a second unless the on-sale
+    is very long."""
+
+    step_s: int
+    waiting: tuple[int, ...]
+
+
+class TroubleKind(StrEnum):
+    MEMORY = "memory"
+    PATIENCE = "patience"  # browsers stop trying after `limits.PLAN_PATIENCE_S`
+
+
+@dataclass(frozen=True, slots=True)
+class Trouble:
+    """Why it does not hold: the `share` of people would see an error. There is room for about `people`."""
+
+    kind: TroubleKind
+    share: float
+    people: Range
+
+
+@dataclass(frozen=True, slots=True)
+class Failure:
+    """A failure at the worst moment, when `waiting` people have no answer. No accepted order is lost.
+
+    They wait `process_s` longer if a process fails, and `node_s` if a node does. One machine has no
+    `node_s`: the sale stops until it is back, and `process_s` is its measured restart. `recovery` has the
+    times of a cluster, and their source.
+    """
+
+    waiting: int
+    process_s: float
+    node_s: float | None
+    recovery: Recovery
+
+
+class ChangeKind(StrEnum):
+    ECDSA = "ecdsa"
+    CACHE = "cache"
+    PROCESSES = "processes"
+    CORES = "cores"
+    DECIDERS = "deciders"
+    BANDWIDTH = "bandwidth"
+    MEMORY = "memory"
+    MAIL_LIMIT = "mail_limit"
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """A suggestion. `value` is the new number of processes, cores, deciders, Mbit/s, bytes or mails a second.
+
+    Times are those of the last mail for `MAIL_LIMIT`, and otherwise those of the last answer. `MEMORY` does
+    not change them: it ends the trouble.
+    """
+
+    kind: ChangeKind
+    value: int | None
+    before_s: float
+    after_s: float
+    series: Series
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Prediction:
+    """`sold_out_s` is None if seats remain, `paid_s` without online payments, `mailed_s` without mails.
+
+    `bottleneck` is None if no queue forms. `busy` has each resource's busy share while there is a queue, or
+    else in the whole on-sale. At the peak, `turned_away` people find no free connection, and get a page that
+    tries again. `is_extrapolated`: the setup is not the one that was measured.
+    """
+
+    trouble: Trouble | None
+    sold_out_s: Range | None
+    half_answered_s: Range
+    all_answered_s: Range
+    longest_wait_s: Range
+    bottleneck: Resource | None
+    busy: dict[Resource, float]
+    memory_bytes: Range
+    turned_away: int
+    orders: int
+    paid_s: Range | None
+    mailed_s: Range | None
+    failure: Failure
+    changes: tuple[Change, ...]
+    series: Series
+    is_extrapolated: bool
+
+    @property
+    def holds(self) -> bool:
+        return self.trouble is None

@@ -1,0 +1,142 @@
+"""The model of an on-sale: cases that can be worked out by hand, and properties of seeded random ones."""
+
+from __future__ import annotations
+
+from dataclasses import fields, replace
+from random import Random
+
+import pytest
+
+from tests.support.planning import COSTS, SETUP
+from veltrix.domain import limits
+from veltrix.planning.inputs import Arrival, Cost, Costs, Payment, Setup, Situation, Tls
+from veltrix.planning.model import simulate
+from veltrix.planning.results import Resource
+
+SEEDS = range(60)
+PLAIN = replace(SETUP, tls=Tls.NONE, cores=8)
+
+
+def only(**costs):
+    """Costs in which nothing else takes time."""
+    nothing = {field.name: Cost() for field in fields(Costs) if field.type == "Cost"}
+    return replace(COSTS, **nothing | {"mail_s": 0.0} | costs)
+
+
+def drawn(seed):
+    random = Random(seed)
+    situation = Situation(
+        people=round(10 ** random.uniform(0, 5.5)),
+        seats=round(10 ** random.uniform(-1, 5)),
+        waitlist=random.choice([0, 0, 500]),
+        events=random.choice([1, 1, 7]),
+        seats_per_order=random.uniform(1, 3),
+        questions=random.choice([0, 20]),
+        payment=random.choice(list(Payment)),
+        arrival=Arrival(random.choice([0, 0, 7.5, 120]), random.choice([(1,), (9, 0, 3, 1)])),
+        reloads=random.random(),
+        typing_s=random.choice([0, 0, 30]),
+    )
+    cores = random.choice([1, 2, 8])
+    setup = Setup(
+        cores=cores,
+        memory_bytes=2**32,
+        http_processes=cores // 2,
+        tls=random.choice(list(Tls)),
+        has_cache=random.random() < 0.5,
+        bandwidth_mbit=random.choice([100, 1_000]),
+        mails_per_s=random.choice([0, 14]),
+    )
+    return situation, setup
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_people_are_conserved(seed):
+    """Everybody gets one answer, no earlier than they arrive, and nothing is oversold."""
+    situation, setup = drawn(seed)
+    outcome = simulate(situation, setup, COSTS)
+    assert outcome.answered == pytest.approx(situation.people)
+    assert outcome.seated == pytest.approx(min(situation.people, situation.seats / situation.seats_per_order))
+    assert outcome.waitlisted == pytest.approx(
+        min(situation.people - outcome.seated, situation.waitlist), abs=1e-5
+    )
+    assert outcome.waiting[-1] == pytest.approx(0, abs=1e-3)
+    assert outcome.peak <= situation.people + 1e-3
+    assert outcome.all_answered_s >= max(situation.arrival.within_s, outcome.half_answered_s)
+    assert outcome.all_answered_s >= max(outcome.sold_out_s or 0, outcome.longest_wait_s)
+    assert max(outcome.busy.values()) <= 1 + 1e-9
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_more_capacity_is_never_slower(seed):
+    """Within a step, which is the model's resolution."""
+    situation, setup = drawn(seed)
+    before = simulate(situation, setup, COSTS)
+    for better in (
+        {"cores": 2 * setup.cores},
+        {"http_processes": setup.http_processes + 1},
+        {"bandwidth_mbit": 10_000},
+        {"has_cache": True},
+        {"tls": Tls.NONE},
+    ):
+        after = simulate(situation, replace(setup, **better), COSTS)
+        assert after.all_answered_s <= before.all_answered_s + before.step_s, better
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_more_people_are_never_faster(seed):
+    """Within a step."""
+    situation, setup = drawn(seed)
+    more = simulate(replace(situation, people=2 * situation.people), setup, COSTS)
+    assert more.all_answered_s + more.step_s >= simulate(situation, setup, COSTS).all_answered_s
+
+
+def test_one_busy_process_is_a_division():
+    """10,000 orders of a millisecond; the first 1,000 take the 2,000 seats."""
+    order = Cost(decider_s=0.001)
+    outcome = simulate(Situation(people=10_000, seats=2_000), PLAIN, only(free_order=order, refusal=order))
+    assert (outcome.sold_out_s, outcome.all_answered_s) == pytest.approx((1, 10))
+    assert outcome.busy[Resource.DECIDER] == pytest.approx(1)
+
+
+def test_an_event_has_one_decider():
+    """More of them help only with several events."""
+    costs, cluster = only(free_order=Cost(decider_s=0.001)), replace(PLAIN, is_cluster=True, deciders=4)
+    times_s = [
+        simulate(Situation(people=12_000, seats=10**6, events=events), cluster, costs).all_answered_s
+        for events in (1, 2, 4, 6)
+    ]
+    assert times_s == pytest.approx([12, 6, 3, 4])
+
+
+def test_latecomers_read_sold_out_and_do_not_order():
+    """Refusing them all would take five minutes."""
+    situation = Situation(people=6_000, seats=200, arrival=Arrival(60))
+    outcome = simulate(situation, PLAIN, only(refusal=Cost(decider_s=0.05)))
+    assert (outcome.sold_out_s, outcome.all_answered_s) == pytest.approx((1, 60))
+
+
+def test_payments_and_mails_keep_to_their_limits():
+    """1,000 orders; a mail follows its payment."""
+    situation, setup = Situation(people=1_000, seats=2_000), replace(PLAIN, mails_per_s=2, payments_per_s=10)
+    online = replace(situation, payment=Payment.ONLINE)
+    free, paid = (simulate(sale, setup, only()) for sale in (situation, online))
+    assert (free.paid_s, free.mailed_s) == (None, pytest.approx(500))
+    assert (paid.paid_s, paid.mailed_s) == pytest.approx((100, 500))
+    assert simulate(online, PLAIN, only()).mailed_s == pytest.approx(100)
+
+
+@pytest.mark.parametrize("within_s", [0, 600, limits.PLAN_DURATION_MAX_S])
+@pytest.mark.parametrize("bandwidth_mbit", [1, 1_000])
+def test_ten_million_people_take_few_steps(within_s, bandwidth_mbit):
+    """Steps get longer instead."""
+    situation = Situation(people=limits.PLAN_PEOPLE_MAX, seats=10**6, arrival=Arrival(within_s), typing_s=60)
+    outcome = simulate(situation, replace(SETUP, bandwidth_mbit=bandwidth_mbit), COSTS)
+    assert len(outcome.waiting) <= 2 * limits.PLAN_STEPS
+
+
+@pytest.mark.parametrize("wrong", [{"people": 0}, {"seats": -1}, {"reloads": 2}, {"typing_s": float("nan")}])
+def test_impossible_numbers_are_named(wrong):
+    """The error begins with the field."""
+    with pytest.raises(ValueError, match=f"^{next(iter(wrong))} is "):
+        Situation(**{"people": 1, "seats": 1} | wrong)

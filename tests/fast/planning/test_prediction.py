@@ -1,0 +1,105 @@
+"""Ranges, bottlenecks, trouble and suggestions; the pattern of an earlier sale; the kept calibration."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from tests.support.planning import CALIBRATION, SETUP
+from veltrix.adapters.memory.documents import MemoryDocuments
+from veltrix.planning.events import arrival_of
+from veltrix.planning.inputs import Arrival, Situation, Tls
+from veltrix.planning.prediction import predict, with_cores
+from veltrix.planning.results import ChangeKind, Resource, TroubleKind
+from veltrix.planning.store import decode_calibration, load_calibration, save_calibration
+
+RUSH = Situation(people=100_000, seats=2_000)
+
+
+def test_a_quiet_sale_has_no_bottleneck_and_needs_no_change():
+    """The last answer comes when the last person does."""
+    prediction = predict(Situation(people=300, seats=1_000, arrival=Arrival(60)), CALIBRATION)
+    assert (prediction.holds, prediction.bottleneck, prediction.changes) == (True, None, ())
+    assert (prediction.sold_out_s, prediction.all_answered_s.likely) == (None, 60)
+
+
+@pytest.mark.parametrize(
+    ("setup", "bottleneck", "change"),
+    [
+        (replace(SETUP, tls=Tls.RSA), Resource.TLS, ChangeKind.ECDSA),
+        (replace(SETUP, bandwidth_mbit=50), Resource.BANDWIDTH, ChangeKind.BANDWIDTH),
+        (replace(SETUP, cores=8), Resource.HTTP, ChangeKind.PROCESSES),
+        (replace(SETUP, http_processes=0), Resource.DECIDER, ChangeKind.CORES),
+    ],
+)
+def test_a_bottleneck_comes_with_its_remedy(setup, bottleneck, change):
+    """A suggestion's effect is what the prediction with it would say."""
+    prediction = predict(RUSH, CALIBRATION, setup)
+    assert prediction.bottleneck is bottleneck
+    assert change in [change.kind for change in prediction.changes]
+    assert len(prediction.changes) <= 3
+    (cores,) = [change for change in predict(RUSH, CALIBRATION).changes if change.kind is ChangeKind.CORES]
+    assert cores.after_s == predict(RUSH, CALIBRATION, with_cores(SETUP, 4)).all_answered_s.likely
+
+
+def test_another_machine_is_extrapolated_and_has_a_wider_range():
+    """What is in front of the machine is no extrapolation."""
+    here, larger = (
+        predict(RUSH, CALIBRATION, setup) for setup in (replace(SETUP, has_cache=True), with_cores(SETUP, 8))
+    )
+    assert (here.is_extrapolated, larger.is_extrapolated) == (False, True)
+    widths = [(time.high - time.low) / time.likely for time in (here.all_answered_s, larger.all_answered_s)]
+    assert widths == pytest.approx([0.4, 0.5], abs=0.03)
+
+
+def test_too_little_memory_does_not_hold_until_the_suggested_memory_is_there():
+    """4 GiB hold about 204,000 connections of 20 KB."""
+    crowd = replace(RUSH, people=400_000)
+    prediction = predict(crowd, CALIBRATION)
+    assert prediction.trouble.kind is TroubleKind.MEMORY
+    assert (prediction.trouble.people.likely, prediction.trouble.share) == pytest.approx(
+        (204_000, 0.49), rel=0.01
+    )
+    assert predict(crowd, CALIBRATION, replace(SETUP, memory_bytes=prediction.changes[0].value)).holds
+
+
+def test_people_beyond_the_connections_take_no_memory_but_may_give_up():
+    """They get a page that tries again, for a quarter of an hour."""
+    setup = replace(SETUP, connections=10_000)
+    assert predict(replace(RUSH, people=400_000), CALIBRATION, setup).holds
+    prediction = predict(replace(RUSH, people=2_000_000), CALIBRATION, setup)
+    assert (prediction.trouble.kind, prediction.turned_away) == (TroubleKind.PATIENCE, 1_990_000)
+
+
+def test_a_low_mail_limit_is_pointed_out():
+    """1,000 mails at one a second."""
+    change = predict(RUSH, CALIBRATION, replace(SETUP, mails_per_s=1)).changes[-1]
+    assert (change.kind, change.value) == (ChangeKind.MAIL_LIMIT, 10)
+    assert change.before_s - change.after_s == pytest.approx(900, abs=2)
+
+
+def test_only_a_cluster_survives_a_node():
+    """One machine has its measured restart."""
+    alone, cluster = (
+        predict(RUSH, CALIBRATION, replace(SETUP, is_cluster=flag)).failure for flag in (False, True)
+    )
+    assert (alone.process_s, alone.node_s, alone.waiting) == (3.0, None, 100_000)
+    assert (cluster.process_s, cluster.node_s) == (3.8, 25.6)
+
+
+def test_the_pattern_of_an_earlier_sale_is_that_of_its_busiest_hour():
+    """A trial order the day before and a straggler do not stretch it."""
+    day_ms = 86_400_000
+    assert arrival_of([0, *[day_ms] * 3, day_ms + 3_000, 3 * day_ms]) == Arrival(3.0, (3, 0, 1))
+    assert (arrival_of([5]), arrival_of([])) == (Arrival(), None)
+
+
+async def test_the_newest_calibration_is_kept():
+    """One in another format counts as none."""
+    documents, newer = MemoryDocuments(), replace(CALIBRATION, machine="another")
+    assert await load_calibration(documents) is None
+    for calibration in (CALIBRATION, newer):
+        await save_calibration(documents, calibration)
+        assert await load_calibration(documents) == calibration
+    assert decode_calibration(b'{"version": "0.1"}') is None
