@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import os
+import sys
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from veltrix.adapters.calibrator import CommandCalibrator
 from veltrix.adapters.isolation import Processes
 from veltrix.app.notification_ports import NoticeReads, notification_ports_of
+from veltrix.app.process import child_environment, http_processes_of
 from veltrix.app.service_settings import identity_provider_of, notification_config, payment_providers_of
 from veltrix.commands.settings import Settings
 from veltrix.config import Config
+from veltrix.config.model import ENVIRONMENT_PREFIX, FILE_VARIABLE, SETTINGS
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.observability.metrics import Metrics
@@ -66,5 +71,24 @@ def registration_of(
         notification=notification_ports,
         console=ConsolePorts(ports.members, identity_provider_of(config, ports.clock)),
         people=ports.people,
+        calibrator=None if config.clustered else _calibrator_of(config),
     )
     return RegistrationService(externals, settings)
+
+
+def _calibrator_of(config: Config) -> CommandCalibrator:
+    """The command gets the settings that a prediction depends on, wherever they came from, and no secrets."""
+    settings = {
+        "data.directory": config.data.directory,
+        "secrets.master_key_file": config.secrets.master_key_file,
+        "http.processes": http_processes_of(config.http),
+        "log.partitions": config.log.partitions,
+        "notification.mails_per_s": config.notification.mails_per_s,
+    }
+    environment = {
+        name: value for name, value in child_environment().items() if not name.startswith(ENVIRONMENT_PREFIX)
+    }
+    environment |= {SETTINGS[key].variable: str(value) for key, value in settings.items()}
+    return CommandCalibrator(
+        (sys.executable, "-P", "-m", "veltrix"), environment | {FILE_VARIABLE: os.devnull}
+    )

@@ -59,6 +59,11 @@ PLAN_DURATION_MAX_S: Final = 86_400
 PLAN_STEPS: Final = 1_000  # beyond about so many seconds, the model's steps get longer
 PLAN_PATIENCE_S: Final = 900
 PLAN_ARRIVALS_READ: Final = 20_000
+PLAN_PEOPLE_DEFAULT: Final = 10_000
+PLAN_TASK_BYTES: Final = 512 * 2**20
+PLAN_TASK_S: Final = 20
+PLAN_MEASURING_MAX_S: Final = 300
+PLAN_MEASURING_EVERY_S: Final = 900  # how often organizers can have the machine measured, if it fails
 
 # -- connections of the HTTP server --------------------------------------------------------------
 FILES_OF_PROCESS: Final = 200  # databases, mails and webhooks need files, too

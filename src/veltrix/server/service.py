@@ -114,6 +114,7 @@ class RegistrationService:
             "cancelled-events": base.billing.cancelled_events.run(),
             "refund-files": features.bank_refunds.files.run(),
             "audit-log": base.audit_log.run(),
+            "measurements": features.measurements.run(),
             "monitor": self.monitor.run(),
         }
         if features.invitations.reviews is not None:

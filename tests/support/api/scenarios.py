@@ -14,12 +14,14 @@ from tests.support.payments import refunds, shop
 from tests.support.payments.questions import Treasurer, statement
 from tests.support.payments.refund_files import IBAN, Office
 from tests.support.payments.transfers import TERMS
+from tests.support.planning import CALIBRATION
 from tests.support.series.bookings import booking
 from tests.support.series.date_changes import registration
 from tests.support.series.passes import OFFER, a_card
 from tests.support.series.series import dates
 from tests.support.site.links import link_in
 from veltrix.payments.online.unaccounted import Unaccounted, UnaccountedKind, derived_id
+from veltrix.planning.store import save_calibration
 from veltrix.ports.notification.notices import Notice, Planned
 
 BO, CY = ({"contact": person(name)["contact"]} for name in ("Bo", "Cy"))
@@ -33,6 +35,9 @@ async def events(walk):
     await walk.read("getEventPrintDesign", "getShortAddress", "getInvoicePrefix")
     for name in "sharePreview", "endPreview", "saveEventBranding", "saveEventPrintDesign", "saveShortAddress":
         await walk(name)
+    await walk("startMeasurement")
+    await save_calibration(walk.house.documents, CALIBRATION)
+    await walk.read("getPlan")
     for name in "saveInvoicePrefix", "openEvent", "closeEvent", "cancelEvent":
         await walk(name)
     await walk(

@@ -17,9 +17,9 @@ WIDER = """[...document.querySelectorAll("*")].filter((each) => each.scrollWidth
 
 
 @asynccontextmanager
-async def a_site():
+async def a_site(**changes):
     """A house, its address, and the address of a new owner's sign-in link."""
-    async with a_console() as (house, sign_ins, _), served(house) as url:
+    async with a_console(**changes) as (house, sign_ins, _), served(house) as url:
         member = sign_ins.new_member("acme", Role.OWNER, Profile("Ada Lovelace", "ada@example.org"))
         await sign_ins.members.save(member)
         yield house, url, f"{url}/console/sign-in/{await sign_ins.link(member.id)}"

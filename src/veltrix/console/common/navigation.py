@@ -40,6 +40,7 @@ _TAB_OF_PAGE: Final = {
     "print": "people",
     "privacy": "settings",
     "live": "",
+    "plan": "",
     "vat": "tickets",
     "doors": "door",
     "attendance": "door",
@@ -269,6 +270,8 @@ class Navigation:
             yield Link(self._text["reports"]["title"], f"{base}/reports", "document")
         if event.status == "open":
             yield Link(self._text["live"]["title"], f"{base}/live", "clock")
+        if event.status not in _FINISHED:
+            yield Link(self._text["plan"]["title"], f"{base}/plan", "shield")
         yield Link(self._text["print"]["title"], f"{base}/print", "print")
         yield Link(self._text["files"]["title"], f"{base}/files", "download", dialog=True)
         if self._may_write:

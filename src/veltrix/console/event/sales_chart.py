@@ -59,7 +59,7 @@ def chart_of(ours: Curve, theirs: Curve | None, zone: str, fmt: Formatter) -> Ch
         shifted = {hour + shift: count for hour, count in theirs.hours.items() if hour + shift <= starts}
     end = max(starts if shifted else min(now, starts), *ours.hours) + 1
     first, hours = _span(min([*ours.hours, *shifted]), end, zone)
-    counts = _scale(max(sum(ours.hours.values()), sum(shifted.values())))
+    counts = round_scale(max(sum(ours.hours.values()), sum(shifted.values())))
 
     def line(of: dict[int, int], until: int) -> str:
         """A step for each hour with tickets."""
@@ -102,7 +102,7 @@ def _times(first: int, hours: int, zone: str, fmt: Formatter) -> Iterator[str]:
             yield fmt.day(time_ms + 2 * HOUR_MS, zone, short=True)
 
 
-def _scale(highest: int) -> list[int]:
+def round_scale(highest: int) -> list[int]:
     """Round numbers from above the highest count down to 0."""
     step, power = 1, 0
     while -(-highest // step) > _LINES_MAX:

@@ -8,6 +8,7 @@ from veltrix.door.walk_ins import WalkInOperations
 from veltrix.encoding.encryption import AddressHashes
 from veltrix.events.code_batches import AccessCodeOperations
 from veltrix.events.operations import EventOperations
+from veltrix.events.plans import PlanOperations
 from veltrix.imports.operations import ImportOperations
 from veltrix.imports.run import Importer
 from veltrix.jobs.files import JobFileOperations
@@ -128,6 +129,7 @@ def _events(base: Foundation, features: Features, pages: Pages) -> list[object]:
             series.generator,
             features.invitations.removal,
         ),
+        PlanOperations(base.ports.queries, base.event_cache, base.isolation, features.measurements),
         SeriesOperations(
             base.ports.queries,
             base.ports.clock,

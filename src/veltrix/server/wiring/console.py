@@ -29,6 +29,7 @@ from veltrix.console.event.jobs import JobPages
 from veltrix.console.event.messages import MessagePages
 from veltrix.console.event.overview import OverviewPages
 from veltrix.console.event.past_attendees import NewsPages
+from veltrix.console.event.plan import PlanPages
 from veltrix.console.event.printing import PrintPages
 from veltrix.console.event.reports import ReportPages
 from veltrix.console.money.accounting import BookPages
@@ -82,7 +83,7 @@ _PAGES: Final = (
     SharePages, DayPages,
     # running events
     VatPages, EventListPages, PrintPages, ReportPages, FilePages, ImportPages, NewsPages, MessagePages,
-    JobPages,
+    JobPages, PlanPages,
     # money
     FinancePages, PaymentPages, BankRefundPages, BookPages, BankFilePages, PaymentAccountPages, InvoicePages,
     InvoiceSettingPages, MonthlyBookPages,

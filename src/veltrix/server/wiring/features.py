@@ -6,8 +6,10 @@ from functools import partial
 from typing import Any
 
 from veltrix.commands.decisions import DecisionOperations
+from veltrix.domain import limits
 from veltrix.door.access import DoorAccess
 from veltrix.door.ticket_list import DoorListOperations, DoorTicketReader
+from veltrix.events.measurements import Measurements
 from veltrix.imports.jobs import ImportJobs
 from veltrix.imports.run import Importer
 from veltrix.invoices.accounting_export import AccountingExport
@@ -458,6 +460,13 @@ class InvoiceHandlers:
         )
 
 
+def _measurements(base: Foundation) -> Measurements:
+    gateway = base.submitter.gateway
+    return Measurements(
+        base.ports.documents, base.ports.clock, base.calibrator, lambda: gateway.held >= limits.CROWD_HELD
+    )
+
+
 class Features:
     """All areas, each after those that it needs."""
 
@@ -505,6 +514,7 @@ class Features:
             base.stores.brandings,
             base.stores.retries,
         )
+        self.measurements = _measurements(base)
         self.exports = RegistrationExports(
             base.ports.queries, base.event_cache, base.rows, base.isolation, base.people
         )

@@ -50,6 +50,7 @@ from veltrix.payments.online.practice_provider import PRACTICE, PracticeProvider
 from veltrix.payments.online.records import payment_records
 from veltrix.payments.online.refund_checks import RefundChecks
 from veltrix.payments.online.unaccounted import UnaccountedStore
+from veltrix.ports.calibrator import Calibrator
 from veltrix.ports.identity import IdentityProvider
 from veltrix.ports.isolation import Isolation
 from veltrix.ports.payment_books import BookedProvider
@@ -94,6 +95,7 @@ class Externals:
     console: ConsolePorts | None
     people: PeopleSearch | None
     """None: people are searched in this process's memory."""
+    calibrator: Calibrator | None = None
 
 
 class Stores:
@@ -170,7 +172,7 @@ class Foundation:
         self.ports = ports = externals.ports
         self.signer = signer = externals.signer
         self.isolation, self.notification = externals.isolation, externals.notification
-        self.meters, self.tracer = externals.meters, externals.tracer
+        self.meters, self.tracer, self.calibrator = externals.meters, externals.tracer, externals.calibrator
         self.settings = LiveSettings(settings)
         self.state = ServiceState()
         self.router = InProcessRouter()

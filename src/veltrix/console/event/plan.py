@@ -1,0 +1,80 @@
+"""The page "Will it hold?": the prediction of an event's on-sale."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from veltrix.console.common.events import read_event, text_of
+from veltrix.console.common.pages import ConsolePages, Visitor, console_page, signed_in
+from veltrix.console.event.event_list import all_events, earlier_dates
+from veltrix.console.event.plan_view import PlanWords
+from veltrix.console.event.sales_chart import choices_for
+from veltrix.domain import limits
+from veltrix.formatting.number_parsing import parse_count
+from veltrix.ports.access import Scope
+from veltrix.schemas.events import EventOut
+from veltrix.schemas.plans import MeasurementOut, PlanOut
+from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpResponse
+from veltrix.web.url_repair import lenient_query
+
+_WITHIN_MINUTES: Final = (1, 5, 15, 60)
+
+
+class PlanPages:
+    def __init__(self, console: ConsolePages) -> None:
+        self.console = console
+
+    @console_page("GET", "/events/{event}/plan", "plan", Scope.READ)
+    @signed_in
+    async def page(self, visitor: Visitor) -> HttpResponse:
+        """`arrival` is a number of seconds, or the id of an earlier event."""
+        event, query = await read_event(visitor), lenient_query(visitor.call.scope)
+        words, fmt = visitor.text["plan"], visitor.fmt
+        fields = {
+            "people": query.get("people", fmt.count(limits.PLAN_PEOPLE_DEFAULT)),
+            "arrival": query.get("arrival") or "0",
+        }
+        people, plan, faults = parse_count(fields["people"]), None, {}
+        if not isinstance(people, int) or not 1 <= people <= limits.PLAN_PEOPLE_MAX:
+            faults["people"] = words["wrong_people"].format(most=fmt.count(limits.PLAN_PEOPLE_MAX))
+        else:
+            arrival = {"within_s" if fields["arrival"].isdigit() else "like": fields["arrival"]}
+            try:
+                plan = await visitor.api.read(
+                    PlanOut, f"/v1/events/{event.id}/plan", people=people, **arrival
+                )
+            except Problem as problem:
+                if problem.code != "invalid_query":
+                    raise
+                faults["arrival"] = words["wrong_arrival"]
+        response = visitor.page(
+            "plan.html",
+            event=event,
+            fields=fields,
+            faults=faults,
+            arrivals=await _arrivals(visitor, event),
+            plan=plan,
+            view=PlanWords(fmt).view(plan.prediction, plan.seats) if plan and plan.prediction else None,
+        )
+        if faults:
+            response.status = 400
+        return response
+
+    @console_page("POST", "/events/{event}/plan", "measure", Scope.WRITE)
+    @signed_in
+    async def measure(self, visitor: Visitor) -> HttpResponse:
+        await visitor.form()
+        event = await read_event(visitor)
+        await visitor.api.call(MeasurementOut, "POST", "/v1/measurement")
+        return visitor.go(f"/console/events/{event.id}/plan")
+
+
+async def _arrivals(visitor: Visitor, event: EventOut) -> list[tuple[str, str]]:
+    words, others = visitor.text["plan"], [*await all_events(visitor), *await earlier_dates(visitor, event)]
+    arrivals = [("0", words["at_once"])]
+    arrivals += [(str(minutes * 60), words["within"].format(count=minutes)) for minutes in _WITHIN_MINUTES]
+    for earlier in choices_for(event, others, limits.COMPARED_EVENTS_MAX):
+        day = visitor.fmt.day(earlier.start_time, earlier.time_zone)
+        arrivals.append((earlier.id, words["like"].format(event=text_of(earlier.title, visitor), day=day)))
+    return arrivals

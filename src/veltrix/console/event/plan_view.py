@@ -1,0 +1,147 @@
+"""The sentences, table and chart of a prediction."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from veltrix.console.event.sales_chart import round_scale
+from veltrix.formatting.formats import format_percent
+from veltrix.formatting.formatter import Formatter
+from veltrix.planning.results import ChangeKind
+from veltrix.schemas.plans import Estimate, PlanChange, PlanCurve, PlanFailure, PlanTrouble, PredictionOut
+from veltrix.texts import texts
+
+_UNITS_S: Final = {"seconds": 1, "minutes": 60, "hours": 3_600}
+_UNITS_MAX: Final = 120
+"""Above so many seconds or minutes, the next unit is used."""
+_MIB: Final = 2**20
+_GIB: Final = 2**30
+_WITH_SAME_QUEUE: Final = (ChangeKind.MEMORY, ChangeKind.MAIL_LIMIT)
+
+
+class QueueChart(NamedTuple):
+    """Paths in a box of 100 by 100. `faster` is the queue after the best change, which `legend` names."""
+
+    line: str
+    faster: str
+    legend: str
+    counts: list[int]
+    times: list[str]
+    description: str
+
+
+class PlanView(NamedTuple):
+    answer: str
+    detail: str
+    rows: list[tuple[str, str]]
+    failure: str
+    changes: list[tuple[str, str]]
+    chart: QueueChart | None
+
+
+class PlanWords:
+    """Puts predictions into a reader's language."""
+
+    def __init__(self, fmt: Formatter) -> None:
+        self._fmt = fmt
+        self._words = texts(fmt.language, "console")["plan"]
+
+    def view(self, prediction: PredictionOut, seats: int) -> PlanView:
+        answer, detail = self._no(prediction.trouble) if prediction.trouble else self._yes(prediction, seats)
+        return PlanView(
+            answer,
+            detail,
+            list(self._rows(prediction, seats)),
+            self._failure(prediction.failure),
+            [self._change(change) for change in prediction.changes],
+            self._chart(prediction),
+        )
+
+    def duration(self, seconds: float) -> str:
+        """`45 seconds` or `3 hours`, rounded up."""
+        unit = _unit_of(seconds)
+        return str(self._words["duration"][unit].format(count=max(1, math.ceil(seconds / _UNITS_S[unit]))))
+
+    def span(self, seconds: Estimate) -> str:
+        """`100 to 120 seconds`, rounded outwards."""
+        low = math.floor(seconds.low / _UNITS_S[_unit_of(seconds.high)])
+        return str(self._words["range" if low else "up_to"].format(low=low, high=self.duration(seconds.high)))
+
+    def _yes(self, prediction: PredictionOut, seats: int) -> tuple[str, str]:
+        words, sold_out = self._words, prediction.sold_out_s
+        answer = words["yes"].format(time=self.duration(prediction.longest_wait_s.high))
+        if not seats:
+            return answer, words["no_seats"]
+        return answer, words["sold_out"].format(time=self.span(sold_out)) if sold_out else words["seats_left"]
+
+    def _no(self, trouble: PlanTrouble) -> tuple[str, str]:
+        share = format_percent(max(1, round(trouble.share * 100)) * 100, self._fmt.language)
+        low, high = (self._rough(people) for people in (trouble.people.low, trouble.people.high))
+        return self._words["no"].format(share=share), self._words["trouble"][trouble.kind].format(
+            low=low, high=high
+        )
+
+    def _rough(self, count: float) -> str:
+        """With two significant digits."""
+        return self._fmt.count(round(round(count), 2 - len(str(round(count)))))
+
+    def _rows(self, prediction: PredictionOut, seats: int) -> Iterator[tuple[str, str]]:
+        labels, memory = self._words["rows"], prediction.memory_bytes
+        yield labels["seats"], self._fmt.count(seats)
+        times = {
+            "half": prediction.half_answered_s,
+            "all": prediction.all_answered_s,
+            "paid": prediction.paid_s,
+            "mailed": prediction.mailed_s,
+        }
+        yield from ((labels[name], self.span(seconds)) for name, seconds in times.items() if seconds)
+        if prediction.bottleneck:
+            yield labels["bottleneck"], self._words["resources"][prediction.bottleneck]
+        low, high = self._rough(memory.low / _MIB), self._rough(memory.high / _MIB)
+        yield labels["memory"], self._words["megabytes"].format(low=low, high=high)
+
+    def _failure(self, failure: PlanFailure) -> str:
+        process = self.duration(failure.process_s)
+        if failure.node_s is None:
+            return str(self._words["failure"].format(process=process))
+        return str(self._words["cluster_failure"].format(process=process, node=self.duration(failure.node_s)))
+
+    def _change(self, change: PlanChange) -> tuple[str, str]:
+        value = (change.value or 0) // (_GIB if change.kind is ChangeKind.MEMORY else 1)
+        effect = self._words["effects"][change.kind if change.kind in _WITH_SAME_QUEUE else "faster"]
+        return (
+            self._words["changes"][change.kind].format(count=value),
+            effect.format(before=self.duration(change.before_s), after=self.duration(change.after_s)),
+        )
+
+    def _chart(self, prediction: PredictionOut) -> QueueChart | None:
+        """None if nobody waits."""
+        curve, words = prediction.curve, self._words
+        if not prediction.bottleneck or not (peak := max(curve.waiting)):
+            return None
+        best = next((change for change in prediction.changes if change.kind not in _WITH_SAME_QUEUE), None)
+        seconds = (len(curve.waiting) - 1) * curve.step_s
+        unit = _unit_of(seconds)
+        times, counts = round_scale(max(1, math.ceil(seconds / _UNITS_S[unit]))), round_scale(peak)
+        end_s = times[0] * _UNITS_S[unit]
+        return QueueChart(
+            _path(curve, end_s, counts[0]),
+            _path(best.curve, end_s, counts[0]) if best else "",
+            words["legend"].format(change=self._change(best)[0]) if best else "",
+            counts,
+            [words["axis"][unit].format(time=time) for time in reversed(times)],
+            words["chart"].format(people=self._rough(peak), time=self.span(prediction.all_answered_s)),
+        )
+
+
+def _unit_of(seconds: float) -> str:
+    return next((unit for unit, unit_s in _UNITS_S.items() if seconds <= _UNITS_MAX * unit_s), "hours")
+
+
+def _path(curve: PlanCurve, end_s: int, top: int) -> str:
+    return "M" + "L".join(
+        f"{min(100, step * curve.step_s / end_s * 100):.1f} {max(0, 100 - people / top * 100):.1f}"
+        for step, people in enumerate(curve.waiting)
+    )

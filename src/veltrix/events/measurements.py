@@ -1,0 +1,98 @@
+"""Lets organizers have the machine measured, if the operator has not done it with `veltrix plan`.
+
+One document for the whole platform records the last attempt, so that all processes together start few.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
+from typing import Final
+
+from veltrix import __version__
+from veltrix.domain import limits
+from veltrix.observability.logging import get_logger
+from veltrix.planning.inputs import Calibration
+from veltrix.planning.store import load_calibration
+from veltrix.ports.calibrator import Calibrator
+from veltrix.ports.documents import Document, Documents
+from veltrix.ports.errors import PortError
+from veltrix.ports.system import Clock
+from veltrix.schemas.plans import MeasurementStatus
+
+KIND: Final = "calibration-attempt"
+_NO_ORGANIZER: Final = ""
+_ID: Final = "last"
+_RUNNING: Final = b"running"
+_ENDED: Final = b"ended"
+_log = get_logger("registration")
+
+
+class Measurements:
+    """Without a `calibrator`, only the operator measures."""
+
+    def __init__(
+        self, documents: Documents, clock: Clock, calibrator: Calibrator | None, is_rush: Callable[[], bool]
+    ) -> None:
+        self._documents = documents
+        self._clock = clock
+        self._calibrator = calibrator
+        self._is_rush = is_rush
+        self._claimed: asyncio.Queue[Document] = asyncio.Queue()
+
+    async def calibration(self) -> Calibration | None:
+        """Return the kept calibration, unless another version of Veltrix made it."""
+        calibration = await load_calibration(self._documents)
+        return calibration if calibration and calibration.version == __version__ else None
+
+    async def status(self) -> MeasurementStatus:
+        return await self._status_after(await self._last_attempt())
+
+    async def start(self) -> None:
+        """Start measuring if that is `POSSIBLE`. Of concurrent callers in any process, one does."""
+        last = await self._last_attempt()
+        if await self._status_after(last) is not MeasurementStatus.POSSIBLE:
+            return
+        now_ms = self._clock.now_ms()
+        content = b"%s %d" % (_RUNNING, now_ms)
+        if last is None:
+            attempt = Document(_NO_ORGANIZER, KIND, _ID, content, now_ms)
+            (is_claimed,) = await self._documents.add([attempt])
+        else:
+            is_claimed = await self._documents.change(replace(last, content=content))
+            attempt = replace(last, content=content, version=last.version + 1)
+        if is_claimed:
+            self._claimed.put_nowait(attempt)
+
+    async def run(self) -> None:
+        """Carry out the attempts that this process has claimed, until it is cancelled."""
+        while self._calibrator is not None:
+            attempt = await self._claimed.get()
+            try:
+                async with asyncio.timeout(limits.PLAN_MEASURING_MAX_S):
+                    await self._calibrator.calibrate()
+            except (PortError, TimeoutError) as error:
+                _log.warning("calibration_failed", error=str(error) or "it took too long")
+            with suppress(PortError):  # then it counts as running until its time is up
+                await self._documents.change(
+                    replace(attempt, content=attempt.content.replace(_RUNNING, _ENDED))
+                )
+
+    async def _last_attempt(self) -> Document | None:
+        return await self._documents.document(_NO_ORGANIZER, KIND, _ID)
+
+    async def _status_after(self, attempt: Document | None) -> MeasurementStatus:
+        if await self.calibration():
+            return MeasurementStatus.DONE
+        if self._calibrator is None:
+            return MeasurementStatus.MANUAL
+        if attempt is not None:
+            state, started_ms = attempt.content.split()
+            age_s = abs(self._clock.now_ms() - int(started_ms)) / 1000
+            if state == _RUNNING and age_s < limits.PLAN_MEASURING_MAX_S:
+                return MeasurementStatus.RUNNING
+            if age_s < limits.PLAN_MEASURING_EVERY_S:
+                return MeasurementStatus.MANUAL
+        return MeasurementStatus.BUSY if self._is_rush() else MeasurementStatus.POSSIBLE

@@ -1,0 +1,134 @@
+"""The API operations that predict an event's on-sale."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Final
+
+from veltrix.commands.event_cache import EventCache
+from veltrix.domain import limits
+from veltrix.domain.identifiers import EVENT, is_id
+from veltrix.events.measurements import Measurements
+from veltrix.events.operations import load_own_event
+from veltrix.observability.logging import get_logger
+from veltrix.planning.events import arrival_at, situation_of
+from veltrix.planning.inputs import Arrival
+from veltrix.planning.task import predict_isolated
+from veltrix.ports.access import ApiKey, Scope
+from veltrix.ports.isolation import Isolation, TaskFailed
+from veltrix.ports.queries import Queries
+from veltrix.schemas.plans import MeasurementOut, MeasurementStatus, PlanOut, prediction_out
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.web.disconnects import cancel_on_disconnect
+from veltrix.web.operations import EVENTS, BodySchema, Operation, QueryParam
+from veltrix.web.problems import Problem, invalid_query
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
+
+_PEOPLE: Final = QueryParam(
+    "people",
+    "How many people try to register.",
+    {
+        "type": "integer",
+        "minimum": 1,
+        "maximum": limits.PLAN_PEOPLE_MAX,
+        "default": limits.PLAN_PEOPLE_DEFAULT,
+    },
+)
+_WITHIN: Final = QueryParam(
+    "within_s",
+    "They arrive evenly within so many seconds; with 0, at once.",
+    {"type": "integer", "minimum": 0, "maximum": limits.PLAN_DURATION_MAX_S, "default": 0},
+)
+_LIKE: Final = QueryParam(
+    "like",
+    "Instead of `within_s`: the id of another event of yours. They arrive as in its busiest hour.",
+    {"type": "string"},
+)
+_log = get_logger("registration")
+
+
+class PlanOperations:
+    def __init__(
+        self, queries: Queries, event_cache: EventCache, isolation: Isolation, measurements: Measurements
+    ) -> None:
+        self._queries = queries
+        self._event_cache = event_cache
+        self._isolation = isolation
+        self._measurements = measurements
+
+    @Operation(
+        "GET",
+        "/v1/events/{event}/plan",
+        "getPlan",
+        "Predict an on-sale",
+        EVENTS,
+        "Whether the server holds if so many people come for the free seats, and how long they wait. "
+        "Times count from the start of the sale. Other sales at the same time are not considered.",
+        scope=Scope.READ,
+        query=(_PEOPLE, _WITHIN, _LIKE),
+        answers={200: BodySchema(PlanOut, meaning="The prediction, if the server has been measured")},
+        problems=("unknown_event",),
+    )
+    async def plan(self, request: HttpRequest) -> HttpResponse:
+        query = request.query("people", "within_s", "like")
+        people = _integer(query, _PEOPLE)
+        event = (await load_own_event(self._event_cache, request)).event
+        arrival = await self._arrival(query, request.organizer_key)
+        if (view := await self._queries.event(event.id)) is None:
+            raise Problem("unknown_event")
+        situation = replace(situation_of(view, people), arrival=arrival)
+        status = await self._measurements.status()
+        calibration = await self._measurements.calibration() if status is MeasurementStatus.DONE else None
+        if calibration is None:
+            return json_response(PlanOut(people, situation.seats, status, None))
+        try:
+            predicting = predict_isolated(self._isolation, situation, calibration)
+            prediction = await cancel_on_disconnect(request, predicting)
+        except TaskFailed as error:
+            _log.warning("prediction_failed", error=str(error))
+            raise Problem("unavailable") from None
+        shown = prediction_out(prediction, format_timestamp(calibration.measured_ms))
+        return json_response(PlanOut(people, situation.seats, status, shown))
+
+    @Operation(
+        "POST",
+        "/v1/measurement",
+        "startMeasurement",
+        "Have the server measured",
+        EVENTS,
+        "Predictions need one measurement for each version. It takes about a minute, at low priority. "
+        "It starts only while a plan's `measurement` is `possible`.",
+        scope=Scope.WRITE,
+        by_event=True,
+        replay="_measurement",
+        answers={200: BodySchema(MeasurementOut, meaning="Where the measurement stands now")},
+    )
+    async def start_measurement(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        await self._measurements.start()
+        return await self._measurement(request)
+
+    async def _measurement(self, _: HttpRequest) -> HttpResponse:
+        return json_response(MeasurementOut(await self._measurements.status()))
+
+    async def _arrival(self, query: Mapping[str, str], key: ApiKey) -> Arrival:
+        """Other organizers' events get the same answer as those that do not exist."""
+        if "like" not in query:
+            return Arrival(_integer(query, _WITHIN))
+        if "within_s" in query:
+            raise invalid_query("like", "two_arrivals")
+        earlier = query["like"]
+        view = await self._queries.event(earlier) if is_id(EVENT, earlier) and key.sees(earlier) else None
+        is_own = view is not None and view.event.organizer == key.organizer
+        if not is_own or (arrival := await arrival_at(self._queries, earlier)) is None:
+            raise invalid_query("like", "no_arrivals")
+        return arrival
+
+
+def _integer(query: Mapping[str, str], param: QueryParam) -> int:
+    least, most = param.schema["minimum"], param.schema["maximum"]
+    text = query.get(param.name, str(param.schema["default"]))
+    if not (text.isascii() and text.isdigit() and len(text) <= len(str(most)) and least <= int(text) <= most):
+        raise invalid_query(param.name, "out_of_range", expected=f"{least} to {most}")
+    return int(text)

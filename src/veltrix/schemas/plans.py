@@ -1,0 +1,109 @@
+"""The prediction of an on-sale, as the API shows it to organizers."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+import msgspec
+
+from veltrix.planning.results import ChangeKind, Prediction, Range, Resource, TroubleKind
+
+
+class MeasurementStatus(StrEnum):
+    DONE = "done"
+    POSSIBLE = "possible"
+    RUNNING = "running"
+    BUSY = "busy"
+    MANUAL = "manual"
+
+
+class MeasurementOut(msgspec.Struct):
+    status: MeasurementStatus
+
+
+class Estimate(msgspec.Struct):
+    low: float
+    likely: float
+    high: float
+
+
+class PlanTrouble(msgspec.Struct):
+    kind: TroubleKind
+    share: float
+    people: Estimate
+
+
+class PlanFailure(msgspec.Struct):
+    waiting: int
+    process_s: float
+    node_s: float | None
+
+
+class PlanCurve(msgspec.Struct):
+    step_s: int
+    waiting: list[int]
+
+
+class PlanChange(msgspec.Struct):
+    kind: ChangeKind
+    value: int | None
+    before_s: float
+    after_s: float
+    curve: PlanCurve
+
+
+class PredictionOut(msgspec.Struct):
+    measured_at: str
+    extrapolated: bool
+    trouble: PlanTrouble | None
+    sold_out_s: Estimate | None
+    half_answered_s: Estimate
+    all_answered_s: Estimate
+    longest_wait_s: Estimate
+    bottleneck: Resource | None
+    memory_bytes: Estimate
+    paid_s: Estimate | None
+    mailed_s: Estimate | None
+    failure: PlanFailure
+    changes: list[PlanChange]
+    curve: PlanCurve
+
+
+class PlanOut(msgspec.Struct):
+    people: int
+    seats: int
+    measurement: MeasurementStatus
+    prediction: PredictionOut | None
+
+
+def prediction_out(prediction: Prediction, measured_at: str) -> PredictionOut:
+    trouble, failure = prediction.trouble, prediction.failure
+    return PredictionOut(
+        measured_at=measured_at,
+        extrapolated=prediction.is_extrapolated,
+        trouble=PlanTrouble(trouble.kind, trouble.share, _estimate(trouble.people)) if trouble else None,
+        sold_out_s=_estimate(prediction.sold_out_s) if prediction.sold_out_s else None,
+        half_answered_s=_estimate(prediction.half_answered_s),
+        all_answered_s=_estimate(prediction.all_answered_s),
+        longest_wait_s=_estimate(prediction.longest_wait_s),
+        bottleneck=prediction.bottleneck,
+        memory_bytes=_estimate(prediction.memory_bytes),
+        paid_s=_estimate(prediction.paid_s) if prediction.paid_s else None,
+        mailed_s=_estimate(prediction.mailed_s) if prediction.mailed_s else None,
+        failure=PlanFailure(failure.waiting, round(failure.process_s, 1), failure.node_s),
+        changes=[
+            PlanChange(
+                change.kind,
+                change.value,
+                round(change.before_s, 1),
+                round(change.after_s, 1),
+                PlanCurve(change.series.step_s, list(change.series.waiting)),
+            )
+            for change in prediction.changes
+        ],
+        curve=PlanCurve(prediction.series.step_s, list(prediction.series.waiting)),
+    )
+
+
+def _estimate(value: Range) -> Estimate:
+    return Estimate(round(value.low, 1), round(value.likely, 1), round(value.high, 1))

@@ -1,0 +1,120 @@
+"""The page "Will it hold?"."""
+
+import re
+from dataclasses import replace
+
+import pytest
+
+from tests.support.console.browsing import a_console
+from tests.support.console.calibrator import HeldCalibrator
+from tests.support.house import person
+from tests.support.planning import CALIBRATION, SETUP
+from veltrix.console.event.plan_view import PlanWords
+from veltrix.formatting.formatter import Formatter
+from veltrix.planning.inputs import Tls
+from veltrix.planning.results import ChangeKind, Resource, TroubleKind
+from veltrix.planning.store import save_calibration
+from veltrix.ports.members import Role
+from veltrix.schemas.plans import Estimate
+from veltrix.texts import LANGUAGES, texts
+
+SEATS = {"pools": [{"key": "main", "capacity": 2_000}]}
+
+
+async def test_the_page_answers_with_a_chart_and_changes_for_the_operator():
+    """The menu leads there. Without a queue there is neither a chart nor anything to change."""
+    async with a_console() as (house, _, browser):
+        await save_calibration(house.documents, replace(CALIBRATION, setup=replace(SETUP, tls=Tls.RSA)))
+        event, ada = await house.open_event(**SEATS), await browser()
+        path = f"/console/events/{event}/plan"
+        assert f'href="{path}"' in await ada.open(f"/console/events/{event}")
+        text = await ada.open(f"{path}?people=100,000")
+        assert re.search(r"Yes, everyone has an answer within \d+ minutes\.", text)
+        assert re.search(r'aria-label="Up to 100,000 people wait at the same time, and nobody after \d', text)
+        for expected in "Sold out after", "operator", "faster certificate", "wait about 3 seconds longer":
+            assert expected in text
+        calm = await ada.open(f"{path}?people=100&arrival=300")
+        assert "There are tickets for everyone." in calm
+        assert "People waiting" not in calm and "operator" not in calm
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+async def test_the_page_says_when_it_does_not_hold(language):
+    """In a cluster, the failure of a machine is a pause too."""
+    async with a_console() as (house, _, browser):
+        setup = replace(SETUP, is_cluster=True, memory_bytes=2**29)
+        await save_calibration(house.documents, replace(CALIBRATION, setup=setup))
+        event, ada = await house.open_event(**SEATS), await browser()
+        text = await ada.open(f"/console/events/{event}/plan?people=500000&lang={language}")
+        words = texts(language, "console")["plan"]
+        assert words["no"].partition("{")[0] in text and words["effects"]["memory"] in text
+        assert words["duration"]["seconds"].format(count=26) in text
+
+
+async def test_only_own_earlier_events_are_offered_and_mistakes_stand_at_their_fields():
+    """What was typed stays."""
+    async with a_console() as (house, _, browser):
+        await save_calibration(house.documents, CALIBRATION)
+        earlier = await house.open_event(slug="earlier")
+        event = await house.open_event(starts_at="2041-05-01T19:00", ends_at="2041-05-01T22:00")
+        organizer, house.organizer = (
+            house.organizer,
+            house.client(await house.new_key("write", organizer="b")),
+        )
+        theirs = await house.open_event()
+        await house.register(theirs, person("Bo"))
+        house.organizer, ada, path = organizer, await browser(), f"/console/events/{event}/plan"
+        text = await ada.open(path)
+        assert f'value="{earlier}"' in text and theirs not in text
+        for arrival in earlier, theirs, "99999999":
+            assert "an event that has registrations" in await ada.open(f"{path}?arrival={arrival}")
+        for people in "many", "0", "1.5", "10000001":
+            text = await ada.open(f"{path}?people={people}")
+            assert "from 1 to 10,000,000" in text and f'value="{people}"' in text
+        await house.register(earlier, person("Ada"))
+        assert "Yes, everyone" in await ada.open(f"{path}?arrival={earlier}")
+
+
+async def test_members_who_may_write_start_the_measurement():
+    """The page follows it."""
+    calibrator = HeldCalibrator()
+    async with a_console(calibrator=calibrator) as (house, _, browser):
+        path = f"/console/events/{await house.open_event()}/plan"
+        ada, viewer = await browser(), await browser(role=Role.VIEWER)
+        text = await viewer.open(path)
+        assert "An owner or manager" in text and "Measure now" not in text
+        assert "Measure now" in await ada.open(path)
+        text = await ada.send({})
+        assert "Measuring this server" in text and "data-refresh" in text
+        await calibrator.finish(house.documents)
+        text = await ada.open(path)
+        assert "Yes, everyone" in text and "data-refresh" not in text
+
+
+async def test_where_it_cannot_measure_the_page_names_the_command():
+    """As in a cluster."""
+    async with a_console() as (house, _, browser):
+        event, ada = await house.open_event(), await browser()
+        text = await ada.open(f"/console/events/{event}/plan")
+        assert "veltrix plan" in text and "Measure now" not in text
+
+
+@pytest.mark.parametrize(
+    ("low", "high", "expected"),
+    [
+        (0, 0.5, "at most 1 second"),
+        (99.6, 119.2, "99 to 120 seconds"),
+        (110, 130, "1 to 3 minutes"),
+        (8_000, 11_000, "2 to 4 hours"),
+    ],
+)
+def test_ranges_are_rounded_outwards(low, high, expected):
+    """So that they never promise more than the model."""
+    assert PlanWords(Formatter("en", 0)).span(Estimate(low, low, high)) == expected
+
+
+def test_everything_that_the_model_can_say_has_a_text():
+    """Other languages have the same keys."""
+    words = texts("en", "console")["plan"]
+    for name, kinds in ("changes", ChangeKind), ("resources", Resource), ("trouble", TroubleKind):
+        assert set(words[name]) == set(kinds)

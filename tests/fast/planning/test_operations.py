@@ -1,0 +1,155 @@
+"""Predictions and measurements through the API."""
+
+import asyncio
+from dataclasses import replace
+
+import pytest
+
+from tests.support.console.calibrator import HeldCalibrator
+from tests.support.house import a_house, person
+from tests.support.outages import a_simulated_house, in_simulated_time
+from tests.support.planning import CALIBRATION
+from veltrix.domain import limits
+from veltrix.events.measurements import Measurements
+from veltrix.planning.store import save_calibration
+from veltrix.ports.isolation import Limit, TaskFailed
+
+SEATS = {"pools": [{"key": "main", "capacity": 2_000}]}
+
+
+async def test_a_plan_is_about_the_free_seats_and_the_way_people_come():
+    """At once they queue; within an hour, or as few at a time as at an earlier event, they do not."""
+    async with a_house() as house:
+        await save_calibration(house.documents, CALIBRATION)
+        event, earlier = await house.open_event(**SEATS), await house.open_event(slug="earlier")
+        await house.register(event, person("Ada"))
+        await house.register(earlier, person("Bo"))
+
+        async def plan(**query):
+            response = await house.organizer.get(
+                f"/v1/events/{event}/plan", params={"people": 100_000, **query}
+            )
+            assert response.status_code == 200, response.text
+            return response.json()
+
+        at_once = await plan()
+        assert (at_once["people"], at_once["seats"], at_once["measurement"]) == (100_000, 1_999, "done")
+        prediction = at_once["prediction"]
+        answered = prediction["all_answered_s"]
+        assert 10 < answered["low"] < answered["likely"] < answered["high"]
+        assert prediction["bottleneck"] and 1 <= len(prediction["changes"]) <= 3
+        assert (prediction["curve"]["waiting"][0], prediction["curve"]["waiting"][-1]) == (100_000, 0)
+        spread = (await plan(within_s=3_600))["prediction"]
+        assert spread["bottleneck"] is None and spread["all_answered_s"]["likely"] >= 3_600
+        assert await plan(like=earlier) == at_once
+
+
+@pytest.mark.parametrize(
+    ("query", "field"),
+    [
+        ("people=0", "people"),
+        (f"people={limits.PLAN_PEOPLE_MAX + 1}", "people"),
+        ("people=1.5", "people"),
+        ("people=²", "people"),
+        ("people=" + "9" * 500, "people"),
+        ("within_s=-1", "within_s"),
+        (f"within_s={limits.PLAN_DURATION_MAX_S + 1}", "within_s"),
+        ("like=", "like"),
+        ("like={event}", "like"),
+        ("like={event}&within_s=5", "like"),
+    ],
+)
+async def test_bad_parameters_are_named(query, field):
+    """An event without registrations says nothing about how people come."""
+    async with a_house() as house:
+        event = await house.open_event()
+        response = await house.organizer.get(f"/v1/events/{event}/plan?{query.format(event=event)}")
+        assert response.status_code == 400
+        assert [error["field"] for error in response.json()["errors"]] == [f"query:{field}"]
+
+
+async def test_other_organizers_events_are_as_unknown_ones():
+    """Neither as the event, nor as the example of how people come."""
+    async with a_house() as house:
+        theirs = await house.open_event()
+        await house.register(theirs, person("Ada"))
+        house.organizer = house.client(await house.new_key("write", organizer="other"))
+        ours = await house.open_event()
+        assert (await house.organizer.get(f"/v1/events/{theirs}/plan")).status_code == 404
+        foreign = await house.organizer.get(f"/v1/events/{ours}/plan?like={theirs}")
+        unknown = await house.organizer.get(f"/v1/events/{ours}/plan?like=none")
+        assert foreign.status_code == 400
+        assert foreign.json()["errors"] == unknown.json()["errors"]
+
+
+async def test_a_prediction_that_fails_is_unavailable():
+    """The model runs apart from the event loop."""
+
+    class Failing:
+        async def run(self, *_):
+            raise TaskFailed(Limit.TIME)
+
+    async with a_house(isolation=Failing()) as house:
+        await save_calibration(house.documents, CALIBRATION)
+        assert (await house.organizer.get(f"/v1/events/{await house.open_event()}/plan")).status_code == 503
+
+
+async def _status(house, event):
+    await asyncio.sleep(1)
+    plan = (await house.organizer.get(f"/v1/events/{event}/plan")).json()
+    assert (plan["prediction"] is not None) == (plan["measurement"] == "done")
+    return plan["measurement"]
+
+
+async def _start(house):
+    return (await house.organizer.post("/v1/measurement")).json()["status"]
+
+
+@in_simulated_time
+async def test_the_server_is_measured_once_for_each_version():
+    """Reading starts nothing, and neither do further requests."""
+    calibrator = HeldCalibrator()
+    async with a_simulated_house(calibrator=calibrator) as house:
+        await save_calibration(house.documents, replace(CALIBRATION, version="0.1.0"))
+        event = await house.open_event()
+        assert (await _status(house, event), calibrator.runs) == ("possible", 0)
+        assert await asyncio.gather(_start(house), _start(house)) == ["running", "running"]
+        await calibrator.finish(house.documents)
+        assert await _status(house, event) == "done"
+        await asyncio.sleep(limits.PLAN_MEASURING_EVERY_S)
+        assert (await _start(house), calibrator.runs) == ("done", 1)
+
+
+@pytest.mark.parametrize("hangs", [False, True])
+@in_simulated_time
+async def test_after_a_failed_measurement_only_the_operator_measures_for_a_while(hangs):
+    """One that hangs is ended."""
+    calibrator = HeldCalibrator()
+    async with a_simulated_house(calibrator=calibrator) as house:
+        event = await house.open_event()
+        await _start(house)
+        await (asyncio.sleep(limits.PLAN_MEASURING_MAX_S) if hangs else calibrator.fail())
+        assert (await _status(house, event), await _start(house)) == ("manual", "manual")
+        await asyncio.sleep(limits.PLAN_MEASURING_EVERY_S)
+        assert await _start(house) == "running"
+        assert (await _status(house, event), calibrator.runs) == ("running", 2)
+
+
+async def test_nothing_is_measured_in_a_rush_or_by_a_second_process():
+    """Without a calibrator, as in a cluster, it is left to the operator."""
+    async with a_house() as house:
+        assert await _start(house) == "manual"
+        calibrator = HeldCalibrator()
+        rushed, first, second = (
+            Measurements(house.documents, house.clock, calibrator, lambda is_rush=is_rush: is_rush)
+            for is_rush in (True, False, False)
+        )
+        await rushed.start()
+        assert await rushed.status() == "busy"
+        await asyncio.gather(first.start(), second.start())
+        workers = [asyncio.create_task(process.run()) for process in (rushed, first, second)]
+        await asyncio.sleep(0)
+        assert calibrator.runs == 1
+        for worker in workers:
+            worker.cancel()
+        await asyncio.wait(workers)
