@@ -14,8 +14,7 @@ from veltrix.schemas.plans import Estimate, PlanChange, PlanCurve, PlanFailure, 
 from veltrix.texts import texts
 
 _UNITS_S: Final = {"seconds": 1, "minutes": 60, "hours": 3_600}
-_UNITS_MAX: Final = 120
-"""Above so many seconds or minutes, the next unit is used."""
+_UNITS_UP_TO_S: Final = {"seconds": 300, "minutes": 5 * 3_600}
 _MIB: Final = 2**20
 _GIB: Final = 2**30
 _WITH_SAME_QUEUE: Final = (ChangeKind.MEMORY, ChangeKind.MAIL_LIMIT)
@@ -59,9 +58,9 @@ class PlanWords:
             self._chart(prediction),
         )
 
-    def duration(self, seconds: float) -> str:
+    def duration(self, seconds: float, unit: str = "") -> str:
         """`45 seconds` or `3 hours`, rounded up."""
-        unit = _unit_of(seconds)
+        unit = unit or _unit_of(seconds)
         return str(self._words["duration"][unit].format(count=max(1, math.ceil(seconds / _UNITS_S[unit]))))
 
     def span(self, seconds: Estimate) -> str:
@@ -71,7 +70,9 @@ class PlanWords:
 
     def _yes(self, prediction: PredictionOut, seats: int) -> tuple[str, str]:
         words, sold_out = self._words, prediction.sold_out_s
-        answer = words["yes"].format(time=self.duration(prediction.longest_wait_s.high))
+        wait_s = prediction.longest_wait_s.high
+        time = self.duration(wait_s, "minutes" if wait_s > _UNITS_S["minutes"] else "seconds")
+        answer = words["yes"].format(time=time)
         if not seats:
             return answer, words["no_seats"]
         return answer, words["sold_out"].format(time=self.span(sold_out)) if sold_out else words["seats_left"]
@@ -137,7 +138,7 @@ class PlanWords:
 
 
 def _unit_of(seconds: float) -> str:
-    return next((unit for unit, unit_s in _UNITS_S.items() if seconds <= _UNITS_MAX * unit_s), "hours")
+    return next((unit for unit, most_s in _UNITS_UP_TO_S.items() if seconds <= most_s), "hours")
 
 
 def _path(curve: PlanCurve, end_s: int, top: int) -> str:

@@ -104,8 +104,8 @@ async def test_where_it_cannot_measure_the_page_names_the_command():
     [
         (0, 0.5, "at most 1 second"),
         (99.6, 119.2, "99 to 120 seconds"),
-        (110, 130, "1 to 3 minutes"),
-        (8_000, 11_000, "2 to 4 hours"),
+        (250, 310, "4 to 6 minutes"),
+        (15_000, 20_000, "4 to 6 hours"),
     ],
 )
 def test_ranges_are_rounded_outwards(low, high, expected):
