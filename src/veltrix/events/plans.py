@@ -97,7 +97,7 @@ class PlanOperations:
         "startMeasurement",
         "Have the server measured",
         EVENTS,
-        "Predictions need one measurement for each version. It takes about a minute, at low priority. "
+        "Predictions need one measurement for each version. It takes a minute or two, at low priority. "
         "It starts only while a plan's `measurement` is `possible`.",
         scope=Scope.WRITE,
         by_event=True,
