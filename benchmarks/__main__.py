@@ -21,6 +21,7 @@ from benchmarks import (
     machine,
     observed,
     onsale,
+    plan,
     processes,
     servers,
     streams,
@@ -34,6 +35,7 @@ from veltrix.lab.load.client import ClientError
 PARTS = (
     "journey",
     "onsale",
+    "plan",
     "throughput",
     "crowd",
     "processing",
@@ -137,7 +139,7 @@ def arguments() -> argparse.Namespace:
     if not all("=" in setting for setting in chosen.set):
         parser.error("--set takes VARIABLE=VALUE, such as VELTRIX_HTTP_PROCESSES=2")
     if chosen.quick:
-        vars(chosen).update(QUICK)
+        vars(chosen).update(QUICK, situations=chosen.situations or [2, 12])
     return chosen
 
 
@@ -149,6 +151,14 @@ def _add_browser_sizes(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--within", type=float, default=60, help="seconds in which they arrive (default: 60)")
     parser.add_argument("--typing", type=float, default=0, help="seconds that they need for the form")
+    parser.add_argument(
+        "--situations",
+        type=int,
+        nargs="+",
+        choices=range(1, len(plan.CASES) + 1),
+        metavar="N",
+        help=f"only these of the part plan, 1 to {len(plan.CASES)}; with --rounds 1, once",
+    )
 
 
 def measure(chosen: argparse.Namespace, say: Callable[[str], None]) -> Iterator[tuple[str, Sized]]:
@@ -163,6 +173,12 @@ def measure(chosen: argparse.Namespace, say: Callable[[str], None]) -> Iterator[
             )
     if "onsale" in parts:
         yield "onsale", onsale.measure(chosen.data, settings, chosen.fans, chosen.within, chosen.typing)
+    if "plan" in parts:
+        cases = [plan.CASES[number - 1] for number in chosen.situations or ()] or list(plan.CASES)
+        yield (
+            "plan",
+            plan.compare(chosen.data, cases, min(chosen.rounds, 3), 0.02 if chosen.quick else 1, say),
+        )
     if "observed" in parts:
         yield "observed", observed.compare(chosen.data, chosen.connections, chosen.people, chosen.rounds, say)
     by_turns = chosen.connections, chosen.people, chosen.rounds, say

@@ -7,6 +7,7 @@ from veltrix.planning.inputs import Calibration, Cost, Costs, Setup
 
 COSTS = Costs(
     page=Cost(400e-6, 0.0, 300e-6, 20_000),
+    sold_out_page=Cost(400e-6, 0.0, 300e-6, 20_000),
     reload=Cost(100e-6, 0.0, 50e-6, 300),
     form=Cost(100e-6, 0.0, 100e-6, 4_000),
     seats_poll=Cost(100e-6, 0.0, 50e-6, 400),

@@ -34,6 +34,7 @@ PLACES: Final = {
     "run": Place("serve", "run", "Run one service of a cluster."),
     "demo": Place("lab.load", "demo", "Show the whole platform under load."),
     "load": Place("lab.load", "load", "Send many registrations at once and check every answer."),
+    "plan": Place("plan.command", "plan", "Predict whether an on-sale will hold."),
     "doctor": Place("doctor", "doctor", "Check a deployment end to end."),
     "top": Place("top.command", "top", "Show processes, rates, latencies and lag, live."),
     "trace": Place("trace", "trace", "Show the path of one registration, step by step."),

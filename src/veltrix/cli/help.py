@@ -23,13 +23,14 @@ GROUPS: Final = {
         "version",
     ),
     "Cluster": ("run", "cluster", "move"),
-    "Try and test": ("demo", "load", "simulate"),
+    "Try and test": ("demo", "plan", "load", "simulate"),
 }
 EXAMPLES: Final = {
     "serve": "veltrix serve --port 8081",
     "run": "veltrix run registration --config cluster.toml",
     "demo": "veltrix demo --people 1000",
     "load": "veltrix load http://127.0.0.1:8080 --registrants 5000",
+    "plan": "veltrix plan --people 100000 --seats 2000",
     "doctor": "veltrix doctor --mail-to me@example.org",
     "top": "veltrix top",
     "trace": "veltrix trace reg_0123456789abcdef",

@@ -64,6 +64,9 @@ PLAN_TASK_BYTES: Final = 512 * 2**20
 PLAN_TASK_S: Final = 20
 PLAN_MEASURING_MAX_S: Final = 300
 PLAN_MEASURING_EVERY_S: Final = 900  # how often organizers can have the machine measured, if it fails
+# Nothing is measured while the platform takes more commands, or more of a core.
+PLAN_RUSH_COMMANDS_PER_S: Final = 20
+PLAN_RUSH_CORES: Final = 0.3
 
 # -- connections of the HTTP server --------------------------------------------------------------
 FILES_OF_PROCESS: Final = 200  # databases, mails and webhooks need files, too

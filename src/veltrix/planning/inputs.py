@@ -155,11 +155,12 @@ class Cost:
 class Costs:
     """What one person's steps cost.
 
-    `page` is the event's page with its files, and `form` the second step. An order is refused, or accepted
-    as `free_order` or `paid_order`; each `question` adds to it. `ticket` is the order's own page.
+    `page` is the event's page with its files, and `form` the second step of a paid event. An order is
+    refused, or accepted as free or paid; each `question` adds to it. `ticket` is the order's own page.
     """
 
     page: Cost
+    sold_out_page: Cost
     reload: Cost
     form: Cost
     seats_poll: Cost

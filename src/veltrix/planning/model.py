@@ -1,15 +1,17 @@
 """A fluid model of an on-sale, stepped second by second.
 
 Groups of people stand in one queue, in the order of their requests. In each step, every resource has its
-capacity to spend, and the queue is served until one is used up. A group that has been served joins the end of
-the queue with its next request. Payments and mails follow with what is left.
+capacity to spend. When one is used up, only requests that do not need it go on. A group that has been served
+joins the end of the queue with its next request. Payments and mails follow with what is left. The seconds of
+a short on-sale are divided into ticks, because the first to arrive get a request or two ahead of the others.
 """
 
 from __future__ import annotations
 
+import itertools
 import math
 from collections import deque
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
@@ -18,6 +20,9 @@ from veltrix.planning.inputs import Cost, Costs, Payment, Setup, Situation, Tls
 from veltrix.planning.results import Resource
 
 _POLL_EVERY_S: Final = 25.0  # an open form asks for the free seats: checkout_base.js
+_TICKS: Final = 400
+_TICKS_PER_S_MAX: Final = 20
+_OPENING_SHARE: Final = 0.25  # of what a page costs the load generator
 _NOBODY: Final = 1e-6
 
 Load = dict[Resource, float]
@@ -26,12 +31,18 @@ Load = dict[Resource, float]
 
 class Request(Enum):
     PAGE = auto()
+    FILES = auto()
+    SOLD_OUT_PAGE = auto()
+    SOLD_OUT_FORM = auto()
     FORM = auto()
     ORDER = auto()
     REFUSED_ORDER = auto()
     WAITLIST_ORDER = auto()
     TICKET = auto()
     POLL = auto()
+
+
+_IF_SOLD_OUT: Final = {Request.PAGE: Request.SOLD_OUT_PAGE, Request.FORM: Request.SOLD_OUT_FORM}
 
 
 class Group(NamedTuple):
@@ -75,14 +86,18 @@ def request_costs(situation: Situation, setup: Setup, costs: Costs) -> dict[Requ
     """Return what each request costs for one person, with their reloads."""
 
     def public(cost: Cost) -> Cost:
-        return Cost(0.0, 0.0, cost.generator_s, cost.sent_bytes) if setup.has_cache else cost
+        # What the decider spent while such a step was measured is its idle work.
+        return replace(cost, http_s=0.0 if setup.has_cache else cost.http_s, decider_s=0.0)
 
     handshake = {Tls.NONE: Cost(), Tls.ECDSA: costs.ecdsa_handshake, Tls.RSA: costs.rsa_handshake}[setup.tls]
     reloads, answers = public(costs.reload) * situation.reloads, costs.question * situation.questions
     order = (costs.free_order if situation.payment is Payment.FREE else costs.paid_order) + answers
     return {
-        Request.PAGE: handshake + public(costs.page) + reloads,
+        Request.PAGE: handshake + public(costs.page) * 0.5,
+        Request.FILES: public(costs.page) * 0.5 + reloads,
+        Request.SOLD_OUT_PAGE: handshake + public(costs.sold_out_page) + reloads * 2,
         Request.FORM: public(costs.form),
+        Request.SOLD_OUT_FORM: public(costs.form) + reloads,
         Request.ORDER: order,
         Request.REFUSED_ORDER: costs.refusal + answers + reloads,
         Request.WAITLIST_ORDER: costs.refusal + answers + order,  # the page asks first
@@ -106,6 +121,33 @@ def load_of(cost: Cost, setup: Setup, events: int) -> Load:
     }
 
 
+class _Queue:
+    """Groups in the order of their arrival, with a lane for each request, so that blocked ones are passed."""
+
+    def __init__(self) -> None:
+        self._lanes: dict[Request, deque[tuple[int, Group]]] = {}
+        self._numbers = itertools.count()
+
+    def __bool__(self) -> bool:
+        return bool(self._lanes)
+
+    def append(self, group: Group) -> None:
+        self._lanes.setdefault(group.request, deque()).append((next(self._numbers), group))
+
+    def first(self, blocked: set[Request]) -> Group | None:
+        heads = [lane[0] for request, lane in self._lanes.items() if request not in blocked]
+        return min(heads)[1] if heads else None
+
+    def remove(self, request: Request, people: float) -> None:
+        """Take people from the first group with this request."""
+        lane = self._lanes[request]
+        number, group = lane.popleft()
+        if people < group.people:
+            lane.appendleft((number, group._replace(people=group.people - people)))
+        elif not lane:
+            del self._lanes[request]
+
+
 @dataclass(slots=True)
 class _Backlog:
     """Work that follows the answers: at most `per_s`, with the capacity that they leave."""
@@ -123,9 +165,9 @@ class _Backlog:
         self.open += count
         self.done_s = max(self.done_s or 0.0, now_s)
 
-    def work(self, used: Load, start_s: float, step_s: float) -> float:
-        """Do a step's work, and return how much that was."""
-        count = min(self.open, self.per_s * step_s, _room(self.load, used, step_s))
+    def work(self, used: Load, start_s: float, tick_s: float) -> float:
+        """Do a tick's work, and return how much that was."""
+        count = min(self.open, self.per_s * tick_s, _room(self.load, used, tick_s))
         if count > 0:
             _spend(used, self.load, count)
             self.open -= count
@@ -137,8 +179,8 @@ class _Backlog:
         return from_s + self.open * self.seconds_each if self.open > _NOBODY else self.done_s
 
 
-def _room(load: Load, used: Load, step_s: float) -> float:
-    fitting = [(step_s - used[resource]) / seconds for resource, seconds in load.items() if seconds]
+def _room(load: Load, used: Load, tick_s: float) -> float:
+    fitting = [(tick_s - used[resource]) / seconds for resource, seconds in load.items() if seconds]
     return max(0.0, min(fitting, default=math.inf))
 
 
@@ -155,8 +197,9 @@ class _Run:
         self._situation = situation
         self._loads = {name: load(cost) for name, cost in request_costs(situation, setup, costs).items()}
         self._payments = _Backlog(load(costs.online_payment), setup.payments_per_s / slowdown)
+        # Where notification has a process of its own, mails are in fact somewhat earlier.
         self._mails = _Backlog(load(Cost(decider_s=costs.mail_s)), setup.mails_per_s or math.inf)
-        self._queue: deque[Group] = deque()
+        self._queue = _Queue()
         self._typing: deque[tuple[float, Group]] = deque()
         self._free_orders = situation.seats / situation.seats_per_order
         self._free_waitlist = float(situation.waitlist)
@@ -164,44 +207,53 @@ class _Run:
         serving_s = situation.people * sum(max(load.values()) for load in self._loads.values())
         longest_s = situation.arrival.within_s + situation.typing_s + serving_s
         self._outcome = Outcome(step_s=max(1, math.ceil(longest_s / limits.PLAN_STEPS)))
+        self._ticks = max(1, min(_TICKS_PER_S_MAX, int(_TICKS / (longest_s + 1))))
+        self._tick_s = self._outcome.step_s / self._ticks
+        self._arrival = situation.arrival
+        if setup.has_generator:  # it opens one connection after the other
+            opening_s = situation.people * costs.page.generator_s * slowdown * _OPENING_SHARE
+            self._arrival = replace(self._arrival, within_s=max(self._arrival.within_s, opening_s))
         if not situation.seats:
             self._outcome.sold_out_s = 0.0
 
     def run(self) -> Outcome:
-        outcome, people, step_s = self._outcome, self._situation.people, self._outcome.step_s
-        outcome.waiting.append(people * self._situation.arrival.share_by(0))
-        start_s, queued_steps = 0, 0
+        outcome, people, tick_s = self._outcome, self._situation.people, self._tick_s
+        outcome.peak = people * self._arrival.share_by(0)
+        outcome.waiting.append(outcome.peak)
+        ticks = queued_ticks = 0
         in_all, in_queue = dict.fromkeys(Resource, 0.0), dict.fromkeys(Resource, 0.0)
-        while self._arrived < people or self._queue or self._typing:
-            self._enqueue(start_s + step_s)
+        while self._arrived < people or self._queue or self._typing or ticks % self._ticks:
+            start_s, ticks = ticks * tick_s, ticks + 1
+            self._enqueue(ticks * tick_s)
             used = self._serve(start_s)
-            outcome.waiting.append(max(0.0, self._arrived - outcome.answered))
             _spend(in_all, used, 1)
             if self._queue:
                 _spend(in_queue, used, 1)
-                queued_steps += 1
-            self._mails.open += self._payments.work(used, start_s, step_s)
-            self._mails.work(used, start_s, step_s)
-            start_s += step_s
-        outcome.peak = max(outcome.waiting)
-        outcome.has_queue = queued_steps > 0
-        spent, steps = (in_queue, queued_steps) if queued_steps else (in_all, start_s // step_s)
-        outcome.busy = {resource: spent[resource] / (steps * step_s) for resource in Resource}
-        outcome.paid_s = self._payments.finish(start_s)
+                queued_ticks += 1
+            self._mails.open += self._payments.work(used, start_s, tick_s)
+            self._mails.work(used, start_s, tick_s)
+            waiting = max(0.0, self._arrived - outcome.answered)
+            outcome.peak = max(outcome.peak, waiting)
+            if not ticks % self._ticks:
+                outcome.waiting.append(waiting)
+        outcome.has_queue, end_s = queued_ticks > 0, ticks * tick_s
+        spent, spent_s = (in_queue, queued_ticks * tick_s) if queued_ticks else (in_all, end_s)
+        outcome.busy = {resource: spent[resource] / spent_s for resource in Resource}
+        outcome.paid_s = self._payments.finish(end_s)
         self._mails.open += self._payments.open
-        mailed_s = self._mails.finish(start_s)
+        mailed_s = self._mails.finish(end_s)
         outcome.mailed_s = None if mailed_s is None else max(mailed_s, outcome.paid_s or 0.0)
         return outcome
 
     def _enqueue(self, until_s: float) -> None:
-        """Add the requests that are sent in this step."""
-        arrival = self._situation.arrival
+        """Add the requests that are sent in this tick."""
+        arrival = self._arrival
         arrived = self._situation.people * arrival.share_by(until_s)
         self._join(Request.PAGE, arrived - self._arrived, min(until_s, arrival.within_s))
         self._arrived = arrived
         while self._typing and self._typing[0][0] <= until_s:
             self._queue.append(self._typing.popleft()[1])
-        polls = (self._in_form - self._polling) * min(1.0, self._outcome.step_s / _POLL_EVERY_S)
+        polls = (self._in_form - self._polling) * min(1.0, self._tick_s / _POLL_EVERY_S)
         if polls >= 1:
             self._polling += polls
             self._join(Request.POLL, polls, until_s)
@@ -211,25 +263,25 @@ class _Run:
             self._queue.append(Group(request, people, due_s))
 
     def _serve(self, start_s: float) -> Load:
-        """Serve the queue for a step, and return what that took."""
+        """Serve the queue for a tick, and return what that took."""
         used = dict.fromkeys(Resource, 0.0)
-        while self._queue:
-            group = self._queue.popleft()
+        blocked: set[Request] = set()
+        while group := self._queue.first(blocked):
             request, most = self._decide(group.request)
-            room = _room(self._loads[request], used, self._outcome.step_s)
-            served = min(group.people, most, room)
-            if served < group.people:
-                self._queue.appendleft(group._replace(people=group.people - served))
-            before_s = start_s + max(used.values())
+            room = _room(self._loads[request], used, self._tick_s)
+            if room < _NOBODY:
+                blocked.add(group.request)
+                continue
+            served, before_s = min(group.people, most, room), start_s + max(used.values())
+            self._queue.remove(group.request, served)
             _spend(used, self._loads[request], served)
-            if served:
-                self._advance(Group(request, served, group.due_s), before_s, start_s + max(used.values()))
-            if served == room:
-                break
+            self._advance(Group(request, served, group.due_s), before_s, start_s + max(used.values()))
         return used
 
     def _decide(self, request: Request) -> tuple[Request, float]:
         """Return what becomes of a request now, and for how many people at most."""
+        if request in _IF_SOLD_OUT and not self._free_orders + self._free_waitlist:
+            return _IF_SOLD_OUT[request], math.inf
         if request is not Request.ORDER:
             return request, math.inf
         if self._free_orders > 0:
@@ -244,9 +296,11 @@ class _Run:
         now_s, typing_s = max(until_s, due_s), self._situation.typing_s
         if request is Request.POLL:
             self._polling -= people
-        elif request is Request.PAGE and self._free_orders + self._free_waitlist > 0:
+        elif request is Request.PAGE:
+            self._join(Request.FILES, people, due_s)
+        elif request is Request.FILES and self._situation.payment is not Payment.FREE:
             self._join(Request.FORM, people, due_s)
-        elif request is Request.FORM:
+        elif request in (Request.FILES, Request.FORM):
             self._in_form += people
             if typing_s:
                 self._typing.append((now_s + typing_s, Group(Request.ORDER, people, due_s + typing_s)))

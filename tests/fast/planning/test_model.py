@@ -69,8 +69,9 @@ def test_people_are_conserved(seed):
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_more_capacity_is_never_slower(seed):
-    """Within a step, which is the model's resolution."""
+    """Within a step. For the same requests: if seats run out, faster pages let more people order in vain."""
     situation, setup = drawn(seed)
+    situation = replace(situation, seats=3 * situation.people if seed % 4 else 0, waitlist=0)
     before = simulate(situation, setup, COSTS)
     for better in (
         {"cores": 2 * setup.cores},
@@ -114,6 +115,14 @@ def test_latecomers_read_sold_out_and_do_not_order():
     situation = Situation(people=6_000, seats=200, arrival=Arrival(60))
     outcome = simulate(situation, PLAIN, only(refusal=Cost(decider_s=0.05)))
     assert (outcome.sold_out_s, outcome.all_answered_s) == pytest.approx((1, 60))
+
+
+def test_pages_do_not_wait_for_the_decider():
+    """The seats last for 10 s, in which 2,000 people get the form and order."""
+    order, situation = Cost(decider_s=0.01), Situation(people=4_000, seats=2_000, arrival=Arrival(20))
+    outcome = simulate(situation, PLAIN, only(free_order=order, refusal=order * 2))
+    assert outcome.sold_out_s == pytest.approx(10)
+    assert 26 - 1e-6 <= outcome.all_answered_s <= 30  # those of the tenth second may read "sold out"
 
 
 def test_payments_and_mails_keep_to_their_limits():

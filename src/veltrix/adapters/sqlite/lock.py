@@ -82,6 +82,14 @@ def published_urls(directory: str | os.PathLike[str]) -> tuple[str, str] | None:
     return (lines[1], lines[2]) if len(lines) == 3 else None
 
 
+def owner_pid(directory: str | os.PathLike[str]) -> int | None:
+    """The id of the process that uses the directory, or used it last."""
+    try:
+        return int((Path(directory) / "lock").read_text("utf-8").partition("\n")[0])
+    except (OSError, ValueError):
+        return None
+
+
 def _lock_exclusively(descriptor: int) -> None:
     if sys.platform == "win32":
         _log.warning("this platform has no file locks: start one process only on a data directory")

@@ -82,7 +82,7 @@ def rehearse(  # noqa: PLR0913 - an argument an option
     with told():
         _check_names(fault or [])
         it, fresh = _cluster(directory.resolve(), profile, hosts, processing)
-        kept = it.directory / "rehearsed.jsonl"
+        kept = it.directory / report.RESULTS_FILE
         results = report.read_results(kept) if more else []
         if not more:
             kept.unlink(missing_ok=True)

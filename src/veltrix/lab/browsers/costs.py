@@ -41,10 +41,19 @@ class ProcessTree:
         for pid in self._pids:
             self._pids += children[pid]  # the loop goes on with them
 
-    def cpu_s(self) -> float:
-        """Return their CPU time, in user and kernel mode."""
-        total_s = 0.0
+    def running(self, module: str) -> list[int]:
+        """Return the ids of those that were started with a module of this package."""
+        pids = []
         for pid in self._pids:
+            with suppress(OSError):
+                if module.encode() in (_PROCESSES / str(pid) / "cmdline").read_bytes():
+                    pids.append(pid)
+        return pids
+
+    def cpu_s(self, pids: Sequence[int] | None = None) -> float:
+        """Return the CPU time of all, or of these, in user and kernel mode."""
+        total_s = 0.0
+        for pid in self._pids if pids is None else pids:
             with suppress(OSError):
                 total_s += time.clock_gettime(~pid << 3 | 2)  # the clock that clock_getcpuclockid(3) names
         return total_s
@@ -107,12 +116,13 @@ def mails_due(visits: Sequence[Visit]) -> int:
 
 
 class Lockstep:
-    """Lets everybody finish a step before anybody takes the next, 100 at a time, and so measures each alone.
+    """Lets everybody finish a step before anybody takes the next, some at a time, and so measures each alone.
 
     `cpu_s` has the server's CPU time for each step. Mails count for the step that causes them.
     """
 
-    def __init__(self, meter: Meter) -> None:
+    def __init__(self, meter: Meter, at_once: int = _AT_ONCE) -> None:
+        self._at_once = at_once
         self.cpu_s: defaultdict[Step, float] = defaultdict(float)
         self._meter = meter
         self._waiting: defaultdict[Step, deque[asyncio.Future[None]]] = defaultdict(deque)
@@ -142,11 +152,19 @@ class Lockstep:
         await self._is_quiet.wait()
         while self._waiting:
             step = next(step for step in Step if step in self._waiting)
-            self._admitted = self._waiting.pop(step)
-            self._busy = min(_AT_ONCE, len(self._admitted))
-            self._is_quiet.clear()
-            before_s = self._meter.processes.cpu_s()
-            for _ in range(self._busy):
-                self._admitted.popleft().set_result(None)
-            await self._is_quiet.wait()
-            self.cpu_s[step] += await self._meter.cpu_s(mails_due(visits)) - before_s
+            await self.measure(step, visits)
+
+    async def measure(self, step: Step, visits: Sequence[Visit]) -> None:
+        """Let a step be taken, and note what it costs."""
+        before_s = self._meter.processes.cpu_s()
+        await self.take(step)
+        self.cpu_s[step] += await self._meter.cpu_s(mails_due(visits)) - before_s
+
+    async def take(self, step: Step) -> None:
+        """Return when all who wait for a step have taken it."""
+        self._admitted = self._waiting.pop(step)
+        self._busy = min(self._at_once, len(self._admitted))
+        self._is_quiet.clear()
+        for _ in range(self._busy):
+            self._admitted.popleft().set_result(None)
+        await self._is_quiet.wait()

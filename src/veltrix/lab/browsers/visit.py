@@ -139,6 +139,8 @@ class Visitor:
             return await self._wait_for_provider(waiting)
         if page.element('name="do" value="pay"'):
             return await browser.open(step, browser.address, "do=pay")
+        if (order := page.element("data-page=")) and "data-live" in order:
+            return await self._wait_for_change(order)
         raise ErrorPage(f"a page that leads nowhere: {page.heading}")
 
     def _quantities(self, form: Form) -> dict[str, str]:
@@ -332,6 +334,17 @@ class Visitor:
         return await self._browser.open(Step.PAYMENT, waiting["data-page"])
 
     # registration.js
+
+    async def _wait_for_change(self, order: Mapping[str, str]) -> Page | None:
+        """Stay on "We're checking your payment" until its stream has a newer version of the order."""
+        browser, version = self._browser, order["data-version"]
+        if not (await browser.listen(Step.PAYMENT, order["data-stream"])).is_stream:
+            raise ErrorPage(f"{Step.PAYMENT}: no stream")
+        while version == order["data-version"]:
+            name, data = await browser.event()
+            if name == b"registration":
+                version = str(json.loads(data)["registration"]["version"])
+        return await browser.open(Step.OWN_PAGE, order["data-page"])
 
     async def _stay_on_own_page(self, page: Page) -> None:
         """Look at the order. The person leaves once its stream has said that the page is up to date."""

@@ -131,6 +131,10 @@ def _event_body(options: LoadOptions, tag: str, payment: Payment | None) -> dict
         for category in categories:
             del category["price"]
     waitlist = None if options.waitlist is None else {"size": options.waitlist, "mode": "strict"}
+    questions = [
+        {"key": f"q{number}", "label": f"Question {number}", "required": True}
+        for number in range(1, options.questions + 1)
+    ]
     return {
         "slug": f"load-{tag}",
         "title": {"default": "en", "values": {"en": options.title}},
@@ -143,6 +147,7 @@ def _event_body(options: LoadOptions, tag: str, payment: Payment | None) -> dict
         "seats_per_registration": len(options.mix.party_weights),
         "one_per_email": options.one_per_email,
         "waitlist": waitlist,
+        **({"form": {"questions": questions}} if questions else {}),
         **({"payment": _PAYMENTS[payment]} if payment in _PAYMENTS else {}),
     }  # fmt: skip
 

@@ -69,7 +69,7 @@ class LoadOptions:
     than `late_ms` after its scheduled time is late; above `late_share_max` the run is invalid.
 
     `wait_s` is sent as `Prefer: wait`; None leaves it to the server. With two `pools` the published event has
-    a second category with its own pool inside the total.
+    a second category with its own pool inside the total. Its form has so many required `questions`.
 
     Against a cluster: `also` are further URLs of the same platform, over which connections are spread. With
     `patience_s`, people follow a 202 to its decision, and repeat unanswered requests (connection lost, 503,
@@ -96,6 +96,7 @@ class LoadOptions:
     one_per_email: bool = True
     title: str = "A load test"
     pools: int = 2
+    questions: int = 0
     access_code: str | None = None
     mix: Mix = field(default_factory=Mix)
     timeout_s: float = 30.0

@@ -17,6 +17,7 @@ from rich.text import Text
 
 from veltrix.lab.rehearsal.faults import BY_NAME, FAULTS, Measure
 
+RESULTS_FILE: Final = "rehearsed.jsonl"
 MONEY: Final = "wrong money"
 CHECKS: Final = ("lost", "doubled", "out of order", "oversold", "unanswered", "untold", MONEY)
 BEGIN: Final = "<!-- rehearsed: written by veltrix cluster rehearse -->"

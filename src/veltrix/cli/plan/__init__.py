@@ -1,0 +1,1 @@
+"""`veltrix plan`: predicts an on-sale."""

@@ -1,0 +1,196 @@
+"""Gathers what a prediction needs: the event, the settings, and a current calibration."""
+
+from __future__ import annotations
+
+import re
+import signal
+import time
+from collections.abc import Iterator, Mapping
+from contextlib import AsyncExitStack, contextmanager
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any, Final
+from urllib.parse import urlsplit
+
+from veltrix import __version__
+from veltrix.adapters.sqlite.lock import owner_pid
+from veltrix.app.process import run_on_fast_loop
+from veltrix.cli.common.exit_codes import ExitCode
+from veltrix.cli.common.failures import Failure, no_data
+from veltrix.cli.common.output import console, warn
+from veltrix.cli.common.stores import store_exists
+from veltrix.config import Config
+from veltrix.lab.calibration.machine import machine_name, recovery_in, setup_of
+from veltrix.ops.stores import document_store, opened_paths
+from veltrix.planning.events import arrival_at, situation_of
+from veltrix.planning.inputs import Arrival, Calibration, Costs, Setup, Situation
+from veltrix.planning.prediction import predict, with_cores
+from veltrix.planning.results import Prediction
+from veltrix.planning.store import load_calibration, save_calibration
+from veltrix.ports.queries import EventView, Queries
+
+_EVENT: Final = re.compile(r"(?:(?:.*/)?(?:e|events)/(?=evt_|[^/]+/))?([^/]+)(?:/([^/]+))?/?")
+_KEPT: Final = ("tls", "has_cache", "bandwidth_mbit", "payments_per_s")
+_KEPT_OF_CLUSTER: Final = ("cores", "memory_bytes", "http_processes", "deciders", "connections")
+
+
+@dataclass(frozen=True, slots=True)
+class Question:
+    """`sale` and `setup` have the fields of `Situation` and `Setup` that options give."""
+
+    people: int
+    events: int
+    event: str | None
+    like: str | None
+    over_s: float | None
+    sale: Mapping[str, Any]
+    setup: Mapping[str, Any]
+
+
+@dataclass(frozen=True, slots=True)
+class Answer:
+    situation: Situation
+    setup: Setup
+    calibration: Calibration
+    prediction: Prediction
+
+
+def answer(config: Config, question: Question, rehearsed: Path, *, calibrate: bool, keep: bool) -> Answer:
+    """Predict, after measuring if necessary. Raises `Failure`; for wrong options before it measures."""
+    if question.event is None and "seats" not in question.sale:
+        raise Failure("what is on sale?", "name an event, or give --seats", ExitCode.USAGE)
+    if question.like is not None and question.over_s is not None:
+        raise Failure("--over and --like both say how people arrive", "give one of them", ExitCode.USAGE)
+    if keep and not config.clustered and not question.setup.keys() & set(_KEPT):
+        raise Failure(
+            "there is nothing to keep", "give --tls, --cache, --bandwidth or --payments-per-s", ExitCode.USAGE
+        )
+    previous = signal.signal(
+        signal.SIGTERM, signal.default_int_handler
+    )  # the measured platform must stop too
+    try:
+        return run_on_fast_loop(_answer(config, question, rehearsed, calibrate=calibrate, keep=keep))
+    finally:
+        signal.signal(signal.SIGTERM, previous)
+
+
+async def _answer(
+    config: Config, question: Question, rehearsed: Path, *, calibrate: bool, keep: bool
+) -> Answer:
+    situation = await _situation(config, question)
+    with _as_usage_error(f"the rehearsals in {rehearsed} cannot be read: "):
+        recovery = recovery_in(rehearsed)
+    async with document_store(config) as documents:
+        kept = await load_calibration(documents)
+        names = (*_KEPT, *(_KEPT_OF_CLUSTER if config.clustered else ()))
+        actual = setup_of(config)
+        if kept is not None:
+            actual = replace(actual, **{name: getattr(kept.setup, name) for name in names})
+            if not (recovery.is_process_rehearsed or recovery.is_node_rehearsed):
+                recovery = kept.recovery  # of a run in another working directory
+        with _as_usage_error():
+            setup = _what_if(actual, question.setup)
+        if keep:
+            actual = replace(actual, **{name: getattr(setup, name) for name in names})
+        calibration = replace(
+            await _current(config, kept, actual, again=calibrate), setup=actual, recovery=recovery
+        )
+        if calibration != kept:
+            await save_calibration(documents, calibration)
+    return Answer(situation, setup, calibration, predict(situation, calibration, setup))
+
+
+@contextmanager
+def _as_usage_error(context: str = "") -> Iterator[None]:
+    try:
+        yield
+    except ValueError as error:
+        raise Failure(f"{context}{error}", "", ExitCode.USAGE) from None
+
+
+def _what_if(setup: Setup, options: Mapping[str, Any]) -> Setup:
+    if "deciders" in options:
+        setup = replace(setup, is_cluster=True, http_processes=max(1, setup.http_processes))
+    if options.get("cores", setup.cores) != setup.cores:
+        setup = with_cores(setup, options["cores"])
+    return replace(setup, **options)
+
+
+async def _situation(config: Config, question: Question) -> Situation:
+    situation, arrival = Situation(people=question.people, seats=0), None
+    if question.event is not None or question.like is not None:
+        if not store_exists(config, "ledger.db"):
+            raise no_data(config.data.directory, "ledger.db")
+        async with opened_paths(config) as (_, queries, _, _):
+            if question.event is not None:
+                situation = situation_of(await _find(queries, question.event), question.people)
+            if question.like is not None:
+                arrival = await arrival_at(queries, (await _find(queries, question.like)).event.id)
+                if arrival is None:
+                    raise Failure(
+                        f"nobody has registered for {question.like}", "give --over instead", ExitCode.USAGE
+                    )
+    totals = {"seats": situation.seats * question.events, "waitlist": situation.waitlist * question.events}
+    with _as_usage_error():
+        arrival = arrival or Arrival(question.over_s or 0.0)
+        return replace(situation, events=question.events, arrival=arrival, **{**totals, **question.sale})
+
+
+async def _find(queries: Queries, name: str) -> EventView:
+    with _as_usage_error(f"{name} is no event: "):
+        match = _EVENT.fullmatch(urlsplit(name).path)
+    view = None
+    if match:
+        view = await (queries.event_by_slug(match[1], match[2]) if match[2] else queries.event(match[1]))
+    if view is None:
+        raise Failure(f"there is no event {name}", "`veltrix event list` shows the ids", ExitCode.USAGE)
+    return view
+
+
+async def _current(config: Config, kept: Calibration | None, setup: Setup, *, again: bool) -> Calibration:
+    """During a rush, an outdated calibration is better than none."""
+    machine = machine_name()
+    if kept is not None and not again and (kept.version, kept.machine) == (__version__, machine):
+        return kept
+    costs = await _measure(config)
+    if costs is not None:
+        return Calibration(
+            version=__version__,
+            machine=machine,
+            measured_ms=time.time_ns() // 10**6,
+            costs=costs,
+            setup=setup,
+        )
+    if kept is None or again:
+        raise Failure("the platform is busy, and measuring would slow it down", "try again when it is calm")
+    warn(f"the platform is busy, so the measurements of version {kept.version} on {kept.machine} are used")
+    return kept
+
+
+async def _measure(config: Config) -> Costs | None:
+    """Return None because of a rush."""
+    from veltrix.lab.browsers.browser import ErrorPage
+    from veltrix.lab.browsers.connection import ConnectionLost
+    from veltrix.lab.browsers.costs import can_measure
+    from veltrix.lab.calibration import guard
+    from veltrix.lab.load.client import ClientError
+    from veltrix.lab.load.platform import PlatformError
+
+    if not can_measure():
+        raise Failure("this system does not tell the CPU time of other processes", "run it on Linux")
+    console(stderr=True).print("Measuring this machine, for about half a minute …", style="dim")
+    async with AsyncExitStack() as stack:
+        log = (
+            (await stack.enter_async_context(opened_paths(config)))[0]
+            if store_exists(config, "log.db")
+            else None
+        )
+        activity = guard.activity_of(log, None if config.clustered else owner_pid(config.data.directory))
+        try:
+            return await guard.unless_rush(activity, guard.measure_aside)
+        except guard.RushError:
+            return None
+        except (ClientError, ConnectionLost, ErrorPage, PlatformError) as error:
+            raise Failure(
+                f"measuring failed: {error}", "try again; `veltrix load --browsers` shows more"
+            ) from None

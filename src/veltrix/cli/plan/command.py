@@ -1,0 +1,155 @@
+"""The options of `veltrix plan`."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Annotated, Any, Final
+
+import typer
+
+from veltrix.cli.common.exit_codes import ExitCode
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, of_platform
+from veltrix.domain import limits
+from veltrix.planning.inputs import Payment, Tls
+
+_REHEARSALS: Final = Path("var/cluster")
+
+
+def _option(
+    text: str, metavar: str | None = None, least: float | None = None, most: float | None = None
+) -> Any:
+    return typer.Option(help=text, metavar=metavar, min=least, max=most, show_default=False)
+
+
+Event = Annotated[
+    str | None,
+    typer.Argument(metavar="[EVENT]", help="Its id, ORGANIZER/SLUG, or its page's URL.", show_default=False),
+]
+People = Annotated[int, _option("People who come, to all events together.", "N", 1, limits.PLAN_PEOPLE_MAX)]
+Seats = Annotated[int | None, _option("Free seats of all events.  [default: the event's]", "N", 0, 10**9)]
+Waitlist = Annotated[
+    int | None, _option("Room on the waitlists.  [default: the event's, or 0]", "N", 0, 10**9)
+]
+Events = Annotated[
+    int, _option("Events that go on sale together.  [default: 1]", "N", 1, limits.PLAN_EVENTS_MAX)
+]
+PerOrder = Annotated[
+    float | None, _option("Seats of an average order.  [default: 2]", "N", 1, limits.PLAN_COUNT_MAX)
+]
+Questions = Annotated[
+    int | None, _option("Questions of the form.  [default: the event's, or 0]", "N", 0, limits.PLAN_COUNT_MAX)
+]
+Paying = Annotated[
+    Payment | None, _option("`later` is at the door or by bank transfer.  [default: the event's, or free]")
+]
+Over = Annotated[
+    float | None,
+    _option("People arrive within S seconds.  [default: at once]", "S", 0, limits.PLAN_DURATION_MAX_S),
+]
+Like = Annotated[str | None, _option("People arrive as at this earlier event.", "EVENT")]
+Typing = Annotated[
+    float | None, _option("Their time for the form.  [default: 0]", "S", 0, limits.PLAN_DURATION_MAX_S)
+]
+Reloads = Annotated[float | None, _option("So many reload pages.  [default: 0.2]", "SHARE", 0, 1)]
+Certificate = Annotated[
+    Tls | None, _option("Key of the proxy's certificate; `none` if TLS ends elsewhere.  [default: ecdsa]")
+]
+Cache = Annotated[
+    bool | None,
+    typer.Option(
+        "--cache/--no-cache", help="A proxy or CDN caches public pages.  [default: no]", show_default=False
+    ),
+]
+Bandwidth = Annotated[float | None, _option("Outgoing Mbit/s.  [default: 1000]", "MBIT", 1, 10**7)]
+Mails = Annotated[
+    float | None,
+    _option("The mail server's limit; 0 is none.  [default: notification.mails_per_s]", "N", 0, 10**6),
+]
+Payments = Annotated[float | None, _option("The payment provider's limit.  [default: 10]", "N", 0.01, 10**6)]
+Cores = Annotated[
+    int | None, _option("What if: cores, of all nodes together.", "N", 1, limits.PLAN_CORES_MAX)
+]
+Processes = Annotated[
+    int | None, _option("What if: HTTP processes, or registration processes.", "N", 0, limits.PLAN_CORES_MAX)
+]
+Deciders = Annotated[
+    int | None, _option("What if: a cluster with N processing processes.", "N", 1, limits.PLAN_CORES_MAX)
+]
+Memory = Annotated[int | None, _option("What if: memory, of all nodes together.", "GIB", 1, 10**6)]
+OpenFiles = Annotated[
+    int | None, _option("Open-file limit of a process.  [default: this shell's]", "N", 256, 10**9)
+]
+Keep = Annotated[
+    bool,
+    typer.Option(
+        "--keep",
+        help="Keep --tls, --cache, --bandwidth, --payments-per-s and a cluster's size, "
+        "for later runs and the console.",
+    ),
+]
+Calibrate = Annotated[bool, typer.Option("--calibrate", help="Measure this machine again.")]
+Rehearsed = Annotated[Path, typer.Option(metavar="DIR", help="Directory of `veltrix cluster rehearse`.")]
+
+
+def plan(  # noqa: PLR0913 - an argument an option
+    event: Event = None,
+    *,
+    people: People,
+    seats: Seats = None,
+    waitlist: Waitlist = None,
+    events: Events = 1,
+    seats_per_order: PerOrder = None,
+    questions: Questions = None,
+    payment: Paying = None,
+    over: Over = None,
+    like: Like = None,
+    typing: Typing = None,
+    reloads: Reloads = None,
+    tls: Certificate = None,
+    cache: Cache = None,
+    bandwidth: Bandwidth = None,
+    mails_per_s: Mails = None,
+    payments_per_s: Payments = None,
+    cores: Cores = None,
+    processes: Processes = None,
+    deciders: Deciders = None,
+    memory: Memory = None,
+    open_files: OpenFiles = None,
+    keep: Keep = False,
+    calibrate: Calibrate = False,
+    rehearsed: Rehearsed = _REHEARSALS,
+    file: ConfigFile = None,
+    data: DataDirectory = None,
+    as_json: Json = False,
+) -> None:
+    """Predict an on-sale: whether it holds, how long people wait, and what to change.
+
+    The first run measures this machine for half a minute, never during a rush. Exit code 1: it does not hold.
+    """
+    from veltrix.app.connections import connections_of
+    from veltrix.cli.plan import answer, wording
+
+    sale = {"seats": seats, "waitlist": waitlist, "seats_per_order": seats_per_order, "questions": questions}
+    sale |= {"typing_s": typing, "reloads": reloads}
+    setup = {"bandwidth_mbit": bandwidth, "mails_per_s": mails_per_s, "payments_per_s": payments_per_s}
+    setup |= {"cores": cores, "http_processes": processes, "deciders": deciders}
+    setup |= {
+        "memory_bytes": memory and memory * 2**30,
+        "connections": open_files and connections_of(open_files),
+    }
+    question = answer.Question(
+        people,
+        events,
+        event,
+        like,
+        over,
+        _given(**sale, payment=payment),
+        _given(**setup, tls=tls, has_cache=cache),
+    )
+    result = answer.answer(of_platform(file, data), question, rehearsed, calibrate=calibrate, keep=keep)
+    (wording.print_as_json if as_json else wording.print_for_people)(result)
+    raise typer.Exit(ExitCode.OK if result.prediction.holds else ExitCode.NEGATIVE)
+
+
+def _given(**options: Any) -> dict[str, Any]:
+    return {name: value for name, value in options.items() if value is not None}

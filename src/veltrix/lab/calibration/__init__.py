@@ -1,0 +1,1 @@
+"""Measures what an on-sale costs on this machine, for `veltrix plan`."""

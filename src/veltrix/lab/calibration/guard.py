@@ -1,0 +1,93 @@
+"""Keeps measuring out of the way of real visitors: at low priority, and never during a rush."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import time
+from collections.abc import Awaitable, Callable, Coroutine
+from contextlib import suppress
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any, Final, NamedTuple, TypeVar
+
+from veltrix.domain import limits
+from veltrix.lab.browsers.costs import ProcessTree
+from veltrix.lab.calibration.journeys import PEOPLE, measure_costs
+from veltrix.lab.load.platform import LocalPlatform
+from veltrix.planning.inputs import Costs
+from veltrix.ports.log import Log
+
+T = TypeVar("T")
+_NICE: Final = 10
+_WATCH_S: Final = 1.0
+
+
+class RushError(Exception):
+    """The platform is busy."""
+
+
+class Activity(NamedTuple):
+    """The totals of the real platform at a time. Its CPU time shows visitors who only read pages."""
+
+    at_s: float
+    commands: int
+    cpu_s: float
+
+    def is_rush_since(self, earlier: Activity) -> bool:
+        passed_s = self.at_s - earlier.at_s
+        return (
+            self.commands - earlier.commands > limits.PLAN_RUSH_COMMANDS_PER_S * passed_s
+            or self.cpu_s - earlier.cpu_s > limits.PLAN_RUSH_CORES * passed_s
+        )
+
+
+ReadActivity = Callable[[], Awaitable[Activity]]
+
+
+def activity_of(log: Log | None, pid: int | None) -> ReadActivity:
+    """Watch a platform's log, and its processes if they run here."""
+    processes = ProcessTree(pid) if pid else None
+    # An old id may be another program's now, and the console starts this process as a child of the platform.
+    pids = [other for other in processes.running("veltrix") if other != os.getpid()] if processes else []
+
+    async def read() -> Activity:
+        ends = [(await log.bounds(number))[1] for number in range(log.identity.partitions)] if log else []
+        return Activity(time.monotonic(), sum(ends), processes.cpu_s(pids) if processes else 0.0)
+
+    return read
+
+
+async def unless_rush(
+    read: ReadActivity, work: Callable[[], Coroutine[Any, Any, T]], every_s: float = _WATCH_S
+) -> T:
+    """Work after a calm period. Raises `RushError` without one, and if a rush begins meanwhile."""
+    last, task = await read(), None
+    try:
+        while task is None or not task.done():
+            await (asyncio.sleep(every_s) if task is None else asyncio.wait([task], timeout=every_s))
+            earlier, last = last, await read()
+            if not (task and task.done()) and last.is_rush_since(earlier):
+                raise RushError
+            task = task or asyncio.create_task(work())
+        return task.result()
+    finally:
+        if task is not None:
+            task.cancel()
+            await asyncio.gather(task, return_exceptions=True)
+
+
+async def measure_aside(people: int = PEOPLE) -> Costs:
+    """Measure on a platform with temporary data. This process keeps the low priority.
+
+    Raises `PlatformError` and `ClientError`.
+    """
+    os.nice(_NICE)
+    with TemporaryDirectory(prefix="veltrix-plan-") as directory:
+        platform = LocalPlatform.start(Path(directory), environment={"VELTRIX_HTTP_PROCESSES": "1"})
+        try:
+            with suppress(OSError):  # where Linux shares time out by session, niceness counts within one only
+                Path(f"/proc/{platform.process.pid}/autogroup").write_text(str(_NICE), "ascii")  # noqa: ASYNC240 - not on a disk
+            return await measure_costs(platform, platform.new_key("plan", ("write", "admin")), people)
+        finally:
+            platform.stop()

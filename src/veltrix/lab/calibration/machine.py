@@ -1,0 +1,81 @@
+"""What this machine and its settings offer, within a container's limits, and what rehearsals have shown."""
+
+from __future__ import annotations
+
+import math
+import os
+import platform
+import re
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from veltrix.app.connections import connections_of
+from veltrix.app.process import http_processes_of, raise_file_limit
+from veltrix.config import Config
+from veltrix.lab.rehearsal.report import RESULTS_FILE, read_results
+from veltrix.planning.inputs import Recovery, Setup
+
+_CGROUP: Final = Path("/sys/fs/cgroup")
+_PROCESSOR: Final = re.compile(r"^model name\s*: (.+)$", re.MULTILINE)
+_PROCESS_FAULTS: Final = ("processing-kill", "kafka-leader-kill", "postgres-primary-kill")
+_NODE_FAULTS: Final = ("postgres-node-kill", "host-cut", "host-deaf", "host-mute")
+
+
+def machine_name() -> str:
+    """Return what the costs depend on. The host's name is left out: it changes with each container."""
+    processor = platform.machine()
+    with suppress(OSError):
+        if match := _PROCESSOR.search(Path("/proc/cpuinfo").read_text("utf-8")):
+            processor = match[1]
+    return f"{processor}, {_cores()} cores, Python {platform.python_version()}"
+
+
+def setup_of(config: Config) -> Setup:
+    """Return this machine with these settings. A cluster counts as one such node."""
+    processes = http_processes_of(config.http)
+    return Setup(
+        cores=_cores(),
+        memory_bytes=_memory_bytes(),
+        http_processes=max(1, processes) if config.clustered else processes,
+        is_cluster=config.clustered,
+        connections=connections_of(raise_file_limit()),
+        mails_per_s=config.notification.mails_per_s,
+    )
+
+
+def recovery_in(directory: Path) -> Recovery:
+    """Return the longest pauses that were rehearsed with this test cluster, or else the published ones.
+
+    Raises `ValueError` if the results are damaged.
+    """
+    try:
+        results = [result for result in read_results(directory / RESULTS_FILE) if not result.error]
+    except (TypeError, KeyError) as error:
+        raise ValueError(str(error)) from error
+    process, node = (
+        [max(result.deciding_s, result.intake_s) for result in results if result.fault in faults]
+        for faults in (_PROCESS_FAULTS, _NODE_FAULTS)
+    )
+    published = Recovery()
+    return Recovery(
+        max(process, default=published.process_s),
+        max(node, default=published.node_s),
+        bool(process),
+        bool(node),
+    )
+
+
+def _cores() -> int:
+    cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    with suppress(OSError, ValueError):  # "max" is no limit
+        quota, period = map(int, (_CGROUP / "cpu.max").read_text("ascii").split())
+        cores = min(cores, math.ceil(quota / period))
+    return cores
+
+
+def _memory_bytes() -> int:
+    memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+    with suppress(OSError, ValueError):
+        memory = min(memory, int((_CGROUP / "memory.max").read_text("ascii")))
+    return memory

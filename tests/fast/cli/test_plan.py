@@ -1,0 +1,127 @@
+"""`veltrix plan` with invented measurements: its words, its options, and when it measures."""
+
+import json
+from dataclasses import asdict
+
+import pytest
+
+from tests.support.planning import COSTS, SETUP
+from veltrix.cli.plan import answer
+from veltrix.lab.rehearsal.report import RESULTS_FILE, Result
+
+SALE = ("plan", "--people", "100000", "--seats", "2000")
+
+
+@pytest.fixture
+def measurements(monkeypatch):
+    """What the next measurements give; None is a rush."""
+    results = [COSTS]
+
+    async def measure(config):
+        return results.pop(0)
+
+    monkeypatch.setattr(answer, "_measure", measure)
+    monkeypatch.setattr(answer, "setup_of", lambda config: SETUP)
+    return results
+
+
+def test_the_answer_is_a_sentence_a_table_a_failure_and_changes(here, measurements):
+    """With an RSA key, handshakes come first."""
+    ended = here(*SALE, "--tls", "rsa", "--payment", "online")
+    assert ended.returncode == 0
+    assert ended.stdout.startswith(
+        "It holds: everybody has an answer after about 3.3 min (2.6 min to 4.0 min)."
+    )
+    for words in (
+        "seats gone",
+        "with TLS handshakes",
+        "last payment",
+        "26 s (published)",
+        "Use an ECDSA certificate",
+    ):
+        assert words in ended.stdout
+    assert "xtrapolated" not in ended.stdout
+
+
+def test_people_who_come_slowly_are_told_their_longest_wait(here, measurements):
+    """That the last one is answered after ten minutes would say nothing."""
+    assert here(*SALE, "--over", "600").stdout.startswith(
+        "It holds: the longest wait is about 0.0 s (0.0 s to"
+    )
+
+
+def test_what_does_not_hold_has_exit_code_1(here, measurements):
+    """The first suggestion is the memory that it takes."""
+    ended = here("plan", "--people", "400000", "--seats", "2000")
+    assert ended.returncode == 1
+    assert ended.stdout.startswith("It does not hold: about 49 % of the people see an error, because memory")
+    assert "1. Use 10 GiB of memory" in ended.stdout
+
+
+def test_a_cluster_is_extrapolated_and_not_kept(here, measurements):
+    """Half of the cores answer HTTP unless --processes says otherwise."""
+    what_if = ("--cores", "32", "--deciders", "4", "--events", "8")
+    assert "Extrapolated" in here(*SALE, *what_if).stdout
+    larger, same = (json.loads(here(*SALE, *options, "--json").stdout) for options in (what_if, ()))
+    assert (larger["setup"]["http_processes"], larger["failure"]["node_s"]) == (16, 25.6)
+    assert (same["setup"]["cores"], same["is_extrapolated"], same["holds"]) == (2, False, True)
+    assert larger["all_answered_s"]["high"] < same["all_answered_s"]["low"]
+
+
+def test_facts_about_the_proxy_are_kept_on_request(here, measurements):
+    """The console reads them from the calibration."""
+    here(*SALE, "--tls", "rsa", "--cores", "8", "--keep")
+    here(*SALE, "--cache")
+    kept = json.loads(here(*SALE, "--json").stdout)["calibration"]["setup"]
+    assert (kept["tls"], kept["has_cache"], kept["cores"]) == ("rsa", False, 2)
+
+
+@pytest.mark.parametrize("changed", ["__version__", "machine_name", "--calibrate"])
+def test_it_measures_once_until_something_changes(here, measurements, monkeypatch, changed):
+    """Another version, another machine, or the option."""
+    here(*SALE)
+    measurements.append(COSTS)
+    here(*SALE)
+    assert measurements == [COSTS]
+    if changed != "--calibrate":
+        monkeypatch.setattr(answer, changed, "99" if changed == "__version__" else lambda: "another")
+    here(*SALE, *[changed] * (changed == "--calibrate"))
+    assert measurements == []
+
+
+def test_a_rush_leaves_the_old_measurements_or_no_answer(here, measurements, monkeypatch):
+    """Both are said."""
+    measurements[:] = [None, COSTS, None]
+    refused = here(*SALE)
+    assert (refused.returncode, "the platform is busy" in refused.stderr) == (3, True)
+    here(*SALE)
+    monkeypatch.setattr(answer, "__version__", "99")
+    outdated = here(*SALE)
+    assert (outdated.returncode, "measurements of version" in outdated.stderr) == (0, True)
+
+
+def test_rehearsed_times_replace_the_published_ones(here, measurements, tmp_path):
+    """Each kind of failure names its own source."""
+    (tmp_path / "var/cluster").mkdir(parents=True)
+    result = Result(fault="processing-kill", measure="deciding", goal_s=3, deciding_s=7.5)
+    (tmp_path / "var/cluster" / RESULTS_FILE).write_text(json.dumps(asdict(result)) + "\n")
+    printed = here(*SALE, "--deciders", "1").stdout
+    assert "7.5 s (rehearsed here) longer; if a node fails, 26 s (published)" in printed
+
+
+@pytest.mark.parametrize(
+    ("arguments", "said"),
+    [
+        (("--people", "5"), "name an event, or give --seats"),
+        (("--people", "0", "--seats", "5"), "--people"),
+        (("--people", "5", "evt_1"), "there is no data"),
+        ((*SALE[1:], "--over", "5", "--like", "evt_1"), "give one of them"),
+        ((*SALE[1:], "--reloads", "nan"), "--reloads"),
+        ((*SALE[1:], "--deciders", "2", "--processes", "0"), "http_processes is 0"),
+        ((*SALE[1:], "--keep"), "nothing to keep"),
+    ],
+)
+def test_wrong_arguments_are_refused_before_measuring(here, measurements, arguments, said):
+    """With exit code 2."""
+    ended = here("plan", *arguments)
+    assert (ended.returncode, said in ended.stderr, measurements) == (2, True, [COSTS])
