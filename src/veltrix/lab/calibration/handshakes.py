@@ -24,15 +24,26 @@ _HANDSHAKES: Final = 100
 _FLIGHTS: Final = 3
 
 
-def handshake_cost(tls: Tls, directory: Path) -> Cost:
-    """Return the median for a key of 2048 bits (RSA) or on P-256, which is written to `directory`."""
+def handshake_costs(directory: Path) -> dict[Tls, Cost]:
+    """Return the medians for keys on P-256 and of 2048 bits (RSA), which are written to `directory`.
+
+    They take turns, so that a change in the core's speed does not hide their difference.
+    """
+    contexts = {tls: _contexts(tls, directory) for tls in (Tls.ECDSA, Tls.RSA)}
+    turns = [{tls: _handshake(*pair) for tls, pair in contexts.items()} for _ in range(_HANDSHAKES)]
+    return {
+        tls: Cost(sent_bytes=turns[0][tls].sent_bytes, proxy_s=median(turn[tls].proxy_s for turn in turns))
+        for tls in contexts
+    }
+
+
+def _contexts(tls: Tls, directory: Path) -> tuple[ssl.SSLContext, ssl.SSLContext]:
     path = directory / f"{tls}.pem"
     path.write_bytes(_key_and_certificate(tls))
     server, client = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     server.load_cert_chain(path)
     client.load_verify_locations(path)
-    costs = [_handshake(server, client) for _ in range(_HANDSHAKES)]
-    return Cost(sent_bytes=costs[0].sent_bytes, proxy_s=median(cost.proxy_s for cost in costs))
+    return server, client
 
 
 def _handshake(server_context: ssl.SSLContext, client_context: ssl.SSLContext) -> Cost:

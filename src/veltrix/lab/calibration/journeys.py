@@ -19,7 +19,7 @@ from veltrix.lab.browsers.crowd import Crowd
 from veltrix.lab.browsers.options import BrowserOptions
 from veltrix.lab.browsers.pages import Result
 from veltrix.lab.browsers.visit import Visit
-from veltrix.lab.calibration.handshakes import handshake_cost
+from veltrix.lab.calibration.handshakes import handshake_costs
 from veltrix.lab.load.client import ClientError, HttpClient, Target, resolve
 from veltrix.lab.load.event import publish_event, start_test_mode
 from veltrix.lab.load.options import LoadOptions, Payment
@@ -114,6 +114,7 @@ async def measure_costs(platform: LocalPlatform, key: str, people: int = PEOPLE)
     poll_s = await cpu_s_of_request(
         usage.processes, f"{platform.url}/seats/{paid.event}", 2 * few, _TIMEOUT_S
     )
+    handshakes = handshake_costs(platform.data.parent)
     return Costs(
         page=late.of(*_PAGE),
         sold_out_page=sold_out.of(*_PAGE),
@@ -127,8 +128,8 @@ async def measure_costs(platform: LocalPlatform, key: str, people: int = PEOPLE)
         ticket=(free.of(*_TICKET) + paid.of(*_TICKET)) * 0.5,
         online_payment=online.of(Step.PAYMENT),
         mail_s=(free.mail_s + paid.mail_s) / 2,
-        ecdsa_handshake=handshake_cost(Tls.ECDSA, platform.data.parent),
-        rsa_handshake=handshake_cost(Tls.RSA, platform.data.parent),
+        ecdsa_handshake=handshakes[Tls.ECDSA],
+        rsa_handshake=handshakes[Tls.RSA],
         process_bytes=idle_bytes // _PROCESSES,
         connection_bytes=crowd_bytes // people + _SOCKET_BYTES,
         restart_s=platform.started_s,
