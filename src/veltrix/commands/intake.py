@@ -5,11 +5,14 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter, deque
-from collections.abc import Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from typing import Final
 
 _STARTS_PER_STEP: Final = 50  # their work takes about 15 ms
+_STARTS_BESIDE_OTHERS: Final = 5
+_READS_PER_START: Final = 2
+_OTHERS_PER_STEP: Final = 8  # a buyer's own page takes about 2 ms
 _PASSES_PER_STEP: Final = 10
 _SAMPLE_MAX: Final = 10_000
 
@@ -26,64 +29,92 @@ class QueueEntry:
     fingerprint: str = ""
 
 
-class Intake:
-    """Starts registrations in arrival order, only a few in each iteration of the event loop.
+class _Queue:
+    """Lets `per_step()` requests go on in each iteration of the event loop, in arrival order. One passes the
+    others if none of them has the same subject."""
 
-    So the first ones are decided while others are still being parsed, and other requests, responses and
-    timers do not wait for thousands. A registration passes the queue if nobody in it wants the same event.
+    def __init__(self, per_step: Callable[[], int]) -> None:
+        self.arrived = 0
+        self.left = 0
+        self.waiting_for: Counter[str] = Counter()
+        self._per_step = per_step
+        self._stepping = False
+        self._in_step = 0
+        self._passed_in_step = 0
+        self._turns: deque[asyncio.Future[None]] = deque()
+
+    async def wait(self, subject: str, standing: QueueEntry | None = None) -> None:
+        waiting_for = self.waiting_for
+        if not self._stepping:
+            self._stepping = True
+            asyncio.get_running_loop().call_soon(self._next_step)
+        if waiting_for and subject not in waiting_for and self._passed_in_step < _PASSES_PER_STEP:
+            self._passed_in_step += 1
+            return
+        if standing is not None:
+            standing.number = self.arrived
+        self.arrived += 1
+        if not waiting_for and self._in_step < self._per_step():
+            self._in_step += 1
+            self.left += 1
+            return
+        turn = asyncio.get_running_loop().create_future()
+        self._turns.append(turn)
+        waiting_for[subject] += 1
+        try:
+            await turn
+        finally:
+            self.left += 1
+            waiting_for[subject] -= 1
+            if not waiting_for[subject]:
+                del waiting_for[subject]
+
+    def _next_step(self) -> None:
+        turns, self._passed_in_step = self._turns, 0
+        self._in_step = min(self._per_step(), len(turns))
+        self._stepping = bool(turns)
+        if turns:
+            asyncio.get_running_loop().call_soon(self._next_step)
+        for _ in range(self._in_step):
+            turn = turns.popleft()
+            if not turn.done():  # otherwise its client has disconnected
+                turn.set_result(None)
+
+
+class Intake:
+    """Keeps the iterations of the event loop short, however many requests arrive.
+
+    A registration waits twice, in arrival order: before it is read, and before it starts. Reading is faster,
+    so that people learn their position early. Other requests need an iteration for each of their queries, so
+    iterations are shorter still while `other_requests` are being handled.
     """
 
     def __init__(self) -> None:
-        self._arrived = 0
-        self._started = 0
-        self._in_step = 0
-        self._passed_in_step = 0
-        self._waiting_for: Counter[str] = Counter()
-        self._queue: deque[asyncio.Future[None]] = deque()
+        self.other_requests = 0
+        self._unread = _Queue(lambda: _READS_PER_START * self._starts_per_step())
+        self._unstarted = _Queue(self._starts_per_step)
+        self._others = _Queue(lambda: _OTHERS_PER_STEP)
 
     @property
     def waiting(self) -> bool:
         """Whether any registration is waiting to start."""
-        return bool(self._queue)
+        return bool(self._unstarted.waiting_for or self._unread.waiting_for)
 
     def ahead(self, standing: QueueEntry) -> int:
         """How many registrations arrived before this one and have not started."""
-        return max(0, standing.number - self._started)
+        return max(0, standing.number - self._unstarted.left)
 
-    async def wait_for_turn(self, event: str, standing: QueueEntry | None = None) -> None:
+    def wait_to_be_read(self, route: str, event: str, *, is_other: bool) -> Awaitable[None]:
+        """Wait until any work may be spent on a request. One that is no registration waits only behind a
+        crowd for the same route and event."""
+        return self._others.wait(route + event) if is_other else self._unread.wait(event)
+
+    def wait_for_turn(self, event: str, standing: QueueEntry | None = None) -> Awaitable[None]:
         """Wait until this registration may start. Sets the number of `standing`."""
-        if self._queue and event not in self._waiting_for and self._passed_in_step < _PASSES_PER_STEP:
-            self._passed_in_step += 1
-            return
-        if standing is not None:
-            standing.number = self._arrived
-        self._arrived += 1
-        if self._queue or self._in_step == _STARTS_PER_STEP:
-            turn = asyncio.get_running_loop().create_future()
-            self._queue.append(turn)
-            self._waiting_for[event] += 1
-            try:
-                await turn
-            finally:
-                self._started += 1
-                self._waiting_for[event] -= 1
-                if not self._waiting_for[event]:
-                    del self._waiting_for[event]
-            return
-        if not self._in_step:
-            asyncio.get_running_loop().call_soon(self._next_step)
-        self._in_step += 1
-        self._started += 1
+        return self._unstarted.wait(event, standing)
 
-    def _next_step(self) -> None:
-        queue, self._passed_in_step = self._queue, 0
-        self._in_step = min(_STARTS_PER_STEP, len(queue))
-        if queue:
-            asyncio.get_running_loop().call_soon(self._next_step)
-        for _ in range(self._in_step):
-            turn = queue.popleft()
-            if not turn.done():  # otherwise its client has disconnected
-                turn.set_result(None)
+    def _starts_per_step(self) -> int:
+        return _STARTS_BESIDE_OTHERS if self.other_requests else _STARTS_PER_STEP
 
 
 class DemandEstimator:

@@ -159,6 +159,7 @@ class RegisterHandler:
         open_to=Audience.EVERYBODY,
         idempotency=Idempotency.COMMAND,
         waits=True,
+        queued=True,
         if_match=True,
         body=(BodySchema(RegisterBody, example=_EXAMPLE),),
         answers={201: BodySchema(Registered, meaning="Confirmed, held, waitlisted or applied")},

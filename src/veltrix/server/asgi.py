@@ -9,6 +9,7 @@ from typing import Final
 
 from starlette.types import Receive, Scope, Send
 
+from veltrix.commands.intake import Intake
 from veltrix.commands.service_state import ServiceState
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import RandomBytes
@@ -46,10 +47,12 @@ class App:
         tracer: Tracer,
         operations: Iterable[Operation],
         middleware: Middleware,
+        intake: Intake,
         page: Callable[[Problem, HttpRequest], HttpResponse] = problem_response,
     ) -> None:
         """`page` renders a problem as HTML: for page routes, and for browsers outside the API."""
         self._middleware = middleware
+        self._intake = intake
         self._page = page
         self._clock = clock
         self._random_bytes = random_bytes
@@ -69,6 +72,9 @@ class App:
         middleware.active += 1
         try:
             scope, endpoint, params = self._route(scope)
+            operation = endpoint.operations.get(scope["method"])
+            is_other = operation is None or not operation.queued
+            await self._intake.wait_to_be_read(endpoint.path, params.get("event", ""), is_other=is_other)
             random_hex = self._random_bytes.token(ENTROPY_BYTES).hex()
             call = HttpRequest(
                 scope, receive, params, random_hex[:32], f"00-{random_hex[:32]}-{random_hex[32:]}-00"
@@ -77,8 +83,8 @@ class App:
                 self._join_trace(call, random_hex[32:])
             bind({"trace_id": call.trace_id})
             response: Sendable
-            operation = endpoint.operations.get(call.method)
             method = "other" if operation is None else call.method
+            self._intake.other_requests += is_other
             try:
                 if operation is None:
                     operation = endpoint.implicit_operation(call.method)
@@ -96,9 +102,9 @@ class App:
                 return
             except Exception as error:
                 response = self._error_response(error, operation, endpoint.path, call)
-            if isinstance(
-                response, EventStreamResponse
-            ):  # counted at its start, because it may last for days
+            finally:
+                self._intake.other_requests -= is_other
+            if isinstance(response, EventStreamResponse):  # counted at its start: it may last for days
                 self._meters.answered(endpoint.path, method, response.status, now() - began_s)
                 await response.send(call, send)
                 return

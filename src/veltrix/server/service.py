@@ -66,6 +66,7 @@ class RegistrationService:
             base.tracer,
             audited,
             self._middleware,
+            base.submitter.gateway.intake,
             pages.render_problem,
         )
         base.router.bind(self.app.paths)

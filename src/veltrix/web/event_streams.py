@@ -25,7 +25,7 @@ _BEGIN: Final = b": begin\n\n"
 _RETRY: Final = b"retry: 2000\n"
 """Sent with the first event, because some clients mistake a frame with only this field for an event without
 data."""
-_WAKE_BATCH_SIZE: Final = 250
+_WAKE_BATCH_SIZE: Final = 50
 _STUCK_BEATS: Final = 4
 
 

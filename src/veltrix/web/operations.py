@@ -122,6 +122,7 @@ class Operation:
     - `waits`: waits for a decision as `Prefer` says, or answers 202.
     - `answers`: the body of each successful status. `problems`: problem codes beside those that follow from
       the other fields.
+    - `queued`: a registration for the event in its path, of which thousands may arrive at once (`Intake`).
     - `page`: an HTML page, whose problems are pages too.
     - `always`: answered without rate limits, and while the process stops (probes and metrics).
     """
@@ -139,6 +140,7 @@ class Operation:
     replay: Handler | str = ""
     upload_max_bytes: int = 0
     waits: bool = False
+    queued: bool = False
     etag: bool = False
     if_match: bool = False
     streams: bool = False

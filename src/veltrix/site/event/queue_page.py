@@ -141,8 +141,6 @@ class _PendingRegistrationSource:
     def _decision_event(self) -> tuple[bytes, str, bool]:
         try:
             response = self._task.result()
-        except Problem as problem:
-            response = problem_response(problem, self._call)
         except PortError:
             response = problem_response(Problem("unavailable"), self._call)
         return event_of("undecided" if response.status == 202 else "decision", response.body), "", True
@@ -178,7 +176,7 @@ class QueuedRegistrationOperations:
 
     @Operation(
         "POST", "/line/{event}", "registerInLine", "Register from the event's page", documented=False,
-        open_to=Audience.EVERYBODY, idempotency=Idempotency.COMMAND, waits=True, if_match=True,
+        open_to=Audience.EVERYBODY, idempotency=Idempotency.COMMAND, waits=True, queued=True, if_match=True,
     )  # fmt: skip
     async def register(self, request: HttpRequest) -> HttpResponse | EventStreamResponse:
         """Register. Closing the page only ends the stream; the registration is still decided.
@@ -242,11 +240,20 @@ class QueuedRegistrationOperations:
     def _start_registration(
         self, request: HttpRequest, body: RegisterBody, standing: QueueEntry, shown_total: str
     ) -> asyncio.Task[HttpResponse]:
-        deciding = self._register.submit_registration(request, body, standing, whole_number(shown_total))
+        deciding = self._decide(request, body, standing, whole_number(shown_total))
         task = asyncio.create_task(deciding, name="registration/from a page")
         self._tasks.add(task)
         task.add_done_callback(self._discard_task)
         return task
+
+    async def _decide(
+        self, request: HttpRequest, body: RegisterBody, standing: QueueEntry, shown_total_minor: int | None
+    ) -> HttpResponse:
+        """Returns a refusal too: as the task's exception, it would form a reference cycle."""
+        try:
+            return await self._register.submit_registration(request, body, standing, shown_total_minor)
+        except Problem as problem:
+            return problem_response(problem, request)
 
     def _has_queue(self, event: str) -> bool:
         gateway = self._submitter.gateway
