@@ -71,6 +71,10 @@ def _requires(*fields: str, **constraints: Any) -> Schema:
 
 
 _CONDITIONS: Final[dict[str, Schema]] = {
+    "EventIn": {
+        "if": _requires("days", type=["array", "object"], minItems=1),
+        "else": _requires("starts_at", "ends_at"),
+    },
     "InvoiceDetails": {
         "if": _requires("receipts", const=True),
         "else": _requires("street", "city", "country", minLength=1)
@@ -155,6 +159,8 @@ def merge_patch_schema(name: str, components: dict[str, Schema]) -> Schema:
         return reference
     original = components[name]
     patch_schema = deepcopy(original) | {"title": patch_name, "required": []}
+    for keyword in _CONDITIONS.get(name, {}):
+        del patch_schema[keyword]
     patch_schema["description"] = f"What changes of `{name}`. What is not named stays, and `null` removes."
     components[patch_name] = patch_schema
     for field, field_schema in patch_schema["properties"].items():

@@ -14,8 +14,9 @@ from veltrix.domain.registration import Registration
 from veltrix.encoding.wire import decode_spec, encode_spec
 from veltrix.ports.ledger import Head, Term, seat_status
 
-# The conditions of partial indexes. PostgreSQL uses such an index only if the query implies its condition.
 ACTIVE: Final = "status IN ('held', 'confirmed', 'waitlisted', 'applied')"
+
+# The conditions of partial indexes. PostgreSQL uses such an index only if the query implies its condition.
 FIRST: Final = "original IS NULL AND command <> ''"
 HOLDER: Final = "person IS NOT NULL AND outcome = 'accepted' AND kind IN ('register', 'transfer')"
 UNUSED: Final = "key_id IS NOT NULL AND outcome <> 'accepted'"

@@ -519,8 +519,7 @@ def content_of(path: Path) -> dict[str, list[Any]]:
 def test_queries_repeat_the_conditions_of_partial_indexes():
     """SQLite uses a partial index only for a query with its condition, so the SQL files have the same."""
     ledger, notices = (" ".join(layout(name).script.split()) for name in ("ledger", "notices"))
-    for condition in (schema.ACTIVE, schema.UNUSED):
-        assert condition in ledger
+    assert schema.UNUSED in ledger
     for condition in (notice_schema.TARGET, notice_schema.WAITING, notice_schema.OPEN):
         assert condition in notices
 
