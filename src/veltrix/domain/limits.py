@@ -58,6 +58,7 @@ PLAN_COUNT_MAX: Final = 1_000  # questions, and seats of an order
 PLAN_DURATION_MAX_S: Final = 86_400
 PLAN_STEPS: Final = 1_000  # beyond about so many seconds, the model's steps get longer
 PLAN_PATIENCE_S: Final = 900
+PLAN_MAIL_WAIT_S: Final = 3_600
 PLAN_ARRIVALS_READ: Final = 20_000
 PLAN_PEOPLE_DEFAULT: Final = 10_000
 PLAN_TASK_BYTES: Final = 512 * 2**20

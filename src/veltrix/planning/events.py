@@ -35,6 +35,8 @@ def situation_of(view: EventView, people: int) -> Situation:
         questions=len(spec.form.questions),
         payment=payment,
     )
+    if spec.payment and spec.payment.online:
+        situation = replace(situation, hold_s=60.0 * spec.payment.online.minutes)
     most = min(spec.seats_per_registration, spec.seats_per_person or spec.seats_per_registration)
     return replace(situation, seats_per_order=min(situation.seats_per_order, most))
 

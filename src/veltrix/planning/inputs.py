@@ -58,7 +58,8 @@ class Arrival:
 class Situation:
     """An on-sale. `people`, free `seats` and free places on the `waitlist` are totals of all `events`.
 
-    `reloads` is the share of people who reload pages, and `typing_s` their time for the form.
+    `reloads` is the share of people who reload pages, and `typing_s` their time for the form. Seats are held
+    `hold_s` for an online payment.
     """
 
     people: int
@@ -71,6 +72,7 @@ class Situation:
     arrival: Arrival = field(default_factory=Arrival)
     reloads: float = 0.2
     typing_s: float = 0.0
+    hold_s: float = 60.0 * limits.ONLINE_HOLD_MINUTES
 
     def __post_init__(self) -> None:
         _require("people", self.people, 1, limits.PLAN_PEOPLE_MAX)
@@ -79,6 +81,7 @@ class Situation:
         _require("events", self.events, 1, limits.PLAN_EVENTS_MAX)
         _require("seats_per_order", self.seats_per_order, 1, limits.PLAN_COUNT_MAX)
         _require("questions", self.questions, 0, limits.PLAN_COUNT_MAX)
+        _require("hold_s", self.hold_s, 1)
         _require("reloads", self.reloads, 0, 1)
         _require("typing_s", self.typing_s, 0, limits.PLAN_DURATION_MAX_S)
 

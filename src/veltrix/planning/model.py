@@ -1,14 +1,13 @@
 """A fluid model of an on-sale, stepped second by second.
 
-Groups of people stand in one queue, in the order of their requests. In each step, every resource has its
-capacity to spend. When one is used up, only requests that do not need it go on. A group that has been served
-joins the end of the queue with its next request. Payments and mails follow with what is left. The seconds of
-a short on-sale are divided into ticks, because the first to arrive get a request or two ahead of the others.
+Each kind of request has its own queue, in arrival order, as in `commands/intake.py`. The server lets a crowd
+for one page go on slowly, so those who are further on pass it. In each step, every resource has its capacity
+to spend: on payments and mails within their limits, and then on the queues. When one is used up, only
+requests that do not need it go on. The seconds of a short on-sale are divided into ticks.
 """
 
 from __future__ import annotations
 
-import itertools
 import math
 from collections import deque
 from dataclasses import dataclass, field, replace
@@ -30,16 +29,18 @@ Load = dict[Resource, float]
 
 
 class Request(Enum):
-    PAGE = auto()
-    FILES = auto()
-    SOLD_OUT_PAGE = auto()
-    SOLD_OUT_FORM = auto()
-    FORM = auto()
+    """In the order in which their queues are served."""
+
+    TICKET = auto()
     ORDER = auto()
     REFUSED_ORDER = auto()
     WAITLIST_ORDER = auto()
-    TICKET = auto()
+    FORM = auto()
+    SOLD_OUT_FORM = auto()
+    FILES = auto()
     POLL = auto()
+    PAGE = auto()
+    SOLD_OUT_PAGE = auto()
 
 
 _IF_SOLD_OUT: Final = {Request.PAGE: Request.SOLD_OUT_PAGE, Request.FORM: Request.SOLD_OUT_FORM}
@@ -57,7 +58,8 @@ class Group(NamedTuple):
 class Outcome:
     """One run of the model. `waiting` starts with those who are there at once, and has a value for each step.
 
-    `late` people wait longer than browsers try. `busy` is as in `Prediction`.
+    `late` people wait longer than browsers try, `late_payments` longer than seats are held, and `late_mails`
+    longer than `limits.PLAN_MAIL_WAIT_S`. `busy` is as in `Prediction`.
     """
 
     step_s: int
@@ -67,6 +69,8 @@ class Outcome:
     waitlisted: float = 0.0
     answered: float = 0.0
     late: float = 0.0
+    late_payments: float = 0.0
+    late_mails: float = 0.0
     sold_out_s: float | None = None
     half_answered_s: float = 0.0
     all_answered_s: float = 0.0
@@ -122,61 +126,52 @@ def load_of(cost: Cost, setup: Setup, events: int) -> Load:
 
 
 class _Queue:
-    """Groups in the order of their arrival, with a lane for each request, so that blocked ones are passed."""
+    """A lane for each request, with its groups in the order of their arrival."""
 
     def __init__(self) -> None:
-        self._lanes: dict[Request, deque[tuple[int, Group]]] = {}
-        self._numbers = itertools.count()
+        self._lanes: dict[Request, deque[Group]] = {request: deque() for request in Request}
 
     def __bool__(self) -> bool:
-        return bool(self._lanes)
+        return any(self._lanes.values())
 
     def append(self, group: Group) -> None:
-        self._lanes.setdefault(group.request, deque()).append((next(self._numbers), group))
+        self._lanes[group.request].append(group)
 
     def first(self, blocked: set[Request]) -> Group | None:
-        heads = [lane[0] for request, lane in self._lanes.items() if request not in blocked]
-        return min(heads)[1] if heads else None
+        return next(
+            (lane[0] for request, lane in self._lanes.items() if lane and request not in blocked), None
+        )
 
     def remove(self, request: Request, people: float) -> None:
         """Take people from the first group with this request."""
-        lane = self._lanes[request]
-        number, group = lane.popleft()
+        group = self._lanes[request].popleft()
         if people < group.people:
-            lane.appendleft((number, group._replace(people=group.people - people)))
-        elif not lane:
-            del self._lanes[request]
+            self._lanes[request].appendleft(group._replace(people=group.people - people))
 
 
-@dataclass(slots=True)
 class _Backlog:
-    """Work that follows the answers: at most `per_s`, with the capacity that they leave."""
+    """Work that follows the orders, at most `per_s`. It is `late` if it waits more than `patience_s`."""
 
-    load: Load
-    per_s: float
-    open: float = 0.0
-    done_s: float | None = None
-
-    @property
-    def seconds_each(self) -> float:
-        return max(1 / self.per_s, *self.load.values())
+    def __init__(self, load: Load, per_s: float, patience_s: float) -> None:
+        self.late = 0.0
+        self.done_s: float | None = None
+        self._load = load
+        self._each_s = max(1 / per_s, *load.values())
+        self._patience_s = patience_s
+        self._open = 0.0
 
     def add(self, count: float, now_s: float) -> None:
-        self.open += count
-        self.done_s = max(self.done_s or 0.0, now_s)
+        self._open += count
+        self.done_s = max(self.done_s or 0.0, now_s) + count * self._each_s
+        if (overdue_s := self.done_s - now_s - self._patience_s) > 0:
+            self.late += min(count, overdue_s / self._each_s)
 
-    def work(self, used: Load, start_s: float, tick_s: float) -> float:
-        """Do a tick's work, and return how much that was."""
-        count = min(self.open, self.per_s * tick_s, _room(self.load, used, tick_s))
-        if count > 0:
-            _spend(used, self.load, count)
-            self.open -= count
-            self.done_s = max(self.done_s or 0.0, start_s + count * self.seconds_each)
-        return count
-
-    def finish(self, from_s: float) -> float | None:
-        """Return when it is done, with nothing else to do."""
-        return from_s + self.open * self.seconds_each if self.open > _NOBODY else self.done_s
+    def work(self, used: Load, tick_s: float) -> None:
+        """Take what a tick's work needs."""
+        if self._open and self._each_s:
+            count = min(self._open, tick_s / self._each_s, _room(self._load, used, tick_s))
+            _spend(used, self._load, count)
+            self._open -= count
 
 
 def _room(load: Load, used: Load, tick_s: float) -> float:
@@ -196,9 +191,11 @@ class _Run:
 
         self._situation = situation
         self._loads = {name: load(cost) for name, cost in request_costs(situation, setup, costs).items()}
-        self._payments = _Backlog(load(costs.online_payment), setup.payments_per_s / slowdown)
-        # Where notification has a process of its own, mails are in fact somewhat earlier.
-        self._mails = _Backlog(load(Cost(decider_s=costs.mail_s)), setup.mails_per_s or math.inf)
+        payments_per_s, mails_per_s = setup.payments_per_s / slowdown, setup.mails_per_s or math.inf
+        if situation.payment is Payment.ONLINE:  # a mail follows its payment
+            mails_per_s = min(mails_per_s, payments_per_s)
+        self._payments = _Backlog(load(costs.online_payment), payments_per_s, situation.hold_s)
+        self._mails = _Backlog(load(Cost(decider_s=costs.mail_s)), mails_per_s, limits.PLAN_MAIL_WAIT_S)
         self._queue = _Queue()
         self._typing: deque[tuple[float, Group]] = deque()
         self._free_orders = situation.seats / situation.seats_per_order
@@ -230,8 +227,6 @@ class _Run:
             if self._queue:
                 _spend(in_queue, used, 1)
                 queued_ticks += 1
-            self._mails.open += self._payments.work(used, start_s, tick_s)
-            self._mails.work(used, start_s, tick_s)
             waiting = max(0.0, self._arrived - outcome.answered)
             outcome.peak = max(outcome.peak, waiting)
             if not ticks % self._ticks:
@@ -239,10 +234,10 @@ class _Run:
         outcome.has_queue, end_s = queued_ticks > 0, ticks * tick_s
         spent, spent_s = (in_queue, queued_ticks * tick_s) if queued_ticks else (in_all, end_s)
         outcome.busy = {resource: spent[resource] / spent_s for resource in Resource}
-        outcome.paid_s = self._payments.finish(end_s)
-        self._mails.open += self._payments.open
-        mailed_s = self._mails.finish(end_s)
-        outcome.mailed_s = None if mailed_s is None else max(mailed_s, outcome.paid_s or 0.0)
+        outcome.paid_s, outcome.late_payments = self._payments.done_s, self._payments.late
+        outcome.mailed_s, outcome.late_mails = self._mails.done_s, self._mails.late
+        if outcome.mailed_s and outcome.paid_s:
+            outcome.mailed_s = max(outcome.mailed_s, outcome.paid_s)
         return outcome
 
     def _enqueue(self, until_s: float) -> None:
@@ -265,6 +260,8 @@ class _Run:
     def _serve(self, start_s: float) -> Load:
         """Serve the queue for a tick, and return what that took."""
         used = dict.fromkeys(Resource, 0.0)
+        self._payments.work(used, self._tick_s)
+        self._mails.work(used, self._tick_s)
         blocked: set[Request] = set()
         while group := self._queue.first(blocked):
             request, most = self._decide(group.request)
@@ -272,10 +269,10 @@ class _Run:
             if room < _NOBODY:
                 blocked.add(group.request)
                 continue
-            served, before_s = min(group.people, most, room), start_s + max(used.values())
+            served = min(group.people, most, room)
             self._queue.remove(group.request, served)
             _spend(used, self._loads[request], served)
-            self._advance(Group(request, served, group.due_s), before_s, start_s + max(used.values()))
+            self._advance(Group(request, served, group.due_s), start_s + max(used.values()))
         return used
 
     def _decide(self, request: Request) -> tuple[Request, float]:
@@ -290,8 +287,8 @@ class _Run:
             return Request.WAITLIST_ORDER, self._free_waitlist
         return Request.REFUSED_ORDER, math.inf
 
-    def _advance(self, group: Group, from_s: float, until_s: float) -> None:
-        """Let a group that was served in this time take its next step."""
+    def _advance(self, group: Group, until_s: float) -> None:
+        """Let a group that was served by this time take its next step."""
         request, people, due_s = group
         now_s, typing_s = max(until_s, due_s), self._situation.typing_s
         if request is Request.POLL:
@@ -312,25 +309,25 @@ class _Run:
             self._join(Request.TICKET, people, due_s)
         else:
             self._in_form -= people if request is Request.REFUSED_ORDER else 0
-            self._answer(group, from_s, now_s)
+            self._answer(group, now_s)
 
     def _accept(self, request: Request, people: float, now_s: float) -> None:
+        self._mails.add(people, now_s)
         if request is Request.WAITLIST_ORDER:
             self._free_waitlist -= people
             self._outcome.waitlisted += people
-            self._mails.add(people, now_s)
             return
         self._free_orders -= people
         self._outcome.seated += people
-        (self._payments if self._situation.payment is Payment.ONLINE else self._mails).add(people, now_s)
+        if self._situation.payment is Payment.ONLINE:
+            self._payments.add(people, now_s)
         if self._free_orders <= _NOBODY:
             self._free_orders, self._outcome.sold_out_s = 0.0, now_s
 
-    def _answer(self, group: Group, from_s: float, now_s: float) -> None:
+    def _answer(self, group: Group, now_s: float) -> None:
         outcome = self._outcome
-        to_half = self._situation.people / 2 - outcome.answered
-        if 0 < to_half <= group.people:
-            outcome.half_answered_s = from_s + (now_s - from_s) * to_half / group.people
+        if outcome.answered < self._situation.people / 2 - _NOBODY:
+            outcome.half_answered_s = max(outcome.half_answered_s, now_s)
         outcome.answered += group.people
         outcome.all_answered_s = max(outcome.all_answered_s, now_s)
         outcome.longest_wait_s = max(outcome.longest_wait_s, now_s - group.due_s)

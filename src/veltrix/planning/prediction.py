@@ -5,10 +5,10 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Final
+from typing import Final, NamedTuple
 
 from veltrix.domain import limits
-from veltrix.planning.inputs import Calibration, Costs, Setup, Situation, Tls
+from veltrix.planning.inputs import Calibration, Costs, Payment, Setup, Situation, Tls
 from veltrix.planning.model import Outcome, simulate
 from veltrix.planning.results import (
     Change,
@@ -20,54 +20,76 @@ from veltrix.planning.results import (
     Series,
     Trouble,
     TroubleKind,
+    Verdict,
 )
 
 _UNCERTAINTY: Final = 0.2
 _UNCERTAINTY_EXTRAPOLATED: Final = 0.25
+_WIDE: Final = 0.25
 _RESOLUTION_S: Final = 0.5
+_NOTICED_S: Final = 1.0
 _CHANGES_MAX: Final = 3
 _WORTH_SHARE: Final = 0.1
 _WORTH_S: Final = 2.0
 _MAILS_WORTH_S: Final = 60.0
 _GIB: Final = 2**30
+_REMEDIES: Final = {
+    TroubleKind.MEMORY: ChangeKind.MEMORY,
+    TroubleKind.PAYMENTS: ChangeKind.PAY_LATER,
+    TroubleKind.MAILS: ChangeKind.MAIL_LIMIT,
+}
+
+
+class _Runs(NamedTuple):
+    """The model at both ends of the range and between them, and what follows from that."""
+
+    fast: Outcome
+    likely: Outcome
+    slow: Outcome
+    error: float
+    memory_bytes: Range
+    verdict: Verdict
+    trouble: Trouble | None
 
 
 def predict(situation: Situation, calibration: Calibration, setup: Setup | None = None) -> Prediction:
     """Predict an on-sale on the calibrated installation, or on another `setup` with the same kind of cores.
 
-    It takes up to a few tenths of a second, however many people come.
+    It takes up to about a second, however many people come.
     """
-    measured, costs = calibration.setup, calibration.costs
-    setup = setup or measured
-    is_extrapolated = (
-        setup.is_cluster or setup.cores != measured.cores or setup.http_processes != measured.http_processes
-    )
-    error = _UNCERTAINTY_EXTRAPOLATED if is_extrapolated else _UNCERTAINTY
-    fast, likely, slow = (simulate(situation, setup, costs, factor) for factor in (1 - error, 1, 1 + error))
-    memory = _memory_bytes(likely, setup, costs)
-    trouble = _trouble(situation, setup, costs, likely, error)
+    setup, costs = setup or calibration.setup, calibration.costs
+    runs = _run(situation, setup, calibration)
+    fast, likely, slow = runs.fast, runs.likely, runs.slow
+    sold_out_s = _optional_range(fast.sold_out_s, likely.sold_out_s, slow.sold_out_s)
+    half_s = _range(fast.half_answered_s, likely.half_answered_s, slow.half_answered_s)
+    all_s = _range(fast.all_answered_s, likely.all_answered_s, slow.all_answered_s)
+    wait_s = _range(fast.longest_wait_s, likely.longest_wait_s, slow.longest_wait_s)
+    paid_s = _optional_range(fast.paid_s, likely.paid_s, slow.paid_s)
+    mailed_s = _optional_range(fast.mailed_s, likely.mailed_s, slow.mailed_s)
     return Prediction(
-        trouble=trouble,
-        sold_out_s=_optional_range(fast.sold_out_s, likely.sold_out_s, slow.sold_out_s),
-        half_answered_s=_range(fast.half_answered_s, likely.half_answered_s, slow.half_answered_s),
-        all_answered_s=_range(fast.all_answered_s, likely.all_answered_s, slow.all_answered_s),
-        longest_wait_s=_range(fast.longest_wait_s, likely.longest_wait_s, slow.longest_wait_s),
-        bottleneck=busiest(likely.busy) if likely.has_queue else None,
+        verdict=runs.verdict,
+        trouble=runs.trouble,
+        sold_out_s=sold_out_s,
+        half_answered_s=half_s,
+        all_answered_s=all_s,
+        longest_wait_s=wait_s,
+        bottleneck=busiest(likely.busy) if likely.has_queue and wait_s.likely >= _NOTICED_S else None,
         busy=likely.busy,
-        memory_bytes=_around(memory, error),
+        memory_bytes=runs.memory_bytes,
         turned_away=max(0, round(likely.peak) - _connections(setup)),
         orders=round(likely.seated + likely.waitlisted),
-        paid_s=_optional_range(fast.paid_s, likely.paid_s, slow.paid_s),
-        mailed_s=_optional_range(fast.mailed_s, likely.mailed_s, slow.mailed_s),
+        paid_s=paid_s,
+        mailed_s=mailed_s,
         failure=Failure(
             round(likely.peak),
             calibration.recovery.process_s if setup.is_cluster else costs.restart_s,
             calibration.recovery.node_s if setup.is_cluster else None,
             calibration.recovery,
         ),
-        changes=_changes(situation, setup, costs, likely, error),
+        changes=_changes(situation, setup, calibration, runs),
         series=_series(likely),
-        is_extrapolated=is_extrapolated,
+        is_extrapolated=_is_extrapolated(setup, calibration.setup),
+        has_wide_range=any(map(_is_wide, (sold_out_s, half_s, all_s, wait_s, paid_s, mailed_s))),
     )
 
 
@@ -84,9 +106,38 @@ def with_cores(setup: Setup, cores: int) -> Setup:
     return replace(setup, cores=cores, http_processes=processes)
 
 
+def _is_extrapolated(setup: Setup, measured: Setup) -> bool:
+    return setup.is_cluster or (setup.cores, setup.http_processes) != (
+        measured.cores,
+        measured.http_processes,
+    )
+
+
+def _run(situation: Situation, setup: Setup, calibration: Calibration) -> _Runs:
+    costs = calibration.costs
+    error = _UNCERTAINTY_EXTRAPOLATED if _is_extrapolated(setup, calibration.setup) else _UNCERTAINTY
+    factors = (1 - error, 1, 1 + error)
+    fast, likely, slow = outcomes = [simulate(situation, setup, costs, factor) for factor in factors]
+    memory = [
+        _memory_bytes(run, setup, costs) * factor for run, factor in zip(outcomes, factors, strict=True)
+    ]
+    troubles = [
+        _trouble(situation, setup, costs, run, factor, error)
+        for run, factor in zip(outcomes, factors, strict=True)
+    ]
+    verdict = Verdict.FAILS if all(troubles) else Verdict.CLOSE if any(troubles) else Verdict.HOLDS
+    trouble = troubles[1] or troubles[2] or troubles[0]
+    return _Runs(fast, likely, slow, error, Range(min(memory), memory[1], max(memory)), verdict, trouble)
+
+
 def _range(fast_s: float, likely_s: float, slow_s: float) -> Range:
-    low_s = max(0.0, min(fast_s, slow_s, likely_s - _RESOLUTION_S))
-    return Range(low_s, likely_s, max(fast_s, slow_s, likely_s + _RESOLUTION_S))
+    return Range(min(fast_s, likely_s, slow_s), likely_s, max(fast_s, slow_s, likely_s + _RESOLUTION_S))
+
+
+def _is_wide(time_s: Range | None) -> bool:
+    if time_s is None:
+        return False
+    return max(time_s.high - time_s.likely, time_s.likely - time_s.low) > _WIDE * time_s.likely + _NOTICED_S
 
 
 def _optional_range(fast_s: float | None, likely_s: float | None, slow_s: float | None) -> Range | None:
@@ -115,49 +166,73 @@ def _memory_bytes(outcome: Outcome, setup: Setup, costs: Costs) -> float:
 
 
 def _trouble(
-    situation: Situation, setup: Setup, costs: Costs, outcome: Outcome, error: float
+    situation: Situation, setup: Setup, costs: Costs, outcome: Outcome, factor: float, error: float
 ) -> Trouble | None:
-    if _memory_bytes(outcome, setup, costs) > setup.memory_bytes:
-        room = max(0, setup.memory_bytes - _idle_bytes(setup, costs)) / costs.connection_bytes
-        return Trouble(TroubleKind.MEMORY, 1 - room / max(1.0, outcome.peak), _around(room, error))
-    if outcome.late >= 1:
-        room = situation.people * limits.PLAN_PATIENCE_S / outcome.longest_wait_s
-        return Trouble(TroubleKind.PATIENCE, min(1.0, outcome.late / situation.people), _around(room, error))
+    """Return what goes wrong first in a run that takes `factor` times the measured time and memory."""
+    if _memory_bytes(outcome, setup, costs) * factor > setup.memory_bytes:
+        room = max(0, setup.memory_bytes / factor - _idle_bytes(setup, costs)) / costs.connection_bytes
+        return Trouble(TroubleKind.MEMORY, 1 - room / max(1.0, outcome.peak), _around(room * factor, error))
+    for kind, late, people in (
+        (TroubleKind.PATIENCE, outcome.late, situation.people),
+        (TroubleKind.PAYMENTS, outcome.late_payments, outcome.seated),
+        (TroubleKind.MAILS, outcome.late_mails, outcome.seated + outcome.waitlisted),
+    ):
+        if late >= 1:
+            room = max(0.0, people - late) * factor
+            return Trouble(kind, min(1.0, late / situation.people), _around(room, error))
     return None
 
 
-def _changes(
-    situation: Situation, setup: Setup, costs: Costs, now: Outcome, error: float
-) -> tuple[Change, ...]:
-    """Return what it takes to hold, then what shortens the wait most, and last what speeds up the mails."""
-    needed, faster, mails = [], [], []
-    if (memory := _memory_bytes(now, setup, costs)) > setup.memory_bytes:
-        enough = math.ceil(memory * (1 + error) / _GIB) * _GIB
-        needed.append(Change(ChangeKind.MEMORY, enough, now.all_answered_s, now.all_answered_s, _series(now)))
-    for kind, value, changed in _alternatives(situation, setup) if now.has_queue else ():
-        then = simulate(situation, changed, costs)
-        if now.all_answered_s - then.all_answered_s >= max(_WORTH_S, _WORTH_SHARE * now.all_answered_s):
-            faster.append(Change(kind, value, now.all_answered_s, then.all_answered_s, _series(then)))
-    if setup.mails_per_s and now.mailed_s:
-        per_s = math.ceil(setup.mails_per_s * 10)
-        mailed_s = simulate(situation, replace(setup, mails_per_s=per_s), costs).mailed_s or 0.0
-        if now.mailed_s - mailed_s >= _MAILS_WORTH_S:
-            mails.append(Change(ChangeKind.MAIL_LIMIT, per_s, now.mailed_s, mailed_s, _series(now)))
-    faster.sort(key=lambda change: change.after_s)
-    return (*needed, *faster[: _CHANGES_MAX - len(needed) - len(mails)], *mails)
+def _changes(situation: Situation, setup: Setup, calibration: Calibration, now: _Runs) -> tuple[Change, ...]:
+    """Return the changes with the best verdict: the trouble's remedy, then those that shorten the wait most.
+
+    None has a worse verdict than `now`. Mails that are merely slow come last.
+    """
+    remedy, changes = _REMEDIES.get(now.trouble.kind) if now.trouble else None, []
+    for kind, value, changed in _alternatives(situation, setup, now):
+        sale = replace(situation, payment=Payment.LATER) if kind is ChangeKind.PAY_LATER else situation
+        then = _run(sale, changed, calibration)
+        before_s, after_s, worth_s = now.likely.longest_wait_s, then.likely.longest_wait_s, _WORTH_S
+        if kind is ChangeKind.MAIL_LIMIT:
+            before_s, after_s = now.likely.mailed_s or 0.0, then.likely.mailed_s or 0.0
+            worth_s = _MAILS_WORTH_S
+        helps = kind is remedy or before_s - after_s >= max(worth_s, _WORTH_SHARE * before_s)
+        if then.verdict.rank < now.verdict.rank or (helps and then.verdict is now.verdict):
+            processes = changed.http_processes if kind is ChangeKind.CORES else None
+            changes.append(
+                Change(kind, value, processes, then.verdict, before_s, after_s, _series(then.likely))
+            )
+    changes.sort(
+        key=lambda change: (change.kind is not remedy, change.verdict.rank, change.after_s - change.before_s)
+    )
+    last = None if remedy is ChangeKind.MAIL_LIMIT else ChangeKind.MAIL_LIMIT
+    return tuple(sorted(changes[:_CHANGES_MAX], key=lambda change: change.kind is last))
 
 
-def _alternatives(situation: Situation, setup: Setup) -> Iterator[tuple[ChangeKind, int | None, Setup]]:
+def _alternatives(
+    situation: Situation, setup: Setup, now: _Runs
+) -> Iterator[tuple[ChangeKind, int | None, Setup]]:
+    if now.memory_bytes.high > setup.memory_bytes:
+        enough = math.ceil(now.memory_bytes.high / _GIB) * _GIB
+        yield ChangeKind.MEMORY, enough, replace(setup, memory_bytes=enough)
+    if now.slow.late_payments:
+        yield ChangeKind.PAY_LATER, None, setup
+    if setup.mails_per_s:
+        per_s = math.ceil(max(10 * setup.mails_per_s, now.slow.late_mails / limits.PLAN_MAIL_WAIT_S * 2))
+        yield ChangeKind.MAIL_LIMIT, per_s, replace(setup, mails_per_s=per_s)
+    if setup.http_processes != (processes := min(max(1, 2 * setup.http_processes), setup.cores)):
+        yield ChangeKind.PROCESSES, processes, replace(setup, http_processes=processes)
+    if not now.slow.has_queue:
+        return
     if setup.tls is Tls.RSA:
         yield ChangeKind.ECDSA, None, replace(setup, tls=Tls.ECDSA)
+    if setup.tls is not Tls.NONE:
+        yield ChangeKind.TLS_ELSEWHERE, None, replace(setup, tls=Tls.NONE)
     if not setup.has_cache:
         yield ChangeKind.CACHE, None, replace(setup, has_cache=True)
-    if setup.http_processes < (processes := min(max(1, 2 * setup.http_processes), setup.cores)):
-        yield ChangeKind.PROCESSES, processes, replace(setup, http_processes=processes)
     if (cores := 2 * setup.cores) <= limits.PLAN_CORES_MAX:
-        larger = with_cores(setup, cores)
-        processes = max(larger.http_processes, setup.http_processes)
-        yield ChangeKind.CORES, cores, replace(larger, http_processes=processes)
+        processes = max(with_cores(setup, cores).http_processes, min(setup.http_processes, cores))
+        yield ChangeKind.CORES, cores, replace(setup, cores=cores, http_processes=processes)
     if setup.is_cluster and setup.deciders < (deciders := min(2 * setup.deciders, situation.events)):
         yield ChangeKind.DECIDERS, deciders, replace(setup, deciders=deciders)
     bandwidth_mbit = round(10 * setup.bandwidth_mbit)

@@ -37,14 +37,28 @@ class Series:
     waiting: tuple[int, ...]
 
 
+class Verdict(StrEnum):
+    """From best to worst. `CLOSE`: it holds at one end of the range, and not at the other."""
+
+    HOLDS = "holds"
+    CLOSE = "close"
+    FAILS = "fails"
+
+    @property
+    def rank(self) -> int:
+        return list(Verdict).index(self)
+
+
 class TroubleKind(StrEnum):
     MEMORY = "memory"
     PATIENCE = "patience"  # browsers stop trying after `limits.PLAN_PATIENCE_S`
+    PAYMENTS = "payments"  # holds end before the provider gets to them
+    MAILS = "mails"
 
 
 @dataclass(frozen=True, slots=True)
 class Trouble:
-    """Why it does not hold: the `share` of people would see an error. There is room for about `people`."""
+    """Why it may not hold, for this `share` of the people. There is room for about `people`."""
 
     kind: TroubleKind
     share: float
@@ -68,6 +82,7 @@ class Failure:
 
 class ChangeKind(StrEnum):
     ECDSA = "ecdsa"
+    TLS_ELSEWHERE = "tls_elsewhere"
     CACHE = "cache"
     PROCESSES = "processes"
     CORES = "cores"
@@ -75,18 +90,21 @@ class ChangeKind(StrEnum):
     BANDWIDTH = "bandwidth"
     MEMORY = "memory"
     MAIL_LIMIT = "mail_limit"
+    PAY_LATER = "pay_later"
 
 
 @dataclass(frozen=True, slots=True)
 class Change:
     """A suggestion. `value` is the new number of processes, cores, deciders, Mbit/s, bytes or mails a second.
 
-    Times are those of the last mail for `MAIL_LIMIT`, and otherwise those of the last answer. `MEMORY` does
-    not change them: it ends the trouble.
+    `processes` are the HTTP processes that go with new cores. Times are those of the last mail for
+    `MAIL_LIMIT`, and otherwise the longest wait. `verdict` is the one with this change alone.
     """
 
     kind: ChangeKind
     value: int | None
+    processes: int | None
+    verdict: Verdict
     before_s: float
     after_s: float
     series: Series
@@ -98,9 +116,11 @@ class Prediction:
 
     `bottleneck` is None if no queue forms. `busy` has each resource's busy share while there is a queue, or
     else in the whole on-sale. At the peak, `turned_away` people find no free connection, and get a page that
-    tries again. `is_extrapolated`: the setup is not the one that was measured.
+    tries again. `is_extrapolated`: the setup is not the one that was measured. `has_wide_range`: some time is
+    less certain than ± 25 %, as happens near saturation.
     """
 
+    verdict: Verdict
     trouble: Trouble | None
     sold_out_s: Range | None
     half_answered_s: Range
@@ -117,7 +137,8 @@ class Prediction:
     changes: tuple[Change, ...]
     series: Series
     is_extrapolated: bool
+    has_wide_range: bool
 
     @property
     def holds(self) -> bool:
-        return self.trouble is None
+        return self.verdict is Verdict.HOLDS

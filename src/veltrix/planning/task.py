@@ -1,4 +1,4 @@
-"""A prediction as an isolated task: the longest would stall an event loop for some tenths of a second."""
+"""A prediction as an isolated task: the longest would stall an event loop for a second."""
 
 from __future__ import annotations
 

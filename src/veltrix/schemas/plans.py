@@ -6,7 +6,7 @@ from enum import StrEnum
 
 import msgspec
 
-from veltrix.planning.results import ChangeKind, Prediction, Range, Resource, TroubleKind
+from veltrix.planning.results import ChangeKind, Prediction, Range, Resource, TroubleKind, Verdict
 
 
 class MeasurementStatus(StrEnum):
@@ -47,6 +47,8 @@ class PlanCurve(msgspec.Struct):
 class PlanChange(msgspec.Struct):
     kind: ChangeKind
     value: int | None
+    processes: int | None
+    verdict: Verdict
     before_s: float
     after_s: float
     curve: PlanCurve
@@ -55,6 +57,8 @@ class PlanChange(msgspec.Struct):
 class PredictionOut(msgspec.Struct):
     measured_at: str
     extrapolated: bool
+    wide_range: bool
+    verdict: Verdict
     trouble: PlanTrouble | None
     sold_out_s: Estimate | None
     half_answered_s: Estimate
@@ -81,6 +85,8 @@ def prediction_out(prediction: Prediction, measured_at: str) -> PredictionOut:
     return PredictionOut(
         measured_at=measured_at,
         extrapolated=prediction.is_extrapolated,
+        wide_range=prediction.has_wide_range,
+        verdict=prediction.verdict,
         trouble=PlanTrouble(trouble.kind, trouble.share, _estimate(trouble.people)) if trouble else None,
         sold_out_s=_estimate(prediction.sold_out_s) if prediction.sold_out_s else None,
         half_answered_s=_estimate(prediction.half_answered_s),
@@ -95,6 +101,8 @@ def prediction_out(prediction: Prediction, measured_at: str) -> PredictionOut:
             PlanChange(
                 change.kind,
                 change.value,
+                change.processes,
+                change.verdict,
                 round(change.before_s, 1),
                 round(change.after_s, 1),
                 PlanCurve(change.series.step_s, list(change.series.waiting)),

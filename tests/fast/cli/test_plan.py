@@ -1,6 +1,7 @@
 """`veltrix plan` with invented measurements: its words, its options, and when it measures."""
 
 import json
+import re
 from dataclasses import asdict
 
 import pytest
@@ -29,14 +30,12 @@ def test_the_answer_is_a_sentence_a_table_a_failure_and_changes(here, measuremen
     """With an RSA key, handshakes come first."""
     ended = here(*SALE, "--tls", "rsa", "--payment", "online")
     assert ended.returncode == 0
-    assert ended.stdout.startswith(
-        "It holds: everybody has an answer after about 3.3 min (2.6 min to 4.0 min)."
-    )
+    assert ended.stdout.startswith("It holds: everybody has an answer after about 127 s (102 to 152 s).")
     for words in (
         "seats gone",
         "with TLS handshakes",
         "last payment",
-        "26 s (published)",
+        "people wait about 3.0 s longer",
         "Use an ECDSA certificate",
     ):
         assert words in ended.stdout
@@ -45,17 +44,26 @@ def test_the_answer_is_a_sentence_a_table_a_failure_and_changes(here, measuremen
 
 def test_people_who_come_slowly_are_told_their_longest_wait(here, measurements):
     """That the last one is answered after ten minutes would say nothing."""
-    assert here(*SALE, "--over", "600").stdout.startswith(
-        "It holds: the longest wait is about 0.0 s (0.0 s to"
-    )
+    assert here(*SALE, "--over", "600").stdout.startswith("It holds: nobody waits as long as a second.")
 
 
 def test_what_does_not_hold_has_exit_code_1(here, measurements):
     """The first suggestion is the memory that it takes."""
     ended = here("plan", "--people", "400000", "--seats", "2000")
     assert ended.returncode == 1
-    assert ended.stdout.startswith("It does not hold: about 49 % of the people see an error, because memory")
+    assert ended.stdout.startswith("It does not hold for about 49 % of the people: memory")
     assert "1. Use 10 GiB of memory" in ended.stdout
+
+
+@pytest.mark.parametrize("given", [("--processes", "0"), ("--tls", "rsa", "--memory", "1")])
+def test_a_change_is_exactly_the_options_that_it_names(here, measurements, given):
+    """With them, the answer has the promised wait and verdict."""
+    named = re.findall(r"^\d\. .*\((--.*)\)", here(*SALE, *given).stdout, re.MULTILINE)
+    changes = json.loads(here(*SALE, *given, "--json").stdout)["changes"]
+    assert changes
+    for options, change in zip(named, changes, strict=True):
+        then = json.loads(here(*SALE, *given, *options.split(), "--json").stdout)
+        assert (then["longest_wait_s"]["likely"], then["verdict"]) == (change["after_s"], change["verdict"])
 
 
 def test_a_cluster_is_extrapolated_and_not_kept(here, measurements):
@@ -106,7 +114,7 @@ def test_rehearsed_times_replace_the_published_ones(here, measurements, tmp_path
     result = Result(fault="processing-kill", measure="deciding", goal_s=3, deciding_s=7.5)
     (tmp_path / "var/cluster" / RESULTS_FILE).write_text(json.dumps(asdict(result)) + "\n")
     printed = here(*SALE, "--deciders", "1").stdout
-    assert "7.5 s (rehearsed here) longer; if a node fails, 26 s (published)" in printed
+    assert "7.5 s longer (rehearsed here), and 26 s if a machine fails (from the manual)" in printed
 
 
 @pytest.mark.parametrize(

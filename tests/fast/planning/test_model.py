@@ -7,10 +7,11 @@ from random import Random
 
 import pytest
 
-from tests.support.planning import COSTS, SETUP
+from tests.support.planning import CALIBRATION, COSTS, SETUP
 from veltrix.domain import limits
 from veltrix.planning.inputs import Arrival, Cost, Costs, Payment, Setup, Situation, Tls
 from veltrix.planning.model import simulate
+from veltrix.planning.prediction import predict
 from veltrix.planning.results import Resource
 
 SEEDS = range(60)
@@ -69,7 +70,10 @@ def test_people_are_conserved(seed):
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_more_capacity_is_never_slower(seed):
-    """Within a step. For the same requests: if seats run out, faster pages let more people order in vain."""
+    """Within a step. For the same requests: if seats run out, faster pages let more people order in vain.
+
+    Mails may shift by a step for each request before the order.
+    """
     situation, setup = drawn(seed)
     situation = replace(situation, seats=3 * situation.people if seed % 4 else 0, waitlist=0)
     before = simulate(situation, setup, COSTS)
@@ -82,6 +86,7 @@ def test_more_capacity_is_never_slower(seed):
     ):
         after = simulate(situation, replace(setup, **better), COSTS)
         assert after.all_answered_s <= before.all_answered_s + before.step_s, better
+        assert (after.mailed_s or 0) <= (before.mailed_s or 0) + 3 * before.step_s, better
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -90,6 +95,35 @@ def test_more_people_are_never_faster(seed):
     situation, setup = drawn(seed)
     more = simulate(replace(situation, people=2 * situation.people), setup, COSTS)
     assert more.all_answered_s + more.step_s >= simulate(situation, setup, COSTS).all_answered_s
+
+
+@pytest.mark.parametrize("seed", SEEDS[:30])
+def test_predictions_keep_their_laws(seed):
+    """No time is before the arrivals that it needs, and no advice makes the verdict worse."""
+    situation, setup = drawn(seed)
+    prediction = predict(situation, CALIBRATION, replace(setup, memory_bytes=2**30))
+    for time_s, people in (
+        (prediction.half_answered_s, situation.people / 2),
+        (prediction.all_answered_s, situation.people),
+        (prediction.sold_out_s, situation.seats / situation.seats_per_order),
+        (prediction.mailed_s, prediction.orders - 0.5),
+    ):
+        if time_s:
+            assert situation.people * situation.arrival.share_by(time_s.low + 1e-6) >= people - 1e-3
+    assert all(change.verdict.rank <= prediction.verdict.rank for change in prediction.changes)
+    if prediction.holds:
+        assert prediction.longest_wait_s.high <= limits.PLAN_PATIENCE_S
+        assert prediction.memory_bytes.high <= 2**30
+
+
+@pytest.mark.parametrize("within_s", [0, 30, 120])
+@pytest.mark.parametrize("http_processes", [0, 1, 2])
+def test_orders_and_mails_pass_a_crowd_for_the_page(within_s, http_processes):
+    """The crowd takes over half a minute, and the first 1,000 orders a few seconds."""
+    situation = Situation(people=100_000, seats=2_000, arrival=Arrival(within_s))
+    outcome = simulate(situation, replace(SETUP, http_processes=http_processes), COSTS)
+    assert outcome.sold_out_s <= outcome.mailed_s < 6
+    assert outcome.all_answered_s > 30
 
 
 def test_one_busy_process_is_a_division():

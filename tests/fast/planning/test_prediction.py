@@ -9,9 +9,9 @@ import pytest
 from tests.support.planning import CALIBRATION, SETUP
 from veltrix.adapters.memory.documents import MemoryDocuments
 from veltrix.planning.events import arrival_of
-from veltrix.planning.inputs import Arrival, Situation, Tls
+from veltrix.planning.inputs import Arrival, Payment, Situation, Tls
 from veltrix.planning.prediction import predict, with_cores
-from veltrix.planning.results import ChangeKind, Resource, TroubleKind
+from veltrix.planning.results import ChangeKind, Resource, TroubleKind, Verdict
 from veltrix.planning.store import decode_calibration, load_calibration, save_calibration
 
 RUSH = Situation(people=100_000, seats=2_000)
@@ -28,6 +28,8 @@ def test_a_quiet_sale_has_no_bottleneck_and_needs_no_change():
     ("setup", "bottleneck", "change"),
     [
         (replace(SETUP, tls=Tls.RSA), Resource.TLS, ChangeKind.ECDSA),
+        (replace(SETUP, tls=Tls.RSA), Resource.TLS, ChangeKind.TLS_ELSEWHERE),
+        (replace(SETUP, cores=8), Resource.HTTP, ChangeKind.CACHE),
         (replace(SETUP, bandwidth_mbit=50), Resource.BANDWIDTH, ChangeKind.BANDWIDTH),
         (replace(SETUP, cores=8), Resource.HTTP, ChangeKind.PROCESSES),
         (replace(SETUP, http_processes=0), Resource.DECIDER, ChangeKind.CORES),
@@ -77,6 +79,34 @@ def test_a_low_mail_limit_is_pointed_out():
     change = predict(RUSH, CALIBRATION, replace(SETUP, mails_per_s=1)).changes[-1]
     assert (change.kind, change.value) == (ChangeKind.MAIL_LIMIT, 10)
     assert change.before_s - change.after_s == pytest.approx(900, abs=2)
+
+
+@pytest.mark.parametrize(
+    ("limit", "kind", "remedy"),
+    [
+        ({"payments_per_s": 0.1}, TroubleKind.PAYMENTS, ChangeKind.PAY_LATER),
+        ({"mails_per_s": 0.01}, TroubleKind.MAILS, ChangeKind.MAIL_LIMIT),
+    ],
+)
+def test_payments_and_mails_count_for_the_verdict(limit, kind, remedy):
+    """1,000 orders take hours."""
+    prediction = predict(replace(RUSH, payment=Payment.ONLINE), CALIBRATION, replace(SETUP, **limit))
+    assert (prediction.verdict, prediction.trouble.kind) == (Verdict.FAILS, kind)
+    assert (prediction.changes[0].kind, prediction.changes[0].verdict) == (remedy, Verdict.HOLDS)
+
+
+@pytest.mark.parametrize("share", [0.9, 1.1])
+def test_a_limit_inside_the_range_is_close(share):
+    """On either side of the likely value."""
+    memory = round(predict(RUSH, CALIBRATION).memory_bytes.likely * share)
+    assert predict(RUSH, CALIBRATION, replace(SETUP, memory_bytes=memory)).verdict is Verdict.CLOSE
+
+
+def test_ranges_are_wide_near_saturation():
+    """People come about as fast as they are served."""
+    at_once = predict(RUSH, CALIBRATION)
+    steady = predict(replace(RUSH, arrival=Arrival(at_once.all_answered_s.likely)), CALIBRATION)
+    assert (at_once.has_wide_range, steady.has_wide_range) == (False, True)
 
 
 def test_only_a_cluster_survives_a_node():

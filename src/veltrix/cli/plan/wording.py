@@ -11,7 +11,16 @@ from rich.table import Table
 
 from veltrix.cli.common.output import print_json, print_table, print_text
 from veltrix.cli.plan.answer import Answer
-from veltrix.planning.results import Change, ChangeKind, Failure, Prediction, Range, Resource, TroubleKind
+from veltrix.planning.results import (
+    Change,
+    ChangeKind,
+    Failure,
+    Prediction,
+    Range,
+    Resource,
+    TroubleKind,
+    Verdict,
+)
 
 _RESOURCES: Final = {
     Resource.HTTP: "the HTTP processes",
@@ -22,13 +31,32 @@ _RESOURCES: Final = {
     Resource.GENERATOR: "the load generator",
 }
 _CHANGES: Final = {
-    ChangeKind.ECDSA: "Use an ECDSA certificate",
-    ChangeKind.CACHE: "Let a proxy or CDN cache the public pages",
-    ChangeKind.PROCESSES: "Set the number of HTTP processes to {value:,}",
-    ChangeKind.CORES: "Use {value:,} cores",
-    ChangeKind.DECIDERS: "Run {value:,} processing processes",
-    ChangeKind.BANDWIDTH: "Get {value:,} Mbit/s",
-    ChangeKind.MAIL_LIMIT: "Raise the mail limit to {value:,} a second",
+    ChangeKind.ECDSA: "Use an ECDSA certificate (--tls ecdsa)",
+    ChangeKind.TLS_ELSEWHERE: "End TLS on another machine or a CDN (--tls none)",
+    ChangeKind.CACHE: "Let a proxy or CDN cache the public pages (--cache)",
+    ChangeKind.PROCESSES: "Set the number of HTTP processes (--processes {value})",
+    ChangeKind.CORES: "Use more cores (--cores {value} --processes {processes})",
+    ChangeKind.DECIDERS: "Run more processing processes (--deciders {value})",
+    ChangeKind.BANDWIDTH: "Get more bandwidth (--bandwidth {value})",
+    ChangeKind.MEMORY: "Use {value:,} GiB of memory (--memory {value})",
+    ChangeKind.MAIL_LIMIT: "Raise the mail limit (--mails-per-s {value})",
+    ChangeKind.PAY_LATER: "Take bank transfers, or payment at the door (--payment later)",
+}
+_THEN: Final = {
+    Verdict.HOLDS: "Then it holds.",
+    Verdict.CLOSE: "Then it is close.",
+    Verdict.FAILS: "That alone is not enough.",
+}
+_TROUBLES: Final = {
+    TroubleKind.MEMORY: "memory runs out when {room} people wait",
+    TroubleKind.PATIENCE: "only {room} people get an answer before their browsers give up",
+    TroubleKind.PAYMENTS: "only {room} people can pay while their seats are held",
+    TroubleKind.MAILS: "only {room} people get their mail within an hour",
+}
+_LIMITS: Final = {
+    TroubleKind.MEMORY: "the memory",
+    TroubleKind.PAYMENTS: "the payment provider",
+    TroubleKind.MAILS: "the mail server",
 }
 _GIB: Final = 2**30
 
@@ -43,67 +71,65 @@ def print_as_json(answer: Answer) -> None:
 def print_for_people(answer: Answer) -> None:
     prediction = answer.prediction
     print_text(_verdict(answer) + "\n")
-    table = Table(box=None, show_header=False)
+    table = Table("", "likely", "range", box=None)
     for row in _rows(prediction):
         table.add_row(*row)
     print_table(table)
+    if prediction.trouble:
+        print_text("These times assume that nobody gives up and nothing runs out.")
+    if prediction.has_wide_range:
+        print_text(
+            "Some ranges are wide: near the server's limit, a little speed decides how long queues get."
+        )
     print_text(f"\n{_failure(prediction.failure)}\n")
     for number, change in enumerate(prediction.changes, 1):
-        print_text(f"{number}. {_change(change)}")
+        print_text(f"{number}. {_change(change, prediction.verdict)}")
     print_text(("\n" if prediction.changes else "") + _basis(answer))
 
 
-def duration(seconds: float) -> str:
-    """Return a time with about the precision of a prediction."""
-    if seconds < 9.95:
-        return f"{seconds:.1f} s"
-    if seconds < 119.5:
-        return f"{seconds:.0f} s"
-    if seconds < 7_200:
-        return f"{seconds / 60:.{int(seconds < 597)}f} min"
-    return f"{seconds / 3_600:,.1f} h"
+def _durations(*times_s: float) -> list[str]:
+    """Return times with about the precision of a prediction, all in the unit that suits the shortest."""
+    least_s = min(times_s)
+    unit, unit_s = ("s", 1) if least_s < 119.5 else ("min", 60) if least_s < 7_200 else ("h", 3_600)
+    return [f"{time_s / unit_s:,.{int(time_s / unit_s < 9.95)}f} {unit}" for time_s in times_s]
 
 
-def _span(time_s: Range) -> str:
-    low, high = duration(time_s.low), duration(time_s.high)
-    return f"{low} to {high}" if low != high else f"± {duration((time_s.high - time_s.low) / 2)}"
+def _estimate(time_s: Range) -> tuple[str, str]:
+    """Return the likely time and its range."""
+    low, likely, high = _durations(time_s.low, time_s.likely, time_s.high)
+    return likely, f"{low.split()[0]} to {high}" if low != high else high
 
 
 def _verdict(answer: Answer) -> str:
     prediction, trouble = answer.prediction, answer.prediction.trouble
     if trouble is None:
+        if prediction.longest_wait_s.high < 1:
+            return "It holds: nobody waits as long as a second."
         is_at_once = not answer.situation.arrival.within_s
-        time_s = prediction.all_answered_s if is_at_once else prediction.longest_wait_s
+        likely, span = _estimate(prediction.all_answered_s if is_at_once else prediction.longest_wait_s)
         what = "everybody has an answer after" if is_at_once else "the longest wait is"
-        return f"It holds: {what} about {duration(time_s.likely)} ({_span(time_s)})."
+        return f"It holds: {what} about {likely} ({span})."
     room = " to ".join(
         f"{float(f'{people:.2g}'):,.0f}" for people in (trouble.people.low, trouble.people.high)
     )
-    reason = {
-        TroubleKind.MEMORY: f"memory runs out when {room} wait",
-        TroubleKind.PATIENCE: f"with more than {room}, browsers wait so long that they give up",
-    }[trouble.kind]
-    percent = max(1, round(100 * trouble.share))
-    return f"It does not hold: about {percent} % of the people see an error, because {reason}."
+    reason = _TROUBLES[trouble.kind].format(room=room)
+    if prediction.verdict is Verdict.CLOSE:
+        return f"It is close, and may not hold: {reason}."
+    return f"It does not hold for about {max(1, round(100 * trouble.share))} % of the people: {reason}."
 
 
 def _rows(prediction: Prediction) -> Iterator[tuple[str, str, str]]:
     def timed(name: str, time_s: Range) -> tuple[str, str, str]:
-        return name, duration(time_s.likely), _span(time_s)
+        return name, *_estimate(time_s)
 
     yield timed("seats gone", prediction.sold_out_s) if prediction.sold_out_s else ("seats gone", "never", "")
     yield timed("half have an answer", prediction.half_answered_s)
     yield timed("all have an answer", prediction.all_answered_s)
-    if duration(prediction.longest_wait_s.likely) != duration(prediction.all_answered_s.likely):
+    if _estimate(prediction.longest_wait_s) != _estimate(prediction.all_answered_s):
         yield timed("longest wait", prediction.longest_wait_s)
-    if prediction.bottleneck is None:
-        yield "first to give way", "nothing", f"at most {100 * max(prediction.busy.values()):.0f} % busy"
-    else:
-        yield (
-            "first to give way",
-            _RESOURCES[prediction.bottleneck],
-            f"{100 * max(prediction.busy.values()):.0f} % busy",
-        )
+    limit = _LIMITS.get(prediction.trouble.kind) if prediction.trouble else None
+    slowest = _RESOURCES[prediction.bottleneck] if prediction.bottleneck else "nothing"
+    yield "first to give way", limit or slowest, ""
     memory = prediction.memory_bytes
     yield (
         "memory",
@@ -111,7 +137,7 @@ def _rows(prediction: Prediction) -> Iterator[tuple[str, str, str]]:
         f"{memory.low / _GIB:,.1f} to {memory.high / _GIB:,.1f} GiB",
     )
     if prediction.turned_away:
-        yield "must wait for a connection", f"{prediction.turned_away:,} people", "raise the open-file limit"
+        yield "wait on a page that retries", f"{prediction.turned_away:,} people", ""
     if prediction.paid_s:
         yield timed("last payment", prediction.paid_s)
     if prediction.mailed_s:
@@ -120,26 +146,30 @@ def _rows(prediction: Prediction) -> Iterator[tuple[str, str, str]]:
 
 def _failure(failure: Failure) -> str:
     def source(*, is_rehearsed: bool) -> str:
-        return "rehearsed here" if is_rehearsed else "published"
+        return "rehearsed here" if is_rehearsed else "from the manual"
 
+    process, node = _durations(failure.process_s, failure.node_s or failure.process_s)
+    if failure.node_s is None:
+        return (
+            f"If Veltrix crashes at the worst moment, people wait about {process} longer, and no accepted "
+            "order is lost. If the machine fails, the sale stops until it is back."
+        )
     recovery = failure.recovery
-    process = f"{duration(recovery.process_s)} ({source(is_rehearsed=recovery.is_process_rehearsed)})"
-    node = f"{duration(recovery.node_s)} ({source(is_rehearsed=recovery.is_node_rehearsed)})"
-    people = f"up to {failure.waiting:,} people" if failure.waiting > 1 else "visitors"
-    if failure.node_s is not None:
-        return f"If a process fails, {people} wait {process} longer; if a node fails, {node}."
     return (
-        f"If a process fails, {people} wait {duration(failure.process_s)} longer (its start, measured here); "
-        f"if the machine fails, the sale stops, where a cluster pauses for {node}."
+        f"If a process fails at the worst moment, people wait up to {process} longer "
+        f"({source(is_rehearsed=recovery.is_process_rehearsed)}), and {node} if a machine fails "
+        f"({source(is_rehearsed=recovery.is_node_rehearsed)}). No accepted order is lost."
     )
 
 
-def _change(change: Change) -> str:
-    if change.kind is ChangeKind.MEMORY:
-        return f"Use {(change.value or 0) // _GIB:,} GiB of memory: it does not run out."
-    last = "mail" if change.kind is ChangeKind.MAIL_LIMIT else "answer"
-    effect = f"the last {last} after {duration(change.after_s)} instead of {duration(change.before_s)}"
-    return f"{_CHANGES[change.kind].format(value=change.value)}: {effect}."
+def _change(change: Change, verdict: Verdict) -> str:
+    value = (change.value or 0) // (_GIB if change.kind is ChangeKind.MEMORY else 1)
+    text = _CHANGES[change.kind].format(value=value, processes=change.processes)
+    after, before = _durations(change.after_s, change.before_s)
+    if after != before:
+        what = "the last mail goes after" if change.kind is ChangeKind.MAIL_LIMIT else "the longest wait is"
+        text += f": {what} {after} instead of {before}"
+    return f"{text}." if verdict is Verdict.HOLDS else f"{text}. {_THEN[change.verdict]}"
 
 
 def _basis(answer: Answer) -> str:

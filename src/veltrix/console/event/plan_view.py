@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from veltrix.console.event.sales_chart import round_scale
 from veltrix.formatting.formats import format_percent
 from veltrix.formatting.formatter import Formatter
-from veltrix.planning.results import ChangeKind
+from veltrix.planning.results import ChangeKind, Verdict
 from veltrix.schemas.plans import Estimate, PlanChange, PlanCurve, PlanFailure, PlanTrouble, PredictionOut
 from veltrix.texts import texts
 
@@ -17,7 +17,7 @@ _UNITS_S: Final = {"seconds": 1, "minutes": 60, "hours": 3_600}
 _UNITS_UP_TO_S: Final = {"seconds": 300, "minutes": 5 * 3_600}
 _MIB: Final = 2**20
 _GIB: Final = 2**30
-_WITH_SAME_QUEUE: Final = (ChangeKind.MEMORY, ChangeKind.MAIL_LIMIT)
+_WITH_SAME_QUEUE: Final = (ChangeKind.MEMORY, ChangeKind.MAIL_LIMIT, ChangeKind.PAY_LATER)
 
 
 class QueueChart(NamedTuple):
@@ -48,13 +48,14 @@ class PlanWords:
         self._words = texts(fmt.language, "console")["plan"]
 
     def view(self, prediction: PredictionOut, seats: int) -> PlanView:
-        answer, detail = self._no(prediction.trouble) if prediction.trouble else self._yes(prediction, seats)
+        trouble, verdict = prediction.trouble, prediction.verdict
+        answer, detail = self._no(trouble, verdict) if trouble else self._yes(prediction, seats)
         return PlanView(
             answer,
             detail,
             list(self._rows(prediction, seats)),
             self._failure(prediction.failure),
-            [self._change(change) for change in prediction.changes],
+            [(self._title(change), self._effect(change, verdict)) for change in prediction.changes],
             self._chart(prediction),
         )
 
@@ -77,12 +78,11 @@ class PlanWords:
             return answer, words["no_seats"]
         return answer, words["sold_out"].format(time=self.span(sold_out)) if sold_out else words["seats_left"]
 
-    def _no(self, trouble: PlanTrouble) -> tuple[str, str]:
+    def _no(self, trouble: PlanTrouble, verdict: Verdict) -> tuple[str, str]:
         share = format_percent(max(1, round(trouble.share * 100)) * 100, self._fmt.language)
         low, high = (self._rough(people) for people in (trouble.people.low, trouble.people.high))
-        return self._words["no"].format(share=share), self._words["trouble"][trouble.kind].format(
-            low=low, high=high
-        )
+        answer = self._words["close" if verdict is Verdict.CLOSE else "no"].format(share=share)
+        return answer, self._words["trouble"][trouble.kind].format(low=low, high=high)
 
     def _rough(self, count: float) -> str:
         """With two significant digits."""
@@ -98,24 +98,32 @@ class PlanWords:
             "mailed": prediction.mailed_s,
         }
         yield from ((labels[name], self.span(seconds)) for name, seconds in times.items() if seconds)
-        if prediction.bottleneck:
+        if prediction.trouble and prediction.trouble.kind in self._words["limits"]:
+            yield labels["bottleneck"], self._words["limits"][prediction.trouble.kind]
+        elif prediction.bottleneck:
             yield labels["bottleneck"], self._words["resources"][prediction.bottleneck]
         low, high = self._rough(memory.low / _MIB), self._rough(memory.high / _MIB)
         yield labels["memory"], self._words["megabytes"].format(low=low, high=high)
 
     def _failure(self, failure: PlanFailure) -> str:
-        process = self.duration(failure.process_s)
         if failure.node_s is None:
-            return str(self._words["failure"].format(process=process))
-        return str(self._words["cluster_failure"].format(process=process, node=self.duration(failure.node_s)))
+            return str(self._words["failure"].format(process=self.duration(failure.process_s)))
+        process, node = self._durations(failure.process_s, failure.node_s)
+        return str(self._words["cluster_failure"].format(process=process, node=node))
 
-    def _change(self, change: PlanChange) -> tuple[str, str]:
+    def _durations(self, *times_s: float) -> list[str]:
+        """All in the unit that suits the shortest."""
+        return [self.duration(seconds, _unit_of(min(times_s))) for seconds in times_s]
+
+    def _title(self, change: PlanChange) -> str:
         value = (change.value or 0) // (_GIB if change.kind is ChangeKind.MEMORY else 1)
+        return str(self._words["changes"][change.kind].format(count=value, processes=change.processes))
+
+    def _effect(self, change: PlanChange, verdict: Verdict) -> str:
+        before, after = self._durations(change.before_s, change.after_s)
         effect = self._words["effects"][change.kind if change.kind in _WITH_SAME_QUEUE else "faster"]
-        return (
-            self._words["changes"][change.kind].format(count=value),
-            effect.format(before=self.duration(change.before_s), after=self.duration(change.after_s)),
-        )
+        then = "" if verdict is Verdict.HOLDS else " " + self._words["then"][change.verdict]
+        return f"{effect.format(before=before, after=after)}{then}"
 
     def _chart(self, prediction: PredictionOut) -> QueueChart | None:
         """None if nobody waits."""
@@ -130,7 +138,7 @@ class PlanWords:
         return QueueChart(
             _path(curve, end_s, counts[0]),
             _path(best.curve, end_s, counts[0]) if best else "",
-            words["legend"].format(change=self._change(best)[0]) if best else "",
+            words["legend"].format(change=self._title(best)) if best else "",
             counts,
             [words["axis"][unit].format(time=time) for time in reversed(times)],
             words["chart"].format(people=self._rough(peak), time=self.span(prediction.all_answered_s)),

@@ -29,7 +29,7 @@ async def test_the_page_answers_with_a_chart_and_changes_for_the_operator():
         path = f"/console/events/{event}/plan"
         assert f'href="{path}"' in await ada.open(f"/console/events/{event}")
         text = await ada.open(f"{path}?people=100,000")
-        assert re.search(r"Yes, everyone has an answer within \d+ minutes\.", text)
+        assert re.search(r"Yes, everyone has an answer within \d+ minutes of arriving\.", text)
         assert re.search(r'aria-label="Up to 100,000 people wait at the same time, and nobody after \d', text)
         for expected in "Sold out after", "operator", "faster certificate", "wait about 3 seconds longer":
             assert expected in text
