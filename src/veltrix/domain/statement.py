@@ -27,14 +27,16 @@ from veltrix.domain.account import (
 )
 from veltrix.domain.commands import ReturnMoney
 from veltrix.domain.currencies import SEPA_CURRENCY
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.event import Category, Event, EventStatus
 from veltrix.domain.money.allocation import is_undecided, settle
 from veltrix.domain.money.day_refunds import take_pending_shares
 from veltrix.domain.money.fees import charge_cancellation_fees
 from veltrix.domain.money.orders import refund_recipient
 from veltrix.domain.passes import set_withdrawn
 from veltrix.domain.registration import SEATED, PaymentState, Registration, RegistrationStatus, Seat
+from veltrix.domain.rules.admission import ticket_code_at
 from veltrix.domain.rules.bridge.accounts import account_of, open_account, unrecorded_promises
+from veltrix.domain.rules.changing import repriced
 from veltrix.domain.rules.rebooking import hand_over_seats
 from veltrix.domain.rules.refunds import apply_decision
 
@@ -388,6 +390,16 @@ def if_changed(event: Event, registration: Registration, change: Callable[[Seat]
     after.seats = tuple(map(change, after.seats))
     settle(event, after)
     return after
+
+
+def if_moved(
+    event: Event, registration: Registration, seat: Seat, target: Category, now_ms: int
+) -> Registration:
+    """The registration as it would be if the organizer moved this seat to another category."""
+    number = seat.number if seat.addon is UNSET else seat.addon.ticket
+    ticket = next(other for other in registration.seats if other.number == number)
+    moved = repriced(event, registration, seat, target, ticket_code_at(event.spec, ticket, now_ms))
+    return if_changed(event, registration, lambda other: moved if other.number == seat.number else other)
 
 
 def if_withdrawn(

@@ -57,7 +57,7 @@ def event_card(spec: EventSpec, locale: str, fmt: Formatter) -> EventCard:
     when = event_time(spec, fmt)
     if schedule and schedule.tiles:
         starts_ms = (spec.coming_days(fmt.now_ms) or spec.scheduled_days())[0].starts_ms(spec.time_zone)
-        when = _with_zone(f"{schedule.brief}, {schedule.hours}", spec, fmt, starts_ms)
+        when = _with_zone(schedule.summary, spec, fmt, starts_ms)
     month, day = fmt.tile(starts_ms, spec.time_zone)
     return card._replace(when=when, month=month, day=str(day))
 

@@ -23,10 +23,12 @@ class DayTile(NamedTuple):
 class Schedule(NamedTuple):
     """`title` names the days, and `brief` also says when they begin. Days that follow each other without a
     gap, as at a conference, have no `tiles`. `notes` are about days that are moved, cancelled, or have other
-    `hours`. Once some days are over, `day_count` and `brief` are about the others."""
+    `hours`. Once some days are over, `day_count` and `brief` are about the others. `summary` is `brief`
+    with the hours of the day that it names."""
 
     title: str
     brief: str
+    summary: str
     hours: str
     day_count: int
     tiles: list[DayTile]
@@ -45,17 +47,21 @@ def describe_days(days: Sequence[Day], zone: str, fmt: Formatter) -> Schedule | 
     notes = [note for day in days if (note := _note(day, hours, zone, fmt))]
     if (dates[-1] - dates[0]).days < count:
         span = scheduled[0].starts_local, scheduled[-1].ends_local, zone
-        return Schedule(fmt.days(*span, weekday=True), fmt.days(*span), hours, count, [], notes)
+        brief = fmt.days(*span)
+        return Schedule(fmt.days(*span, weekday=True), brief, f"{brief}, {hours}", hours, count, [], notes)
     is_weekly = len(set(dates)) == count and len({day.weekday() for day in dates}) == 1
     title = str((words["weekly"][dates[0].weekday()] if is_weekly else words["dates"]).format(count=count))
     tiles = [_tile(day, zone, fmt) for day in days]
     coming = [day for day in scheduled if fmt.now_ms < day.ends_ms(zone)]
     if not 0 < len(coming) < count:
         brief = words["from"].format(days=title, day=fmt.day(dates[0], zone))
-        return Schedule(title, brief, hours, count, tiles, notes)
+        return Schedule(
+            title, brief, f"{brief}, {_hours(scheduled[0], zone, fmt)}", hours, count, tiles, notes
+        )
     brief = words["left"].format(count=len(coming), day=fmt.day(coming[0].starts_local, zone))
     begun = words["begun"].format(count=len(coming), all=count)
-    return Schedule(title, brief, hours, len(coming), tiles, [begun, *notes], has_begun=True)
+    summary = f"{brief}, {_hours(coming[0], zone, fmt)}"
+    return Schedule(title, brief, summary, hours, len(coming), tiles, [begun, *notes], has_begun=True)
 
 
 def list_days(days: Sequence[Day], zone: str, fmt: Formatter) -> str:
@@ -64,7 +70,7 @@ def list_days(days: Sequence[Day], zone: str, fmt: Formatter) -> str:
     if schedule is None:
         return ""
     if len(scheduled) > limits.TICKET_DAYS_LISTED_MAX:
-        return f"{schedule.brief}, {schedule.hours}"
+        return schedule.summary
     dates = (
         fmt.day(day.starts_local, zone, short=True)
         + ("" if (hours := _hours(day, zone, fmt)) == schedule.hours else f" ({hours})")

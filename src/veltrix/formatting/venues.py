@@ -60,10 +60,14 @@ def may_attend_remotely(spec: EventSpec) -> bool:
 
 
 def attendance_of(spec: EventSpec) -> Attendance:
-    if spec.join_url is not None and spec.venue is None:
+    return attendance_with(spec.venue, spec.join_url)
+
+
+def attendance_with(venue: Text | None, join_url: str | None) -> Attendance:
+    if join_url is not None and venue is None:
         return Attendance.ONLINE
-    attendance = _attendance_at(spec.venue)
-    return Attendance.HYBRID if spec.join_url and attendance is Attendance.IN_PERSON else attendance
+    attendance = _attendance_at(venue)
+    return Attendance.HYBRID if join_url and attendance is Attendance.IN_PERSON else attendance
 
 
 def place_or_online(place: str, spec: EventSpec, language: str) -> str:

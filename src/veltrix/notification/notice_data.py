@@ -350,7 +350,7 @@ class NoticeDataLoader:
         # If another process planned the notice, the cache may be behind its fact.
         event = max(event, numbered.fact.event_after or event, key=lambda known: known.version)
         if notice.is_delayed_request:
-            outdated = _why_not_requested(numbered.fact, registration, event)
+            outdated = _why_not_requested(numbered.fact, registration, event, self.events.clock.now_ms())
         else:
             outdated = _why_outdated(kind, numbered, registration, event)
         if outdated:
@@ -609,11 +609,13 @@ def _why_not_reminded(numbered: NumberedFact, registration: Registration, event:
     return ""
 
 
-def _why_not_requested(held: Fact, registration: Registration, event: Event) -> str:
+def _why_not_requested(held: Fact, registration: Registration, event: Event, now_ms: int) -> str:
     """Why the delayed request for an online payment is not needed; empty if it is."""
     assert held.registration is not None, "it held a registration"
     if not awaits_payment(registration) or event.status is EventStatus.CANCELLED:
         return NOTHING_TO_PAY
+    if registration.hold_deadline_ms is not None and registration.hold_deadline_ms <= now_ms:
+        return "the time to pay has passed"
     if any(seat.addon is UNSET for seat in registration.seats[len(held.registration.seats) :]):
         return "a ticket was added since, with its own request"
     return ""

@@ -28,6 +28,7 @@ from veltrix.domain.event import (
     Category,
     CheckInList,
     Day,
+    OnlinePayment,
     PaymentTerms,
     PoolSpec,
     RefundStep,
@@ -54,7 +55,11 @@ def times(days):
 async def a_course(offsets=(10, 17, 24, 31), **changes):
     stage = await Stage().begin()
     await stage.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
-    categories = Category("std", text("Course"), ("all",), 10_000), Category("free", text("Guest"), ("all",))
+    categories = (
+        Category("std", text("Course"), ("all",), 10_000),
+        Category("free", text("Guest"), ("all",)),
+        Category("cheap", text("Reduced"), ("all",), 6_000),
+    )
     spec = event_spec(time_zone="UTC", pools=(PoolSpec("all", 9),), categories=categories, **changes)
     days = [Day(f"day-{number}", *times(offset)) for number, offset in enumerate(offsets, 1)]
     return stage, await stage.event(spec.with_days(days))
@@ -244,6 +249,61 @@ async def test_cancelling_before_the_job_arrives_loses_nothing(actor, tickets):
         statement = statement_of(view, latest(stage, registration))
         sums.append((statement.total_minor, statement.owed_minor, statement.undecided_minor))
     assert sums[0] == sums[1]
+
+
+@pytest.mark.parametrize("paid_minor", [10_000, 7_000, 5_000])
+@pytest.mark.parametrize("steps", [HALF_BACK, ()])
+@pytest.mark.parametrize("moves", [("cheap",), ("free",), ("free", "cheap")])
+async def test_changing_the_ticket_before_the_job_arrives_costs_the_same(moves, steps, paid_minor):
+    """The fee, or what the organizer decides about, comes from the reduced prices in either order."""
+    stage, event = await a_course(payment=DOOR, refund_steps=steps, returning=True)
+    ada, bo = await stage.register(event, "Ada"), await stage.register(event, "Bo")
+    for registration, name in (ada, "Ada"), (bo, "Bo"):
+        await stage.ask(RecordPayment(registration.id, person_of(name), paid_minor), event)
+    await refund_day(stage, event, "day-2", ada)
+    view, sums = await stage.view(event), []
+    for registration in ada, bo:
+        for category in moves:
+            move = Move(registration.id, registration.seats[0].number, category)
+            await stage.ask(move, event, actor=Actor.REGISTRANT)
+        await stage.ask(RefundDay(registration.id, "day-2"), event, actor=Actor.SYSTEM)
+        assert latest(stage, registration).seats[0].category == moves[-1]
+        statement = statement_of(view, latest(stage, registration))
+        sums.append((statement.total_minor, statement.owed_minor, statement.undecided_minor))
+    assert sums[0] == sums[1]
+
+
+async def test_a_mail_names_the_next_day_with_its_own_hours():
+    """Not with those that the other days have."""
+    stage, event = await a_course(payment=DOOR)
+    ada = await stage.register(event)
+    await stage.ask(MoveDay("day-1", *(time.replace(":00", ":30") for time in times(11))), event)
+    await new_mails(stage)
+    await stage.ask(Cancel(ada.id), event)
+    ((_, _, body, _),) = await new_mails(stage)
+    assert "18:30 to 20:30" in body and "18:00 to 20:00" not in body
+
+
+async def test_an_approved_applicant_who_did_not_pay_is_asked_to_apply_again():
+    """They cannot simply order."""
+    stage, event = await a_course(payment=TRANSFER, needs_approval=True)
+    ada = await stage.register(event)
+    await stage.ask(Approve(ada.id), event)
+    await new_mails(stage)
+    held = latest(stage, ada)
+    stage.clock.ms = held.hold_deadline_ms + 1
+    await stage.ask(ExpireHold(ada.id, held.hold_number), event, actor=Actor.SYSTEM)
+    ((_, _, body, _),) = await new_mails(stage)
+    assert "please apply again" in body
+
+
+@pytest.mark.parametrize(("after_deadline_ms", "count"), [(-1, 1), (1, 0)])
+async def test_nobody_is_asked_to_pay_by_a_time_that_has_passed(after_deadline_ms, count):
+    """After an outage, the mail can be written before the reservation has expired."""
+    stage, event = await a_course(payment=PaymentTerms(online=OnlinePayment()))
+    ada = await stage.register(event)
+    stage.clock.ms = ada.hold_deadline_ms + after_deadline_ms
+    assert len(await new_mails(stage)) == count
 
 
 async def test_another_ticket_type_is_reduced_too():

@@ -90,11 +90,18 @@ async def practises(visitor: Visitor, event: EventOut) -> bool:
 
 async def names_of(visitor: Visitor, event: str, registrations: Collection[str]) -> dict[str, str | None]:
     """The names of some people of an event, by their registrations."""
+    people = await registrations_by_id(visitor, event, registrations)
+    return {key: (person.get("contact") or {}).get("name") for key, person in people.items()}
+
+
+async def registrations_by_id(
+    visitor: Visitor, event: str, registrations: Collection[str]
+) -> dict[str, dict[str, Any]]:
     if not registrations:
         return {}
     wanted = {"registrations": ",".join(sorted(set(registrations))), "limit": len(set(registrations))}
     people = (await visitor.api.get(f"/v1/events/{event}/registrations", **wanted))["items"]
-    return {each["id"]: (each.get("contact") or {}).get("name") for each in people}
+    return {person["id"]: person for person in people}
 
 
 async def summary_of(visitor: Visitor, event_id: str) -> dict[str, Any]:

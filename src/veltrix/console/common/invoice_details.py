@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from veltrix.console.common.pages import Visitor
+from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
 
 
@@ -16,6 +17,11 @@ async def invoice_details(visitor: Visitor) -> dict[str, Any]:
         if problem.code != "no_invoice_details":
             raise
         return {}
+
+
+def lacks_exemption_reason(visitor: Visitor, details: dict[str, Any]) -> bool:
+    """Whether invoices do not say why tickets have no VAT, and the member may change that."""
+    return bool(details) and not (details["exempt"] or details["receipts"]) and visitor.api.may(Scope.ADMIN)
 
 
 async def receipts_hint(visitor: Visitor) -> str:

@@ -11,7 +11,7 @@ import msgspec
 from veltrix.console.common.event_sentences import EventSentences
 from veltrix.console.common.events import payment_account, text_of
 from veltrix.console.common.forms import new_key
-from veltrix.console.common.invoice_details import invoice_details
+from veltrix.console.common.invoice_details import invoice_details, lacks_exemption_reason
 from veltrix.console.common.origins import with_origin
 from veltrix.console.common.pages import Visitor
 from veltrix.console.common.provider_limits import refused_price_text
@@ -146,7 +146,7 @@ class _Steps:
         details = {} if says.tax_rates_bp else await invoice_details(self._visitor)
         if says.tax_rates_bp or details.get("exempt") or details.get("receipts"):
             return self._step("vat", says.vat(), href)
-        if details and self._visitor.api.may(Scope.ADMIN):
+        if lacks_exemption_reason(self._visitor, details):
             return self._step("vat", self._words["no_reason"], href, "to_do", "add")
         return self._step("vat", says.vat(), href, "optional")
 

@@ -124,11 +124,18 @@ class DayPages:
         path = f"/v1/events/{event.id}/attendance"
         page = await visitor.api.read(AttendancePage, path, limit=_ATTENDANCE_ROWS, cursor=cursor)
         attended = {key for row in page.items for key in row.days}
+        begun = {day.key for day in event.days if _has_passed(visitor, event, day.starts_at)}
+        days = [day for day in event.days if not day.cancelled or day.key in attended]
+        latest_first = [
+            day
+            for day in reversed(days)
+            if day.key in attended or _has_passed(visitor, event, f"{day.starts_at[:10]}T00:00")
+        ]
         return visitor.page(
             "attendance.html",
             event=event,
-            days=[day for day in event.days if not day.cancelled or day.key in attended],
-            begun={day.key for day in event.days if _has_passed(visitor, event, day.starts_at)},
+            days=latest_first or days,
+            begun=begun,
             rows=page.items,
             is_first=not cursor,
             more=f"?{urlencode({'cursor': page.next_cursor})}" if page.next_cursor else "",

@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Iterator
 from typing import Final, NamedTuple
 
+from veltrix.console.common.event_sentences import EventSentences
 from veltrix.console.common.events import payment_account
+from veltrix.console.common.invoice_details import invoice_details, lacks_exemption_reason
 from veltrix.console.common.pages import Visitor
 from veltrix.console.common.provider_limits import refused_price_text
 from veltrix.console.common.sale_status import sale_of
@@ -70,6 +72,7 @@ async def tasks_of(
         *[need async for need in _unclear_payments(visitor, event)],
         *(_of_people(event, totals) if totals else ()),
         *_of_sale(visitor, event, stored.spec),
+        *[need async for need in _vat(visitor, event)],
         *[need async for need in _online(visitor, event)],
     ]
     if event.payment and event.payment.online and not visitor.member.events:
@@ -153,6 +156,11 @@ def _of_sale(visitor: Visitor, event: EventOut, spec: EventSpec) -> Iterator[_Ne
         yield _Need("transfers_ended", "/settings#payment", "bad", has_ended)
     if (sale := sale_of(event, fmt.now_ms)).state == "planned":
         yield _Need("planned", "/live", "good", said=fmt.when(sale.opens_ms, event.time_zone, short=True))
+
+
+async def _vat(visitor: Visitor, event: EventOut) -> AsyncIterator[_Need]:
+    if event.status == "open" and _costs(event) and not EventSentences(visitor, event).tax_rates_bp:
+        yield _Need("no_vat", "/vat", "bad", lacks_exemption_reason(visitor, await invoice_details(visitor)))
 
 
 async def _online(visitor: Visitor, event: EventOut) -> AsyncIterator[_Need]:

@@ -7,7 +7,7 @@ from typing import Final
 from urllib.parse import quote, urlencode
 
 from veltrix.console.common.confirmation import ask, confirmed
-from veltrix.console.common.events import read_event
+from veltrix.console.common.events import read_event, registrations_by_id
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.people.answers_view import erasure_preview
@@ -33,10 +33,11 @@ _TONES: Final = {InvitationAnswer.YES: "good", InvitationAnswer.NO: "plain", Inv
 
 @dataclass(frozen=True, slots=True)
 class Invited:
-    """A page of invitations, with the numbers of all."""
+    """A page of invitations, with the numbers of all. `waitlisted` has the ids of registrations."""
 
     page: InvitationPage
     may_remind: bool
+    waitlisted: set[str]
 
     @property
     def counts(self) -> InvitationCounts:
@@ -56,7 +57,15 @@ async def read_invited(
 ) -> Invited:
     page = await visitor.api.read(InvitationPage, f"/v1/events/{event.id}/invitations", limit=limit, **query)
     has_silent = page.counts.to_remind > 0 and event.status == "open"
-    return Invited(page, has_silent and visitor.api.may(Scope.WRITE))
+    orders = await registrations_by_id(
+        visitor, event.id, [invitation.registration for invitation in page.items if invitation.registration]
+    )
+    contacts = (order["contact"] for order in orders.values() if order.get("contact"))
+    names = {contact["email"].casefold(): contact["name"] for contact in contacts}
+    for invitation in page.items:
+        invitation.name = invitation.name or names.get(invitation.email.casefold(), "")
+    waitlisted = {key for key, order in orders.items() if order["status"] == "waitlisted"}
+    return Invited(page, has_silent and visitor.api.may(Scope.WRITE), waitlisted)
 
 
 class InvitationPages:

@@ -14,10 +14,12 @@ from veltrix.console.people.order import Order, api_path, is_disputed, read_orde
 from veltrix.console.people.payment_reversal import plan_reversal, reverse_payment
 from veltrix.console.people.person_dialogs import DIALOGS, holder_address, note_fields, person_dialog
 from veltrix.console.people.person_view import person_page
+from veltrix.console.people.ticket_change import describe_change
 from veltrix.domain.registration import Arrangement
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.number_parsing import ParseFailure, parse_amount
 from veltrix.ports.access import Scope
+from veltrix.ports.queries import Queries
 from veltrix.registrations.note_operations import NoteOut
 from veltrix.texts import LANGUAGES, texts
 from veltrix.web.form_merging import SEEN, VERSION
@@ -68,8 +70,9 @@ _LINK_FIELDS: Final[tuple[str, ...]] = ("seat", "order", "payment", "refund", "l
 class PersonPages:
     """Handlers of the page of one order."""
 
-    def __init__(self, console: ConsolePages) -> None:
+    def __init__(self, console: ConsolePages, queries: Queries) -> None:
         self.console = console
+        self._queries = queries
 
     @console_page("GET", "/events/{event}/people/{registration}", "person", Scope.READ)
     @signed_in
@@ -92,7 +95,7 @@ class PersonPages:
         try:
             if not confirmed(fields):
                 _check_refund(visitor, order, fields)
-                if question := await _question(visitor, order, fields):
+                if question := await _question(visitor, order, fields, self._queries):
                     return question
             await _act(visitor, order, fields)
         except Problem as problem:
@@ -123,7 +126,7 @@ async def _refundable_seats(visitor: Visitor, order: Order) -> list[tuple[int, s
     return seats if len(seats) > 1 and await visitor.console.is_upgraded(order.event.id) else []
 
 
-async def _question(visitor: Visitor, order: Order, fields: Fields) -> HttpResponse | None:
+async def _question(visitor: Visitor, order: Order, fields: Fields, queries: Queries) -> HttpResponse | None:
     """The question before an action, if it needs one."""
     contact, action, payment = order.view.contact, fields["action"], order.payment
     typed = _amount(visitor, order, fields)
@@ -148,6 +151,8 @@ async def _question(visitor: Visitor, order: Order, fields: Fields) -> HttpRespo
         name = "erase_owed" if money else name
     if action == "cancel" and _is_paid_elsewhere(order, fields.get("seat", "")):
         note = visitor.text["asks"]["paid_elsewhere_text"]
+    if action == "move":
+        note = await _change_of_money(visitor, order, fields, queries)
     guests = {
         seat.attendee.email
         for seat in order.registration.seats
@@ -157,6 +162,11 @@ async def _question(visitor: Visitor, order: Order, fields: Fields) -> HttpRespo
     return ask(
         visitor, order.event, fields, name, people, contact.name, money, choice, note=note, seats=seats
     )
+
+
+async def _change_of_money(visitor: Visitor, order: Order, fields: Fields, queries: Queries) -> str:
+    view, stored = await queries.event(order.event.id), await queries.registration(order.registration.id)
+    return describe_change(visitor, view.event, stored, fields) if view and stored else ""
 
 
 def _is_paid_elsewhere(order: Order, number: str) -> bool:

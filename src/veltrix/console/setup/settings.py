@@ -163,6 +163,8 @@ async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
             return _refuse(visitor, event, part, merged, problem, faults)
         if part == "item" and "again" in fields:
             return _next_item(visitor, await event_of(visitor), fields)
+        if fields.get("from") == "first_price":
+            return visitor.go(f"/console/events/{event['id']}/vat")
         is_current = fields.get(VERSION) in (None, str(event["version"]))
         return visitor.go(_back(event, part, fields), "saved" if is_current else "merged")
     raise Problem("event_busy")
@@ -274,7 +276,7 @@ def _dialog(
 
 
 def _back(event: _Json, part: str, fields: Fields) -> str:
-    page = "" if fields.get("from") == "overview" else PARTS[part or "details"].page
+    page = "" if fields.get("from") in ("overview", "first_price") else PARTS[part or "details"].page
     return f"/console/events/{event['id']}{page}"
 
 

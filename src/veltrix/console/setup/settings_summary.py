@@ -87,7 +87,7 @@ class SettingsSummary:
         yield self._part("details", title if event.description else says.say("no_description", title=title))
         hours = fmt.hours(*times)
         if schedule := schedule_of(event, fmt):
-            yield Setting("time", f"{schedule.brief}, {schedule.hours}", f"{self._base}/days", dialog=False)
+            yield Setting("time", schedule.summary, f"{self._base}/days", dialog=False)
         else:
             yield self._part("time", hours if self._is_series else f"{fmt.days(*times)}, {hours}")
         places = [says.translated(event.venue) if event.venue else "", event.join_url or ""]

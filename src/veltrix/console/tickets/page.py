@@ -97,7 +97,9 @@ class TicketPages:
                 faults = {patch.field_at(pointer): text for pointer, text in visitor.faults(problem).items()}
                 return await _page(visitor, event, fields, problem, faults)
             is_merged = sent.get("version", str(event.version)) != str(event.version)
-            return visitor.go(f"/console/events/{event.id}/tickets", "merged" if is_merged else "saved")
+            is_asked = patch.is_first_price and event.status != "draft"  # a draft has its checklist
+            page = "settings/methods?from=first_price" if is_asked else "tickets"
+            return visitor.go(f"/console/events/{event.id}/{page}", "merged" if is_merged else "saved")
         raise Problem("event_busy")
 
     @console_page("GET", "/events/{event}/tickets/codes/{batch}", "codes", Scope.READ)

@@ -13,12 +13,21 @@ import msgspec
 
 from veltrix.console.common.forms import short_name, unique
 from veltrix.console.common.pages import Fields
-from veltrix.console.common.ticket_types import closed_to_public, codes_of, currency_of, is_over, key_of
+from veltrix.console.common.ticket_types import (
+    closed_to_public,
+    codes_of,
+    currency_of,
+    is_over,
+    key_of,
+    ticket_types,
+)
 from veltrix.console.tickets.access_codes import as_sent, code_of
 from veltrix.console.tickets.form_fields import ROWS, fields_of
 from veltrix.console.tickets.form_parsing import Offer, Sales
 from veltrix.console.tickets.form_values import Row, plain
+from veltrix.domain.event import Text
 from veltrix.formatting.number_parsing import ParseFailure
+from veltrix.formatting.venues import Attendance, attendance_with
 from veltrix.schemas.events import EventOut
 
 _CODES: Final = {"c": "access_codes", "b": "code_batches"}
@@ -29,11 +38,13 @@ _NEW_CODE: Final[Mapping[str, Any]] = {
 
 class Patch(NamedTuple):
     """A merge patch for an event. `places` has the fields of the form by JSON pointer. `question` is asked
-    first, because nobody could register afterwards, or nobody without a code."""
+    first, because nobody could register afterwards, or nobody without a code. `is_first_price`: the event
+    was free until now."""
 
     body: dict[str, Any]
     places: Mapping[str, str]
     question: str = ""
+    is_first_price: bool = False
 
     @property
     def is_readable(self) -> bool:
@@ -64,8 +75,9 @@ def patch_of(fields: Fields, event: EventOut, now_ms: int, sales: Sales) -> Patc
         **codes,
         **_mentions(event, offer),
     }
-    if event.payment is None and offer.costs:
-        body["payment"] = {"at_door": True}
+    is_first_price = offer.costs and not any(ticket.may_cost for ticket in ticket_types(event))
+    if offer.costs and (is_first_price or event.payment is None):
+        body |= _default_payment(event)
     before = msgspec.to_builtins(event)
     before |= {_CODES[letter]: [*map(as_sent, known)] for letter, known in codes_of(event).items()}
     changed = {name: value for name, value in body.items() if value != before.get(name)}
@@ -77,10 +89,19 @@ def patch_of(fields: Fields, event: EventOut, now_ms: int, sales: Sales) -> Patc
     places |= offer.places() | _places_of_codes(form) | _places_of_removed(body, offer)
     is_public = event.status == "open" and not event.needs_access_code and _is_on_sale(before, now_ms)
     if not is_public or _has_failure(changed) or _is_on_sale(body, now_ms):
-        return Patch(changed, places)
-    return Patch(
-        changed, places, "lock_event" if _is_on_sale(body, now_ms, with_code=True) else "close_event"
-    )
+        return Patch(changed, places, "", is_first_price)
+    question = "lock_event" if _is_on_sale(body, now_ms, with_code=True) else "close_event"
+    return Patch(changed, places, question, is_first_price)
+
+
+def _default_payment(event: EventOut) -> dict[str, Any]:
+    """The change after which people have a way to pay: at the door, or online if there is no door."""
+    venue, payment = Text(event.venue.default, event.venue.values) if event.venue else None, event.payment
+    if not event.join_url or attendance_with(venue, event.join_url) is not Attendance.ONLINE:
+        return {} if payment else {"payment": {"at_door": True}}
+    if payment and (payment.online or payment.transfer):
+        return {"payment": {"at_door": False}} if payment.at_door else {}
+    return {"payment": {"at_door": False, "online": {}}}
 
 
 def _has_failure(value: object) -> bool:

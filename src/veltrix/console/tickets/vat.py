@@ -8,7 +8,7 @@ import msgspec
 
 from veltrix.console.common.events import read_event, text_of
 from veltrix.console.common.forms import new_key
-from veltrix.console.common.invoice_details import invoice_details, receipts_hint
+from veltrix.console.common.invoice_details import invoice_details, lacks_exemption_reason, receipts_hint
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.common.ticket_types import vat_rate, with_own_vat
 from veltrix.console.tickets.form_values import Row, percent_text
@@ -38,7 +38,7 @@ class VatPages:
     async def save(self, visitor: Visitor) -> HttpResponse:
         fields, event = await visitor.form(), await read_event(visitor)
         rate, details = Row(fields, {}).percent("percent"), await invoice_details(visitor)
-        needed = "exempt" if rate == 0 and _lacks_reason(visitor, details) else "percent"
+        needed = "exempt" if rate == 0 and lacks_exemption_reason(visitor, details) else "percent"
         if needed == "exempt" and not fields.get(needed, "").strip():
             faults = {needed: visitor.text["faulty"]["needed"]}
             return await _page(visitor, event, fields, invalid_body(), faults)
@@ -66,11 +66,6 @@ def categories_with_vat(event: EventOut, rate: float | ParseFailure) -> list[dic
     return categories
 
 
-def _lacks_reason(visitor: Visitor, details: dict[str, Any]) -> bool:
-    """Whether invoices do not say why tickets have no VAT, and the member may change that."""
-    return bool(details) and not (details["exempt"] or details["receipts"]) and visitor.api.may(Scope.ADMIN)
-
-
 def _back(visitor: Visitor, event: EventOut) -> str:
     tab = lenient_query(visitor.call.scope).get("from")
     return f"/console/events/{event.id}" + (f"/{tab}" if tab in _TABS else "")
@@ -92,6 +87,6 @@ async def _page(
         faults=faults or {},
         key=new_key(visitor),
         own_rates=[text_of(ticket.last.title, visitor) for ticket in with_own_vat(event)],
-        asks_reason=_lacks_reason(visitor, await invoice_details(visitor)),
+        asks_reason=lacks_exemption_reason(visitor, await invoice_details(visitor)),
         tax_hint=await receipts_hint(visitor),
     )

@@ -62,10 +62,9 @@ def less_refunded_days(spec: EventSpec, registration: Registration, seat: Seat) 
 
 
 def take_pending_shares(event: Event, after: Registration, numbers: Set[int]) -> Registration:
-    """Lower the prices of tickets that end before `RefundDay` has reached them. Changes the new version
-    `after`, and returns a copy to which the refund terms apply."""
-    days = [day for day in event.spec.days if _is_pending(day, after)]
-    if days and event.status is not EventStatus.CANCELLED:
+    """Lower the prices of tickets that end or change before `RefundDay` has reached them. Changes the new
+    version `after`, and returns a copy to which the refund terms apply."""
+    if days := _pending_days(event, after):
         ending = numbers & {ticket.number for ticket in after.tickets()}
         after.seats = tuple(
             replace(seat, price_minor=_price_without(event.spec, after, seat, days))
@@ -75,6 +74,21 @@ def take_pending_shares(event: Event, after: Registration, numbers: Set[int]) ->
         )
         settle(event, after)
     return copy(after)
+
+
+def less_pending_days(event: Event, registration: Registration, seat: Seat) -> Seat:
+    """A seat of this registration, perhaps in a new category, at the price that `RefundDay` will leave."""
+    days = _pending_days(event, registration)
+    if not days or seat.addon is not UNSET:
+        return seat
+    changed = copy(registration)
+    changed.seats = tuple(seat if other.number == seat.number else other for other in registration.seats)
+    return replace(seat, price_minor=_price_without(event.spec, changed, seat, days))
+
+
+def _pending_days(event: Event, registration: Registration) -> list[Day]:
+    days = () if event.status is EventStatus.CANCELLED else event.spec.days
+    return [day for day in days if _is_pending(day, registration)]
 
 
 def _is_pending(day: Day, registration: Registration) -> bool:

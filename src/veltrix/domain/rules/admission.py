@@ -12,7 +12,7 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.codes import find_code, is_invitation_used, times_used
 from veltrix.domain.commands import Register
-from veltrix.domain.event import AccessCode, Category, EventStatus
+from veltrix.domain.event import AccessCode, Category, EventSpec, EventStatus
 from veltrix.domain.money.pricing import ordered_minor
 from veltrix.domain.money.unpaid import mailbox_allowance, network_allowance, provisional_allowance
 from veltrix.domain.outcomes import Decided, Refusal
@@ -104,8 +104,12 @@ def invitation_refusal(context: Context, body: Register) -> Decided | None:
 
 def ticket_code(context: Context, ticket: Seat) -> AccessCode | None:
     """The access code that a ticket used, if it is still valid."""
-    code = None if ticket.code is UNSET else find_code(context.event.event.spec, ticket.code)
-    if code is None or (code.valid is not None and not code.valid.contains(context.now_ms)):
+    return ticket_code_at(context.event.event.spec, ticket, context.now_ms)
+
+
+def ticket_code_at(spec: EventSpec, ticket: Seat, now_ms: int) -> AccessCode | None:
+    code = None if ticket.code is UNSET else find_code(spec, ticket.code)
+    if code is None or (code.valid is not None and not code.valid.contains(now_ms)):
         return None
     return code
 

@@ -8,10 +8,10 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.commands import AddTicket, ChangeAnswers, Move
-from veltrix.domain.event import AccessCode
+from veltrix.domain.event import AccessCode, Category, Event
 from veltrix.domain.facts import TICKET_ADDED, TICKET_CLAIMED, FactKind
 from veltrix.domain.money.allocation import settle
-from veltrix.domain.money.day_refunds import less_refunded_days
+from veltrix.domain.money.day_refunds import less_pending_days, less_refunded_days, take_pending_shares
 from veltrix.domain.money.fees import charge_downgrade_fee
 from veltrix.domain.money.pricing import price_with
 from veltrix.domain.money.unpaid import unpaid_tickets
@@ -65,9 +65,9 @@ def move(context: Context, body: Move) -> Decided:
         return moved
     if context.by_registrant and (reason := _why_organizer_moves(context, registration, body.category)):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, reason)
-    after = next_version(context, registration, seats=seats_with(registration, moved))
     if context.by_registrant:
-        charge_downgrade_fee(context.event.event, registration, after, seat.number, context.now_ms)
+        moved = _with_downgrade_fee(context, registration, moved)
+    after = next_version(context, registration, seats=seats_with(registration, moved))
     settle(context.event.event, after)
     if registration.status is not RegistrationStatus.APPLIED:
         after.origin = registration.origin or body.origin
@@ -81,6 +81,31 @@ def move(context: Context, body: Move) -> Decided:
     grant_paid_addons(context, after)
     fact = context.fact(FactKind.REGISTRATION_MOVED, after, seat=body.seat)
     return accepted(fact, *confirm_if_paid(context, after))
+
+
+def _with_downgrade_fee(context: Context, registration: Registration, moved: Seat) -> Seat:
+    """The fee comes from the prices without refunded days, whether or not `RefundDay` has lowered them yet.
+    The price itself is left to that command, which also tells the holder."""
+    event, trial = context.event.event, next_version(context, registration)
+    before = take_pending_shares(event, trial, {seat.number for seat in registration.seats})
+    trial.seats = seats_with(trial, less_pending_days(event, registration, moved))
+    charge_downgrade_fee(event, before, trial, moved.number, context.now_ms)
+    charged = next(seat for seat in trial.seats if seat.number == moved.number)
+    return replace(charged, price_minor=moved.price_minor)
+
+
+def repriced(
+    event: Event, registration: Registration, seat: Seat, target: Category, code: AccessCode | None
+) -> Seat:
+    """The seat in another category, at that one's price."""
+    price_minor = max(0, price_with(code, target) - seat.covered_minor)
+    moved = replace(seat, category=target.key, price_minor=price_minor, currency=target.currency)
+    moved = less_refunded_days(event.spec, registration, moved)
+    if seat.downgrade_minor and seat.has_place and registration.status in SEATED:
+        old, new = (less_pending_days(event, registration, side).price_minor for side in (seat, moved))
+        if new > old:  # the undecided difference pays the higher price again
+            moved.downgrade_minor = max(0, seat.downgrade_minor - (new - old)) or UNSET
+    return moved
 
 
 def _why_organizer_moves(context: Context, registration: Registration, key: str) -> str | None:
@@ -102,9 +127,7 @@ def _moved_seat(
     source, target = spec.category(seat.category), spec.category(key)
     assert source is not None, "a published event keeps its categories"
     assert target is not None, "an unknown category is refused"
-    price_minor = max(0, price_with(code, target) - seat.covered_minor)
-    moved = replace(seat, category=key, price_minor=price_minor, currency=target.currency)
-    moved = less_refunded_days(spec, registration, moved)
+    moved = repriced(event.event, registration, seat, target, code)
     if seat.addon is not UNSET:
         moved.code = code.hash if code is not None and code.opens((key,)) else UNSET
     if not seat.has_place or registration.status not in SEATED:
@@ -112,8 +135,6 @@ def _moved_seat(
             moved.addon = replace(seat.addon, arrival=context.arrival)
         return moved
     extra_minor = moved.price_minor - seat.price_minor
-    if seat.downgrade_minor and extra_minor > 0:  # the undecided difference pays the higher price again
-        moved.downgrade_minor = max(0, seat.downgrade_minor - extra_minor) or UNSET
     if (
         context.by_registrant
         and seat.addon is UNSET

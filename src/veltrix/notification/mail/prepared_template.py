@@ -224,6 +224,7 @@ class Variant(NamedTuple):
     has_decline_note: bool = False
     has_declined: bool = False
     provisional: bool = False
+    was_application: bool = False
     """The order must be confirmed from this mail, or has expired because it was not."""
     suspicious: bool = False
 
@@ -378,6 +379,7 @@ class PreparedTemplate:
             "paid_elsewhere": variant.paid_elsewhere,
             "approved": variant.approved,
             "provisional": variant.provisional,
+            "was_application": variant.was_application,
             "suspicious": variant.suspicious,
             "has_decline_note": variant.has_decline_note,
             "has_declined": variant.has_declined,

@@ -315,6 +315,8 @@ def _variant(
         variant = variant._replace(
             approved=data.fact.reason == APPROVED, has_decline_note=bool(person.decline_note)
         )
+    if kind is NoticeKind.EXPIRED and registration.approved:
+        variant = variant._replace(was_application=True)
     if data.fact.reason == INVITATION_DECLINED:
         variant = variant._replace(has_declined=True)
     if kind in (NoticeKind.HELD, NoticeKind.EXPIRED) and not single and asks_for_mail_code(registration):

@@ -75,7 +75,7 @@ from veltrix.server.wiring.foundation import Foundation
 _Mailer = DirectMailer | None
 _PAGES: Final = (
     # people
-    PeoplePages, GuestListPages, AddPersonPages, PersonPages, PersonalDataPages, TicketEndingPages,
+    PeoplePages, GuestListPages, AddPersonPages, PersonalDataPages, TicketEndingPages,
     InvitationPages,
     # setting events up
     RecurrencePages, SeriesTabs, SeriesOptionPages,
@@ -140,6 +140,7 @@ class Console:
                 mails,
             ),
             OverviewPages(console, base.event_cache, base.ports.documents),
+            PersonPages(console, base.ports.queries),
             DoorPages(console, base.event_cache, devices, helpers),
             helpers,
             *([] if openid is None else [openid]),

@@ -139,6 +139,7 @@ class RegistrationPageView(NamedTuple):
     visit: str
     is_approved: bool
     invitation: str
+    order_again: str
 
 
 def can_change(registration: Registration, event: Event) -> bool:
@@ -240,7 +241,16 @@ class RegistrationViewBuilder:
             and registration.approved is True
             and status is not RegistrationStatus.CONFIRMED,
             invitation=self._invitation_link(),
+            order_again=self._order_again_label(),
         )
+
+    def _order_again_label(self) -> str:
+        """Empty unless the reservation has expired and the event still takes place."""
+        order, event = self._registration, self._event
+        is_over = event.status in (EventStatus.CANCELLED, EventStatus.ENDED)
+        if order.status is not RegistrationStatus.EXPIRED or is_over or self._now_ms >= event.spec.ends_ms():
+            return ""
+        return self._text["apply_again" if order.approved else "order_again"]
 
     def _invitation_link(self) -> str:
         """Only for the address that was invited."""

@@ -8,6 +8,7 @@ import pytest
 from tests.support.console.browsing import a_console
 from tests.support.console.forms import form_of
 from tests.support.house import person
+from tests.support.payments.shop import eventually
 from veltrix.console.common.event_days import split_into_days
 from veltrix.console.event import days as day_pages
 from veltrix.domain.event import Day
@@ -103,6 +104,7 @@ async def test_each_day_of_a_running_course_has_its_own_check_in(monkeypatch):
         dialog = await ada.open(f"/console/events/{event}/door?show=ticket")
         await ada.send(form_of(dialog) | {"ticket": made["registration"]["seats"][0]["ticket"]})
         assert "data-used" in (await house.public.get(order, follow_redirects=True)).text
+        assert "Came at least once" in await ada.open(f"/console/events/{event}")
         table = await ada.open(f"/console/events/{event}/attendance")
         assert (table.count('aria-label="Came"'), ">Ada<" in table, ">Bo<" in table) == (1, True, False)
         cursor = unescape(table.partition('href="?cursor=')[2].partition('"')[0])
@@ -113,6 +115,37 @@ async def test_each_day_of_a_running_course_has_its_own_check_in(monkeypatch):
         tickets = await house.public.get(order, follow_redirects=True)
         assert tickets.url.path.endswith("/tickets") and "data-used" not in tickets.text
         assert f'datetime="{today:%Y-%m-%d}"' in tickets.text
+        table = await (await browser()).open(f"/console/events/{event}/attendance")
+        dates = [f">{day.day} " for day in (today, today - timedelta(weeks=1))]
+        head = words(table.partition("<thead>")[2])
+        assert head.index(dates[0]) < head.index(dates[1]), "today's column needs no scrolling"
+
+
+async def test_changing_a_ticket_shows_the_money_first():
+    """The new price is without the share of a refunded day."""
+    prices = {"std": 18_000, "reduced": 12_000, "plus": 24_000}
+    categories = [{"key": key, "price": {"amount_minor": minor}} for key, minor in prices.items()]
+    times = {"starts_at": "2031-03-13T18:00", "ends_at": "2031-03-13T20:00"}
+    course = times | {"ends_at": "2031-05-01T20:00", "days": times | {"rule": "FREQ=WEEKLY;COUNT=8"}}
+    async with a_console() as (house, _, browser):
+        await house.adopted()
+        event = await house.open_event(**course, categories=categories, payment={"at_door": True})
+        order = (await house.register(event)).json()["registration"]["id"]
+        await house.organizer.post(f"/v1/events/{event}/days/day-3/cancel", json={"refund": True})
+
+        async def is_reduced():
+            return (await house.ledger.registration(order)).seats[0].price_minor == 15_750
+
+        await eventually(is_reduced)
+        await house.organizer.post(f"/v1/registrations/{order}/payments", json={"amount_minor": 15_750})
+        ada, path = await browser(), f"/console/events/{event}/people/{order}"
+        await ada.open(path)
+        for category, expected in (
+            ("reduced", "from €157.50 to €105. You need to refund €52.50."),
+            ("plus", "from €157.50 to €210. That leaves €52.50 to pay."),
+        ):
+            fields = ada.hidden() | {"action": "move", "seat": "1", "category": category}
+            assert expected in words((await ada.client.post(path, data=fields)).text)
 
 
 async def test_a_conference_is_created_without_days_under_pinned_rules():

@@ -1,6 +1,7 @@
 """The organizer invites people in the console, sees their answers, reminds and revokes."""
 
 from tests.support.console.browsing import a_console
+from tests.support.house import person
 from veltrix.events.copies import copy_request_body
 from veltrix.ports.members import Role
 
@@ -98,3 +99,16 @@ async def test_a_closed_sale_says_so_instead_of_the_form():
         await house.organizer.post(f"/v1/events/{event}/close")
         page = await member.open(f"/console/events/{event}/invite")
         assert ("Open the sale first" in page, "<textarea" in page) == (True, False)
+
+
+async def test_the_list_has_the_name_and_the_waitlist_of_an_answer():
+    """The invitation itself had only an address."""
+    async with a_console() as (house, _, sign_in):
+        event = await house.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5})
+        await house.organizer.post(f"/v1/events/{event}/invitations", json={"addresses": "isa@example.org"})
+        await house.register(event)
+        isa = person() | {"contact": {"name": "Isa Four", "email": "isa@example.org"}}
+        made = await house.register(event, isa)
+        assert "waitlisted" in made.text, made.text
+        page = await (await sign_in()).open(f"/console/events/{event}/invitations")
+        assert ("Isa Four" in page, ">Waitlist<" in page) == (True, True)

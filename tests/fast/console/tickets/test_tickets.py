@@ -9,7 +9,9 @@ import msgspec
 import pytest
 
 from tests.support.console.browsing import a_console
+from tests.support.console.forms import form_of
 from tests.support.house import EVENT, person
+from tests.support.invoices.business import SELLER
 from tests.support.series.series import a_series, settled
 from veltrix.console.tickets.form_fields import fields_of
 from veltrix.ports.members import Role
@@ -137,6 +139,38 @@ async def test_a_conference_is_built_on_the_page():
         assert made["payment"]["at_door"]
         (batch,) = made["code_batches"]
         assert (batch["count"], batch["locks"]) == (20, False)
+
+
+@pytest.mark.parametrize("payment", [None, {"at_door": True}])
+@pytest.mark.parametrize("place", [{"venue": "Hall"}, {"venue": None, "join_url": "https://example.org/j"}])
+async def test_the_first_price_of_an_open_event_leads_to_payment_and_vat(place, payment):
+    """An online event is paid online. Whoever skips the VAT finds it on the overview."""
+    async with a_console() as (house, _, browser):
+        await house.adopted()
+        assert (await house.organizer.put("/v1/invoice-details", json=SELLER)).is_success
+        event, ada = await a_draft(house, **place, payment=payment), await browser()
+        await house.organizer.post(f"/v1/events/{event}/open")
+        base = f"/console/events/{event}"
+        await sent(house, ada, event, t0__price="20")
+        assert ada.page.url.path == f"{base}/settings/methods"
+        ways, is_online = (await read(house, event))["payment"], "join_url" in place
+        assert (ways["at_door"], ways["online"] is not None) == (not is_online, is_online)
+        await ada.send(form_of(ada.page.text))
+        assert ada.page.url.path == f"{base}/vat"
+        assert "need a VAT rate" in await ada.open(base)
+        await ada.open(f"{base}/vat")
+        assert "need a VAT rate" not in await ada.send({"percent": "19"})
+        await sent(house, ada, event, t0__price="25")
+        assert ada.page.url.path == f"{base}/tickets"
+
+
+async def test_an_online_draft_gets_its_first_price():
+    """Its checklist asks the rest."""
+    async with a_console() as (house, _, browser):
+        await house.adopted()
+        event = await a_draft(house, venue=None, join_url="https://example.org/j")
+        await sent(house, await browser(), event, t0__price="20")
+        assert (await read(house, event))["payment"]["online"] is not None
 
 
 MISTAKES = (

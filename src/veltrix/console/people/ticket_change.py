@@ -1,0 +1,40 @@
+"""What a change of ticket type does to an order's money, for the question before it."""
+
+from __future__ import annotations
+
+from veltrix.console.common.pages import Fields, Visitor
+from veltrix.domain.event import Event
+from veltrix.domain.registration import Registration
+from veltrix.domain.statement import Statement, if_moved, statement_of
+
+
+def describe_change(visitor: Visitor, event: Event, registration: Registration, fields: Fields) -> str:
+    """Empty if the form names no other ticket type, or no active seat."""
+    target = event.spec.category(fields.get("category", ""))
+    seat = next(
+        (seat for seat in registration.active_seats() if str(seat.number) == fields.get("seat")), None
+    )
+    if target is None or seat is None or seat.category == target.key:
+        return ""
+    before = statement_of(event, registration)
+    after = statement_of(event, if_moved(event, registration, seat, target, visitor.fmt.now_ms))
+    words = visitor.text["ticket_change"]
+    if before.total_minor == after.total_minor:
+        return str(words["same"])
+    old, new = (visitor.fmt.money(side.total_minor, after.currency) for side in (before, after))
+    automatic_minor = max(0, _automatic_minor(after) - _automatic_minor(before))
+    amounts = {
+        "automatic": automatic_minor,
+        "refund": after.owed_minor - before.owed_minor - automatic_minor,
+        "due": after.due_minor,
+    }
+    consequences = (
+        words[name].format(money=visitor.fmt.money(minor, after.currency))
+        for name, minor in amounts.items()
+        if minor > 0
+    )
+    return " ".join((words["total"].format(before=old, after=new), *consequences))
+
+
+def _automatic_minor(statement: Statement) -> int:
+    return sum(line.automatic_minor for line in statement.payments)
