@@ -45,8 +45,12 @@ class Origins:
             category.may_cost and category.key in register.categories for category in spec.categories
         ):
             register.origin = origin_of(entry, self.network(request, entry), email)
-            if register.origin and await self._mail_state(entry.event.organizer) is MailState.WORKING:
+            if register.origin and await self.can_verify(entry):
                 register.verifiable = True
+
+    async def can_verify(self, entry: CachedEvent) -> bool:
+        """Whether a mail that asks for confirmation would leave."""
+        return await self._mail_state(entry.event.organizer) is MailState.WORKING
 
     async def for_move(
         self, request: HttpRequest, entry: CachedEvent, registration: Registration

@@ -231,7 +231,8 @@ class Cancel:
     """Cancel a registration, or only the seat with that number. `moved`: the person takes another date.
     `fee_minor`: it is a date of a course, and bears so much of the fee for all (since rules version 10).
     `declines`: it is a no to its invitation (since rules 11).
-    `suspicious`: it is one of many unpaid orders of a network or mailbox."""
+    `suspicious`: it is one of many unpaid orders of a network or mailbox.
+    `unless_confirmed`: it only becomes provisional, and ends unless its contact confirms it by mail."""
 
     registration: str
     seat: int | None = None
@@ -239,6 +240,7 @@ class Cancel:
     fee_minor: int | UnsetType = UNSET
     declines: bool | UnsetType = UNSET
     suspicious: bool | UnsetType = UNSET
+    unless_confirmed: bool | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)

@@ -227,6 +227,7 @@ UNPAID_NETWORK_PERCENT: Final = 30  # of the seats may be unpaid for one network
 UNPAID_PROVISIONAL_PERCENT: Final = 20  # and so many more, until they are confirmed by mail or paid,
 PROVISIONAL_HOLD_S: Final = 30 * 60  # for so long: greylisting can delay a mail by a quarter of an hour
 PROVISIONAL_PROMOTED_HOLD_S: Final = 24 * 3600
+ASKED_TO_CONFIRM_HOLD_S: Final = 24 * 3600
 UNPAID_MAILBOX_SEATS: Final = 10
 SUSPICIOUS_ORDERS: Final = 3  # so many unpaid orders of one mailbox or network are suspicious,
 SUSPICIOUS_PERCENT: Final = 20  # if they have this share of the seats,

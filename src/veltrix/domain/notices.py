@@ -53,6 +53,7 @@ from veltrix.domain.facts import (
     REFUND_FAILED,
     REFUND_OWED,
     REFUND_PROGRESS,
+    SUSPICIOUS,
     TICKET_ADDED,
     TICKET_CLAIMED,
     WITHDRAWN,
@@ -403,7 +404,7 @@ def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
         ]
     if kind is NoticeKind.PROMOTED and registration.status is RegistrationStatus.HELD:
         kind = NoticeKind.PROMOTED_HELD
-    if kind is NoticeKind.HOLD_EXTENDED and fact.reason in (CLOCK, MAILBOX_VERIFIED):
+    if kind is NoticeKind.HOLD_EXTENDED and fact.reason in (CLOCK, MAILBOX_VERIFIED, SUSPICIOUS):
         if registration.status is not RegistrationStatus.HELD:
             return []  # only an add-on is held
         kind = NoticeKind.HELD  # it says until when, and not that there is more time

@@ -103,6 +103,7 @@ class CancelBody(msgspec.Struct, forbid_unknown_fields=True):
 
     seat: SeatNumber | None = None
     suspicious: bool | UnsetType = UNSET
+    unless_confirmed: bool | UnsetType = UNSET
 
 
 class MoveBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -209,8 +210,7 @@ class RegistrationAccess:
 def _check_access_code(subject: RegistrationAccess, category: str) -> None:
     """Raise `Problem` if a move by link needs an access code that the registration does not have.
 
-    This is checked here and not by the decider, because old logs have such moves, and must replay to the same
-    result.
+    The decider does not check this, because old logs have such moves, and must replay to the same result.
     """
     spec = subject.entry.event.spec
     if spec.codes_by_category:
@@ -374,15 +374,19 @@ class RegistrationOperations:
         Refusal.ORGANIZER_MUST_CHANGE,
         "only_together",
         "organizers_only",
+        "no_mail_account",
         body_required=False,
     )
     async def cancel(self, request: HttpRequest) -> HttpResponse:
         body = await self._optional_body(request, _cancel_decoder)
         subject = await self.resolve(request)
         await self.check_cancellable_separately(subject)
-        if body.suspicious and subject.link is not None:
+        suspicious, asks = body.suspicious or UNSET, body.unless_confirmed or UNSET
+        if (suspicious or asks) and subject.link is not None:
             raise Problem("organizers_only")
-        command = Cancel(subject.registration.id, body.seat, suspicious=body.suspicious or UNSET)
+        if asks and not await self._submitter.origins.can_verify(subject.entry):
+            raise Problem("no_mail_account")
+        command = Cancel(subject.registration.id, body.seat, suspicious=suspicious, unless_confirmed=asks)
         return await self.submit_action(request, "cancel", subject, command, body)
 
     @change_operation(

@@ -9,7 +9,7 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.event import EventSpec
-from veltrix.domain.money.unpaid import is_releasable, paid_capacity
+from veltrix.domain.money.unpaid import can_be_asked_to_confirm, is_releasable, paid_capacity
 from veltrix.domain.registration import Registration, Source
 from veltrix.ports.people_search import SuspiciousGroup
 
@@ -19,6 +19,7 @@ def suspicious_groups(spec: EventSpec, orders: Iterable[tuple[Registration, str]
 
     Each of the `orders` comes with its contact's mailbox. Those of erased people have "", and are in no
     group. A network whose buyers mostly confirmed their mails is a school or a company, and not suspicious.
+    A network's group has only orders whose buyers can still be asked to do so.
     """
     of_network, of_mailbox = (defaultdict[str, list[Registration]](list) for _ in range(2))
     verified = defaultdict[str, set[str]](set)
@@ -36,7 +37,7 @@ def suspicious_groups(spec: EventSpec, orders: Iterable[tuple[Registration, str]
             groups.append(_group("mailbox", own))
             continue
         for registration in own:
-            if registration.origin is not UNSET and not registration.origin.verified:
+            if registration.origin is not UNSET and can_be_asked_to_confirm(registration):
                 of_network[registration.origin.network].append(registration)
     for network, own in of_network.items():
         if _are_many(own, share) and len(own) > len(verified[network]):

@@ -90,6 +90,8 @@ def test_variables_of_one_command_disturb_no_other():
         ["load", "--browsers", "--payment", "cash"],
         ["load", "--browsers", "--mix", "cancels=0.1"],
         ["load", "--browsers", "--proxy", "http://127.0.0.1:1"],
+        ["load", "http://127.0.0.1:1", "--browsers", "--proxy", "127.0.0.1:1"],
+        ["load", "http://127.0.0.1:1", "--browsers", "--proxy", "http://127.0.0.1:1/path"],
         ["load", "--browsers", "--over", "5", "--rate", "10"],
         ["load", "http://127.0.0.1:1", "--registrants", "0"],
         ["load", "http://127.0.0.1:1", "--mix", "nonsense=1"],

@@ -15,6 +15,7 @@ from veltrix.domain import limits
 
 CLASS = SALE | {"pools": [{"key": "main", "capacity": 60}]}
 SMALL = SALE | {"pools": [{"key": "main", "capacity": 12}], "unpaid_limit": {"mailbox_seats": 4}}
+ROOM = SALE | {"pools": [{"key": "main", "capacity": 20}]}
 
 
 async def let_brief_holds_end():
@@ -140,3 +141,55 @@ async def test_the_organizer_learns_who_was_turned_away():
         await house.decide()
         await order(house, event, "Cy")
         assert "2 orders were turned away" in await member.open(f"/console/events/{event}")
+
+
+async def a_class(host, method):
+    """Of 20 seats, the first six are not asked to confirm. Three more have not done so yet."""
+    for number in range(9):
+        await order(host.house, host.event, f"S{number}", seats=1, payment=method)
+    (group,) = (await summary(host.house, host.event))["suspicious_groups"]
+    assert group["orders"] == 6
+    return {"action": "ask_to_confirm", "people": {"suspicious": group["id"]}, "at_once": True}
+
+
+@pytest.mark.parametrize(("method", "status"), [("transfer", "held"), ("at_door", "confirmed")])
+@in_simulated_time
+async def test_a_network_is_asked_before_it_loses_orders(method, status):
+    """Buyers have a day. Orders that wait for their confirmation are not suspicious."""
+    async with a_host(**ROOM) as host:
+        house, body = host.house, await a_class(host, method)
+        await host.finished((await house.organizer.post(f"{host.base}/actions", json=body)).json()["id"])
+        assert (await summary(house, host.event))["suspicious_groups"] == []
+        await let_brief_holds_end()
+        assert (await summary(house, host.event))["registrations"] == {"held": 6, "expired": 3}
+        for name in ("s0", "s1"):
+            assert (await confirm(host, *await mailed_link(host, name))).is_success
+        asyncio.get_running_loop().now_s += limits.ASKED_TO_CONFIRM_HOLD_S
+        await asyncio.sleep(30)
+        assert (await summary(house, host.event))["registrations"] == {status: 2, "expired": 7}
+        assert await mail_to(host, "s2", "address wasn’t confirmed")
+
+
+async def test_the_list_offers_to_ask_a_network():
+    """It also marks the orders that wait for their confirmation."""
+    async with a_console() as (house, _, browser):
+        event, member = await house.open_event(**ROOM), await browser()
+        for number in range(7):
+            await order(house, event, f"S{number}", seats=1, payment="transfer")
+        people = f"/console/events/{event}/people"
+        assert (await member.open(people)).count("e-mail not confirmed") == 1
+        page = await member.open(f"{people}?suspicious=true")
+        assert "Ask buyers to confirm" in page
+        assert "Release unpaid orders" not in page
+        assert "within a day" in await member.send({"action": "ask"}, f"{people}?suspicious=true")
+
+
+async def test_nobody_is_asked_without_mail():
+    """They could not answer. Nor can a buyer's link ask."""
+    async with a_console(NO_MAIL) as (house, _, _):
+        made = (await order(house, await house.open_event(**ROOM), "Ada")).json()
+        body, path = {"unless_confirmed": True}, f"/v1/registrations/{made['registration']['id']}/cancel"
+        assert result(await house.organizer.post(path, json=body)) == "no_mail_account"
+        assert (
+            result(await post(house, f"/v1/registrations/{made['link']}/cancel", body)) == "organizers_only"
+        )

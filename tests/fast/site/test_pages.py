@@ -361,7 +361,8 @@ async def test_a_page_says_when_registration_opens(opening, says, form):
             text = (await house.public.get(path + query)).text
             assert says in text.replace("\u00a0", " ")
         assert ("email" in Outline(text).fields) is form
-        assert (re.search(r'data-opens="[1-9]', text) is not None) is form
+        assert (re.search(r'data-opens="[1-9]', text) is not None) is says.startswith("opens")
+        assert ('id="order"' in text) is form
 
 
 @pytest.mark.parametrize(

@@ -29,8 +29,8 @@ if (sent) window.addEventListener("pageshow", orderAgain);
 else window.addEventListener("load", () => setTimeout(() => history.back()));
 """
 TELLS = b"""
-const left = document.querySelector(".left");
-new MutationObserver(() => fetch("/told?" + encodeURI(left.textContent))).observe(left, { childList: true });
+const tell = () => fetch("/told?" + encodeURI(document.querySelector(".left").textContent));
+new MutationObserver(tell).observe(document.body, { childList: true, subtree: true });
 """
 
 

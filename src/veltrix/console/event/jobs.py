@@ -62,7 +62,7 @@ class JobPages:
         if fields.get("action") == "end_tickets":
             return visitor.page("choose_ticket_type.html", event=event, titles=titles_of(visitor, event))
         offered = sorted(Action, key=lambda action: action is Action.CANCEL)  # the dangerous one last
-        left_out = (*DISCONTINUATIONS, *(() if event.payment else _MONEY_ACTIONS))
+        left_out = (*DISCONTINUATIONS, Action.ASK_TO_CONFIRM, *(() if event.payment else _MONEY_ACTIONS))
         if people.get("status") == "applied":
             offered = [
                 action for action in offered if action in (*ANSWERS, Action.ADD_TAG, Action.REMOVE_TAG)

@@ -93,6 +93,8 @@ class PeoplePages:
             kind, body = "actions", {"action": "confirm"}
         elif action == "release":
             kind, body = "actions", {"action": "release_unpaid"}
+        elif action == "ask":
+            kind, body = "actions", {"action": "ask_to_confirm"}
         else:
             raise Problem("not_found")
         job = await visitor.api.call(JobOut, "POST", f"/v1/events/{event}/{kind}", {**body, "people": people})

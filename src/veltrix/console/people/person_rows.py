@@ -119,6 +119,8 @@ class PersonRows:
             badges.append(_money_badge(self._visitor, payment, words))
         elif owes:
             badges.append(Badge(words["unpaid"]))
+        if order.needs_mail_code:
+            badges.append(Badge(words["unconfirmed"], "plain"))
         waiting = next((seat for seat in seats if seat.status == "waiting"), None)
         if waiting and status == "confirmed":
             badges.append(

@@ -43,6 +43,20 @@ def is_releasable(registration: Registration) -> bool:
     return unpaid_tickets(registration) > 0 and not registration.checked_in()
 
 
+def can_be_asked_to_confirm(registration: Registration) -> bool:
+    """Whether it keeps unpaid seats for long, and its contact was never asked to confirm it by mail. The
+    dates of a booking have no mail of their own."""
+    origin, payment = registration.origin, registration.payment
+    if origin is UNSET or origin.provisional or origin.verified or payment is UNSET:
+        return False
+    return (
+        registration.status in SEATED
+        and payment.method is not PaymentMethod.ONLINE
+        and registration.booking is UNSET
+        and is_releasable(registration)
+    )
+
+
 def paid_capacity(spec: EventSpec) -> int:
     """About how many tickets with a price the event can sell. A ticket may need several pools, such as the
     hall and its early price, so both its smallest and its largest one bound the sum."""

@@ -23,6 +23,7 @@ from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.passes import cards_of, is_late
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules.holds import ask_to_confirm
 from veltrix.domain.rules.lookup import (
     active_seat,
     addon_seats,
@@ -46,6 +47,8 @@ def cancel(context: Context, body: Cancel) -> Decided:
         return accepted()
     if registration.status not in ACTIVE:
         return not_active(registration)
+    if body.unless_confirmed:
+        return ask_to_confirm(context, registration)
     seats = _requested_seats(context, registration, body.seat)
     if context.by_registrant and not isinstance(seats, Decided):
         seats = _cancellable_by_registrant(context, registration, seats, body.seat)

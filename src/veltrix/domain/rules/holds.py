@@ -18,9 +18,10 @@ from veltrix.domain.facts import (
     MAILBOX_VERIFIED,
     NEARLY_PAID,
     PAYMENT_QUESTION,
+    SUSPICIOUS,
     FactKind,
 )
-from veltrix.domain.money.unpaid import needs_mail_code, unpaid_tickets
+from veltrix.domain.money.unpaid import can_be_asked_to_confirm, needs_mail_code, unpaid_tickets
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.registration import SEATED, Origin, Registration, RegistrationStatus
 from veltrix.domain.rules.admission import mailbox_refusal
@@ -62,6 +63,18 @@ def confirm_hold(context: Context, body: ConfirmHold) -> Decided:
         tuple(seat if seat.held_until_ms is None else granted_addon(seat) for seat in after.seats)
     )
     return accepted(context.fact(FactKind.REGISTRATION_CONFIRMED, after))
+
+
+def ask_to_confirm(context: Context, registration: Registration) -> Decided:
+    """Make an unpaid order provisional for a day at most. Does nothing if its contact cannot be asked."""
+    if registration.origin is UNSET or not can_be_asked_to_confirm(registration):
+        return accepted()
+    until_ms = context.now_ms + limits.ASKED_TO_CONFIRM_HOLD_S * 1000
+    after = next_version(context, registration, status=RegistrationStatus.HELD)
+    after.origin = replace(registration.origin, provisional=True)
+    until_ms = min(until_ms, registration.hold_deadline_ms or until_ms)
+    set_next_deadline(after, hold_end_ms(context.event, until_ms))
+    return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after, reason=SUSPICIOUS))
 
 
 def _verify_mailbox(context: Context, registration: Registration, mailbox: str) -> Decided:

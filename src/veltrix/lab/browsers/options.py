@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 from dataclasses import dataclass
 from typing import Final
 
@@ -38,5 +39,9 @@ class BrowserOptions:
         for name in ("over_s", "typing_s"):
             if not 0.0 <= getattr(self, name) < math.inf:
                 raise ValueError(f"{name} is {getattr(self, name)}; use 0 or more seconds")
+        if self.proxy is not None and not re.fullmatch(r"https?://[^/?#]+/?", self.proxy):
+            raise ValueError(
+                f"proxy is {self.proxy!r}; use a URL without a path, such as https://example.org"
+            )
         if self.over_s and self.load.open_loop:
             raise ValueError("people arrive over a time or at a rate, not both")

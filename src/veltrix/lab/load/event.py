@@ -63,7 +63,7 @@ async def start_test_mode(http: HttpClient) -> None:
 async def publish_event(
     http: HttpClient, options: LoadOptions, tag: str, payment: Payment | None
 ) -> LoadEvent:
-    """Create and open an event for this run. Needs a key with the scope "write".
+    """Create and open an unlisted event for this run. Needs a key with the scope "write".
 
     Without `payment`, tickets have a price that nobody is asked for.
     """
@@ -76,12 +76,20 @@ async def publish_event(
         await http.ask("POST", "/v1/events", body, {"Idempotency-Key": f"load-event-{tag}-create"})
     )
     event = _event_of(made)["id"]
+    await _unlist(http, event)
     opened = await http.ask(
         "POST", f"/v1/events/{event}/open", b"{}", {"Idempotency-Key": f"load-event-{tag}-open"}
     )
     _decoded(opened)
     load_event = await find_event(http, event)
     return replace(load_event, rules=replace(load_event.rules, exclusive=True))
+
+
+async def _unlist(http: HttpClient, event: str) -> None:
+    """Keep an event out of the organizer's public list."""
+    website = _decoded(await http.ask("GET", "/v1/website"))
+    website["unlisted"] = [*website.get("unlisted", ()), event]
+    _decoded(await http.ask("PUT", "/v1/website", json.dumps(website).encode()))
 
 
 async def find_event(http: HttpClient, event: str) -> LoadEvent:

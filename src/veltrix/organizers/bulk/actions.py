@@ -23,7 +23,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Approve, ReturnMoney
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Day, Event, EventStatus
-from veltrix.domain.money.unpaid import is_releasable
+from veltrix.domain.money.unpaid import can_be_asked_to_confirm, is_releasable
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
@@ -90,8 +90,9 @@ class Action(StrEnum):
     """What to do with each registration. `approve` and `decline` answer applications, the oldest first.
     `confirm` also records that what is due was paid. `return_money` refunds cancelled tickets; of a cancelled
     event, all tickets. `return_part` refunds a part of the price of tickets that stay valid. `release_unpaid`
-    cancels only orders for which no money has arrived or may be on its way. The last two end one kind of
-    ticket for everybody."""
+    cancels only orders for which no money has arrived or may be on its way. `ask_to_confirm` lets such
+    orders expire unless their buyers confirm them by mail within a day. The last two end one kind of ticket
+    for everybody."""
 
     APPROVE = "approve"
     DECLINE = "decline"
@@ -104,6 +105,7 @@ class Action(StrEnum):
     RETURN_MONEY = "return_money"
     RETURN_PART = "return_part"
     RELEASE_UNPAID = "release_unpaid"
+    ASK_TO_CONFIRM = "ask_to_confirm"
     CANCEL_TICKETS = "cancel_tickets"
     MOVE_TICKETS = "move_tickets"
 
@@ -237,7 +239,8 @@ class BulkActionOperations:
             require_scope(key, Scope.CHECK_IN)
         if body.action is Action.RETURN_PART and body.percent is None:
             raise invalid_body(FieldFault("/percent", "missing"))
-        if body.action is Action.RELEASE_UNPAID or "suspicious" in body.people:  # 0.7.0 knows neither
+        is_about_unpaid = body.action in (Action.RELEASE_UNPAID, Action.ASK_TO_CONFIRM)
+        if is_about_unpaid or "suspicious" in body.people:  # 0.7.0 knows neither
             await self._gateway.require_rules(entry.partition, JOURNAL_RULES)
         if body.action in _REFUND_ACTIONS:
             await self._gateway.require_rules_for(entry.partition, ReturnMoney(registration=""))
@@ -455,6 +458,8 @@ class BulkActions:
         elif action in (Action.CANCEL, Action.RELEASE_UNPAID):
             is_suspicious = action is Action.RELEASE_UNPAID and "suspicious" in params.people
             plan.requests = [(f"{path}/cancel", {"suspicious": True} if is_suspicious else {})]
+        elif action is Action.ASK_TO_CONFIRM:
+            plan.requests = [(f"{path}/cancel", {"unless_confirmed": True})]
         elif action is Action.DECLINE:
             plan.requests = [(f"{path}/decline", {"note": params.note or ""})]
         elif action is Action.APPROVE:
@@ -552,6 +557,8 @@ def _applies(body: ActionBody, event: Event, registration: Registration, day: Da
         return registration.status is RegistrationStatus.APPLIED
     if action in (Action.CANCEL, Action.RELEASE_UNPAID):
         return registration.status in ACTIVE if action is Action.CANCEL else is_releasable(registration)
+    if action is Action.ASK_TO_CONFIRM:
+        return can_be_asked_to_confirm(registration)
     if action is Action.CONFIRM:
         return registration.status is RegistrationStatus.HELD or _due_minor(event, registration) > 0
     if action in _TAG_FIELDS:

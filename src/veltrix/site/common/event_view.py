@@ -157,7 +157,7 @@ def event_view(
     if event.status is not EventStatus.OPEN or opens_ms is None:
         closed = occurrence_cancelled_text(event, Formatter(language, now_ms))
         closed = closed or text["not_open_closed" if opens_ms is None else f"not_open_{event.status.value}"]
-        tickets = [category._replace(note="", live=False) for category in tickets]
+        tickets = [category._replace(note="") for category in tickets]
     elif opens_ms > now_ms:
         opens = text["opens"].format(time=moment_text(spec, opens_ms, Formatter(language, now_ms)))
         closed = "" if on_sale else opens
@@ -175,7 +175,7 @@ def event_view(
         tickets=tickets,
         on_sale=on_sale,
         addons=[
-            category._replace(note="", live=False) if closed else category
+            category._replace(note="") if closed else category
             for category in views
             if category.addon_to is not None
         ],

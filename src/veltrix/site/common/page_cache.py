@@ -103,7 +103,7 @@ class PageCache:
             self.size -= previous.size
             content = previous.content if previous.content.is_same_as(content) else content
         size = 2 * len(content.body) + sum(map(len, key)) + _ENTRY_BYTES  # with both compressed copies
-        sale_changes_ms = _next_sale_change_ms(page.events, now_ms)
+        sale_changes_ms = next_sale_change_ms(page.events, now_ms)
         entry = self._entries[key] = _Entry(content, sources, now_ms, sale_changes_ms, size)
         self.size += size
         while self.size > self._max_bytes:
@@ -111,7 +111,7 @@ class PageCache:
         return entry
 
 
-def _next_sale_change_ms(events: Iterable[EventSpec], now_ms: int) -> float:
+def next_sale_change_ms(events: Iterable[EventSpec], now_ms: int) -> float:
     edges = (
         edge
         for spec in events

@@ -52,7 +52,7 @@ class CategoryView(NamedTuple):
 
     `price_minor` is the price with the entered access code, `full_minor` the price without it; `before` is
     the full price as text, if they differ. `free`: the seats left in its scarcest pool. `note` describes the
-    availability, and `period` until when it is sold. `live`: the page's script updates the note. `leads`:
+    availability, and `period` until when it is sold. `leads`:
     another category follows this one. `choice` is set if buyers choose the price. `steps`: this category and
     its later price steps that are sold now, each with the pools that end it. `coded`: the code is for it.
     """
@@ -71,7 +71,6 @@ class CategoryView(NamedTuple):
     offer: CategoryAvailability
     note: str
     period: str
-    live: bool
     leads: bool
     locked: bool
     addon_to: tuple[str, ...] | None
@@ -156,8 +155,6 @@ class CategoryViewBuilder:
             availability,
             note,
             self._sales_period_text(category) if availability in ON_SALE else "",
-            availability in ON_SALE
-            or (availability is CategoryAvailability.FULL and category.key not in self._predecessor_keys),
             category.key in self._predecessor_keys,
             category.key in self._locked,
             category.addon_to,

@@ -16,6 +16,7 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
 
+import msgspec
 from markupsafe import Markup
 
 from veltrix.commands.code_lookup import AccessCodeLookup
@@ -92,6 +93,7 @@ from veltrix.site.event.reservations import (
     next_idempotency_key,
     without_reservation,
 )
+from veltrix.site.event.shown_state import counted_seats, edition, shown_state
 from veltrix.texts import texts
 from veltrix.web.authorization import Audience
 from veltrix.web.headers import is_strong_key
@@ -215,7 +217,9 @@ class EventPages:
         """Unlike the API's, these may be some seconds old, so that a proxy answers for all open tabs."""
 
         async def render() -> RenderedPage:
-            return RenderedPage(json_response(seats_out(view)))
+            seats = msgspec.to_builtins(seats_out(view))
+            seats["edition"] = edition(view.event, self._ports.clock.now_ms())
+            return RenderedPage(json_response(seats), [view.event.spec])
 
         view = await self._views.public_event(request)
         return await self._pages.cache.respond(
@@ -522,6 +526,8 @@ class EventPages:
         is_details = step == _DETAILS and not (page_view.closed or obstacle or code.fault or code.is_new)
         if has_form and not any(seat.asks for seat in checkout.seats[1:]):
             is_details = False
+        counted = None if _shows_seats_only(request) else counted_seats(view.event.spec)
+        may_refresh = request.method != "POST" and not errors  # asking again must not repeat an attempt
         response = self._pages.page(
             request,
             "details.html" if is_details else "event.html",
@@ -534,6 +540,8 @@ class EventPages:
             key="" if everybody else self._idempotency_key(values),
             opens=page_view.opens_in_ms and fmt.now_ms + page_view.opens_in_ms,
             reservation=self._reservations.notice(request.last_order, event, values.get("code", "")),
+            shows=shown_state(view, fmt.now_ms, counted, with_seats=not is_details) if may_refresh else None,
+            counted=counted,
             offers_change=is_details,
             waiting=view.waiting,
             is_posted=request.method == "POST",
@@ -572,7 +580,6 @@ class EventPages:
             "is_preview": is_preview,
             "seats_only": _shows_seats_only(request),
             "reserves": event.spec.payment is not None and event.spec.payment.online is not None,
-            "few_left": limits.FEW_TICKETS_LEFT,
             "caution": ""
             if page_view.closed or (request.caution == NOT_SET_UP and page_view.ways_to_pay)
             else request.caution,

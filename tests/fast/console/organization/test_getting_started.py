@@ -24,7 +24,7 @@ async def test_an_owner_sets_up_mail_and_sends_the_waiting_tickets(tmp_path):
         assert ("refused the user name or password" in text, "not-this" in text) == (True, False)
         text = await owner.send(typed)
         assert "A test was sent to owner@example.org" in text
-        assert "1 person is waiting for their tickets." in text
+        assert "1 person is waiting for their tickets (all events)." in text
         assert "on their way" in await owner.send({}, "/console/mail-account/catch-up")
         await until(lambda: len(office.sent()) == 2)
         assert "Mail doesn’t work." not in await owner.open("/console/team")

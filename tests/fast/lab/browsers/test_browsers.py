@@ -252,3 +252,14 @@ def test_impossible_options_are_named(wrong):
     """The message begins with the option."""
     with pytest.raises(ValueError, match=f"^{next(iter(wrong))} is"):
         BrowserOptions(load=LoadOptions(url=""), **wrong)
+
+
+async def test_a_load_test_is_not_in_the_public_list():
+    """The organizer's other settings stay."""
+    async with a_shop() as shop:
+        await shop.house.open_event()
+        await shop.house.organizer.put("/v1/website", json={"sites": ["https://example.org"]})
+        await shop.browse(1)
+        website = (await shop.house.organizer.get("/v1/website")).json()
+        assert (website["sites"], len(website["unlisted"])) == (["https://example.org"], 1)
+        assert "A load test" not in (await shop.house.public.get("/e/acme")).text

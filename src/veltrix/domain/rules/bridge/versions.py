@@ -61,7 +61,7 @@ _FIELD_VERSIONS: Final[dict[type[Command], dict[str, int]]] = {
         "invitation": 11, "paid": 11, "origin": 11, "verifiable": 11,
     },
     Move: {"origin": 11},
-    Cancel: {"moved": 7, "fee_minor": 10, "declines": 11, "suspicious": 11},
+    Cancel: {"moved": 7, "fee_minor": 10, "declines": 11, "suspicious": 11, "unless_confirmed": 11},
     ConfirmHold: {"mailbox": 11},
     Transfer: {"corrects": 7, "follows": 9, "order": 11},
     CheckIn: {"list_key": 5},

@@ -59,3 +59,21 @@ export function watchSeats(show) {
     wait();
   };
 }
+
+// Whether the server would show something else by now. `shows` is from `shown_state.py`.
+export function isOutdated({ edition, waiting, pools }) {
+  const free = pools.map(({ free }) => Math.min(free, form.dataset.counted ?? free));
+  return !`${[edition, waiting, ...free]},`.startsWith(form.dataset.shows ?? "");
+}
+
+// Waits until registration opens by the server's clock. The page cannot say the time, as it may come from a
+// cache. `Date` has whole seconds: a clock that agrees with it is taken to be right.
+export async function opening() {
+  const askedAt = Date.now();
+  const answer = await fetch(`${root}seats/${settings.event}`, { cache: "no-store" }).catch(() => null);
+  const serverAt = Date.parse(answer?.headers.get("Date"));
+  const offset = Date.now() < serverAt || askedAt >= serverAt + 1000 ? serverAt - Date.now() : 0;
+  for (let left; (left = form.dataset.opens - offset - Date.now()) > 0;) {
+    await new Promise((resolve) => setTimeout(resolve, Math.min(left, 1000)));
+  }
+}

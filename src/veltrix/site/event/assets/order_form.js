@@ -293,27 +293,19 @@ addEventListener("pageshow", ({ persisted }) => {
 });
 
 // Whoever is early fills in the form, and sends it once registration is open.
-function waitForOpening(until) {
-  const left = until - Date.now();
-  orderButton.disabled = left > 0;
-  if (left > 0) setTimeout(waitForOpening, Math.min(left, 1000), until);
-  else byId("opens")?.remove();
-}
-
-// How far the server's clock is ahead. The page cannot say, as it may come from a cache. `Date` has whole
-// seconds: a clock that agrees with it is taken to be right.
-async function clockOffset() {
-  const askedAt = Date.now();
-  const answer = await fetch(`${root}seats/${settings.event}`, { cache: "no-store" }).catch(() => null);
-  const serverAt = Date.parse(answer?.headers.get("Date"));
-  return Date.now() < serverAt || askedAt >= serverAt + 1000 ? serverAt - Date.now() : 0;
-}
-
 if (form.dataset.opens !== "0") {
   orderButton.disabled = true;
-  clockOffset().then((offset) => waitForOpening(Number(form.dataset.opens) - offset));
+  opening().then(() => {
+    orderButton.disabled = false;
+    byId("opens")?.remove();
+  });
 }
-const lookEvery = watchSeats(takeSeats);
+// A form that was begun stays: the server says what has changed before it takes the order.
+const lookEvery = watchSeats((latest) => {
+  const isBegun = field("name")?.value || form.contains(document.activeElement) || orderButton.ariaBusy;
+  if (isOutdated(latest) && !isBegun && !hasReservation()) location.reload();
+  else takeSeats(latest);
+});
 if (navigationType === "reload" && stored("sent")) {
   setSending(true);
   standInLine(stored("sent"));

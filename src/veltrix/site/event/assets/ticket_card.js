@@ -1,14 +1,9 @@
-// The tickets on the event page: their limits, the running total, and how many are left.
-const rows = [...form.querySelectorAll("[data-prices]")].map((row) => {
-  const field = row.querySelector("input");
-  const { key, prices, for: goesWith } = row.dataset;
-  return { key, field, most: Number(field.max), prices: prices.split(" ").map(Number), goesWith };
-});
-const tickets = rows.filter((row) => row.goesWith === undefined);
+// The tickets on the event page: their limits and the running total. The page follows its event.
+let rows, tickets, isDefault;
+let chosen = isRevisited && stored("tickets");
 const countOf = ({ field }) =>
   field.type === "number" ? Number(field.value) || 0 : Number(field.checked || field.type === "hidden");
 const sumOf = (some) => some.reduce((sum, row) => sum + countOf(row), 0);
-let isDefault = settings.isDefault;
 
 function update() {
   for (const row of rows.filter(({ field }) => field.type === "number")) {
@@ -43,41 +38,62 @@ form.addEventListener("input", ({ target }) => {
   }
   isDefault = false;
   update();
-  stored("tickets", Object.fromEntries(rows.map((row) => [row.key, countOf(row)])));
+  chosen = Object.fromEntries(rows.map((row) => [row.key, countOf(row)]));
+  stored("tickets", chosen);
 });
 
-// The details of a browser that makes its own key are the same for everybody, and can be cached.
-if (form.method === "get") {
-  form.append(Object.assign(document.createElement("input"), { type: "hidden", name: "js", value: "1" }));
-}
+let isEarly = false;
 
-const before = isRevisited && stored("tickets");
-for (const { key, field } of before ? rows.filter(({ key }) => key in before) : []) {
-  if (field.type === "number") field.value = before[key];
-  else field.checked = before[key] > 0;
-  isDefault = false;
-}
-update();
-addEventListener("pageshow", update);
-
-function showSeats({ pools, waiting }) {
-  if (hasReservation()) return; // the buyer's own seats count as taken
-  const { few, strict, texts, waitlist } = settings;
-  const freeIn = Object.fromEntries(pools.map(({ key, free }) => [key, strict && waiting ? 0 : free]));
-  let isOpen = waiting < waitlist;
-  for (const note of form.querySelectorAll("[data-pools]")) {
-    const free = Math.min(...note.dataset.pools.split(" ").map((pool) => freeIn[pool] ?? 0));
-    const isAddon = "for" in note.closest("li").dataset; // each has a waitlist of its own
-    const gone = waitlist > (isAddon ? 0 : waiting) && !("leads" in note.dataset)
-      ? texts.waitlist
-      : texts.full;
-    note.textContent = free <= 0 ? gone : free <= (few ?? free) ? fill(texts.left, { free }) : "";
-    isOpen ||= free > 0 && !isAddon;
+function start() {
+  rows = [...form.querySelectorAll("[data-prices]")].map((row) => {
+    const field = row.querySelector("input");
+    const { key, prices, for: goesWith } = row.dataset;
+    return { key, field, most: Number(field.max), prices: prices.split(" ").map(Number), goesWith };
+  });
+  tickets = rows.filter((row) => row.goesWith === undefined);
+  isDefault = settings.isDefault;
+  for (const { key, field } of chosen ? rows.filter(({ key }) => key in chosen) : []) {
+    if (field.type === "number") field.value = chosen[key];
+    else field.checked = chosen[key] > 0;
+    isDefault = false;
   }
-  byId("again")?.toggleAttribute("hidden", !isOpen);
+  update();
+  // The details of a browser that makes its own key are the same for everybody, and can be cached.
+  if (form.method === "get") {
+    form.append(Object.assign(document.createElement("input"), { type: "hidden", name: "js", value: "1" }));
+  }
+  if (isEarly || !form.dataset.shows || form.dataset.opens === "0") return;
+  isEarly = true;
+  opening().then(() =>
+    setTimeout(() => {
+      isEarly = false;
+      showCurrentPage();
+    }, 200 + 2000 * Math.random())
+  );
 }
 
-if (form.querySelector("[data-pools]") || byId("again")) watchSeats(showSeats);
+// Keeps the choice, a typed code and the focus. If a cache has an old page, the next look asks again.
+async function showCurrentPage() {
+  const text = await fetch(location.href).then((answer) => answer.text()).catch(() => "");
+  const page = new DOMParser().parseFromString(text, "text/html");
+  const current = page.getElementById("form");
+  if (!current || hasReservation()) return; // the buyer's own seats count as taken
+  if (!current.matches(".tickets")) return location.reload();
+  const focused = [...form.elements].indexOf(document.activeElement);
+  if (byId("code-field")) page.getElementById("code-field")?.replaceWith(byId("code-field"));
+  Object.assign(form.dataset, current.dataset);
+  Object.assign(settings, JSON.parse(form.dataset.settings));
+  form.replaceChildren(...current.childNodes);
+  current.replaceWith(form);
+  byId("page").replaceWith(page.getElementById("page"));
+  document.title = page.title;
+  start();
+  form.elements[focused]?.focus({ preventScroll: true });
+}
+
+start();
+addEventListener("pageshow", update);
+watchSeats((latest) => isOutdated(latest) && !hasReservation() && showCurrentPage());
 
 // Whoever reloads in line lands here if the last tickets went meanwhile, perhaps to them.
 const sent = navigationType === "reload" && stored("sent");

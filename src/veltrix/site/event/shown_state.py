@@ -1,0 +1,25 @@
+"""What an open page compares with the free seats that it polls, to learn that it is outdated."""
+
+from __future__ import annotations
+
+from veltrix.domain import limits
+from veltrix.domain.event import Event, EventSpec
+from veltrix.ports.queries import EventView
+from veltrix.site.common.page_cache import next_sale_change_ms
+
+
+def edition(event: Event, now_ms: int) -> str:
+    """Changes when the event is edited, and when one of its sales opens or closes."""
+    return f"{event.version}-{next_sale_change_ms([event.spec], now_ms)}"
+
+
+def counted_seats(spec: EventSpec) -> int:
+    """From so many free seats on, the event's page looks the same."""
+    return max(limits.FEW_TICKETS_LEFT + 1, spec.seats_per_registration)
+
+
+def shown_state(view: EventView, now_ms: int, counted: int | None, *, with_seats: bool) -> str:
+    """The beginning of what `isOutdated` in checkout_base.js makes of the same state."""
+    free = (pool.free if counted is None else min(pool.free, counted) for pool in view.pools)
+    parts = (edition(view.event, now_ms), *((view.waiting, *free) if with_seats else ()))
+    return "".join(f"{part}," for part in parts)

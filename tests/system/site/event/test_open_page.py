@@ -1,0 +1,41 @@
+"""An event's page that stays open shows what a new visitor would see."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+
+from tests.support.browser import browser
+from tests.support.house import a_house
+from tests.support.serving import served
+
+TEXT = "document.getElementById('page').innerText"
+LOOKS = "document.dispatchEvent(new Event('visibilitychange'))"
+COUNT = "document.querySelector('[name=\"n.std\"]')"
+
+
+async def test_an_open_page_follows_its_event(tmp_path):
+    """Sold out, then more seats and another title, then the opening. The visitor's choice and focus stay."""
+    async with a_house() as house, served(house) as url:
+        event = await house.open_event(
+            pools=[{"key": "main", "capacity": 1}], waitlist=None, seats_per_registration=4
+        )
+        await house.register(event)
+
+        async def change(**changes):
+            changed = await house.organizer.patch(f"/v1/events/{event}", json=changes)
+            assert changed.is_success, changed.text
+
+        with browser(tmp_path) as tab:
+            await tab.look(width=390, dark=False, language="en")
+            await tab.open(f"{url}/e/{event}")
+            assert "Sold out" in await tab.run(TEXT)
+            await change(pools=[{"key": "main", "capacity": 9}])
+            await tab.until(f"({LOOKS}, {TEXT}.includes('8 left'))")
+            assert "Sold out" not in await tab.run(TEXT)
+            await tab.run(f"{COUNT}.value = 3, {COUNT}.dispatchEvent(new Event('input', {{bubbles: true}}))")
+            await tab.run(f"{COUNT}.focus()")
+            opens = (datetime.now(UTC) + timedelta(seconds=6)).strftime("%Y-%m-%dT%H:%M:%SZ")
+            await change(title="Another title", windows=[{"opens_at": opens}])
+            await tab.until(f"({LOOKS}, {TEXT}.includes('Another title'))")
+            await tab.until(f"!{TEXT}.includes('Registration opens')")
+            assert await tab.run(f"[{COUNT}.value, {COUNT} === document.activeElement]") == ["3", True]
