@@ -203,7 +203,7 @@ class Payment:
     """The cancelled days whose share was taken off its prices, in that order."""
     announced_minor: int | UnsetType = UNSET
     """What the mails about these days said that a provider will refund. Sending it needs no other mail."""
-    days: tuple[str, ...] | UnsetType = UNSET
+    bought_days: tuple[str, ...] | UnsetType = UNSET
     """The event's days that were still to come at the purchase. They share the price."""
 
     def returns_by_transfer(self, source: MoneySource) -> bool:

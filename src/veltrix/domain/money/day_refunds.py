@@ -99,7 +99,7 @@ def _is_pending(day: Day, registration: Registration) -> bool:
 
 def _bought(spec: EventSpec, registration: Registration, categories: Collection[str]) -> list[Day]:
     """The days that a ticket's price was for. Whoever bought before the event had days has all."""
-    keys = UNSET if registration.payment is UNSET else registration.payment.days
+    keys = UNSET if registration.payment is UNSET else registration.payment.bought_days
     return [
         day
         for day in spec.days

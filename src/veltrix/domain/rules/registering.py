@@ -301,7 +301,7 @@ def _new_payment(context: Context, body: Register) -> Payment | UnsetType:
     spec = context.event.event.spec
     promised = promised_now(spec, body.lead_ms or 0)
     days = tuple(day.key for day in spec.coming_days(context.now_ms)) if spec.days else UNSET
-    return Payment(method, promised=promised or UNSET, lead_ms=body.lead_ms, days=days)
+    return Payment(method, promised=promised or UNSET, lead_ms=body.lead_ms, bought_days=days)
 
 
 def _apply_code(context: Context, code: AccessCode, registration: Registration) -> None:

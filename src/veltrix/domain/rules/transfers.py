@@ -221,7 +221,7 @@ def _split_money(
             bought_ms=bought_ms(before),
             lead_ms=payment.lead_ms,
             refunded_days=payment.refunded_days,
-            days=payment.days,
+            bought_days=payment.bought_days,
         )
     if remaining.account is UNSET:
         return

@@ -98,6 +98,6 @@ async def test_a_conference_takes_few_fields_and_words(tab):
         assert {ticket["tax_percent"] for ticket in event["categories"]} == {19}
         assert event["access_codes"][0]["categories"] == ["early", "regular"]
         assert event["payment"]["transfer"]["account_holder"] == "Harbour Events"
-        assert len(event["check_in_lists"]) == 2
+        assert len(event["days"]) == 2
         details = (await house.organizer.get("/v1/invoice-details")).json()
         assert (details["city"], details["country"], details["email"]) == ("Hamburg", "DE", "ada@example.org")
