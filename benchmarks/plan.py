@@ -84,7 +84,7 @@ class Comparison:
     trials: defaultdict[Case, list[Trial]] = field(default_factory=lambda: defaultdict(list))
 
     def table(self) -> str:
-        """Return the medians in Markdown, for docs/planning.md."""
+        """Return the medians in Markdown, for docs/operators/planning.md."""
         lines = [
             "| situation | people | predicted | range | measured | error | bottleneck predicted | observed |"
         ]

@@ -32,7 +32,7 @@ def main(directory: Path) -> None:
     components = [ROOT / "requirements-image.lock", "--pyproject", ROOT / "pyproject.toml"]
     written = ["--output-reproducible", "--output-file", directory / f"veltrix-{version}.cdx.json"]
     run(TOOLS / "cyclonedx-py", "requirements", *components, "--output-format", "JSON", *written)
-    notes = (ROOT / "docs" / "new.md").read_text("utf-8").partition("\n")[2].lstrip()
+    notes = (ROOT / "docs" / "operators/new.md").read_text("utf-8").partition("\n")[2].lstrip()
     (directory / f"veltrix-{version}.md").write_text(notes, "utf-8")
     pack(ROOT / "deploy" / "helm" / "veltrix", directory / f"veltrix-chart-{version}.tgz", int(time_s))
     made = sorted(directory.iterdir())

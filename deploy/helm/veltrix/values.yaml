@@ -9,7 +9,7 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# More settings, as in veltrix.toml (docs/configuration.md):
+# More settings, as in veltrix.toml (docs/operators/configuration.md):
 #   notification: {channel: smtp, sender: "Tickets <tickets@example.org>"}
 #   smtp: {host: mail.example.org, username: tickets}
 config: {}

@@ -3,7 +3,7 @@
 Anybody can type a stranger's address. So each request that leads to a mail is counted against an `Allowance`
 of the recipient's mailbox, in a record that all processes share and that is named by a keyed hash. What
 organizers, payments and the waitlist cause is never counted, and a registration only until it is paid.
-docs/decisions.md gives the reasons.
+docs/contributors/decisions.md gives the reasons.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Loads and checks the configuration.
 
 Sources in rising priority: defaults, a TOML file, `VELTRIX_…` variables, command-line options.
-See docs/configuration.md.
+See docs/operators/configuration.md.
 """
 
 from veltrix.config.kinds import Secret

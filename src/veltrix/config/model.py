@@ -1,4 +1,4 @@
-"""All settings with type, default and meaning. docs/configuration.md is printed from them."""
+"""All settings with type, default and meaning. docs/operators/configuration.md is printed from them."""
 
 from __future__ import annotations
 
@@ -503,7 +503,7 @@ class Secrets:
 
 @dataclass(frozen=True, slots=True)
 class Wallet:
-    """Tickets for Apple Wallet and Google Wallet. See [ticketing.md](ticketing.md#tickets-to-keep)."""
+    """[Tickets for Apple Wallet and Google Wallet](../organizers/ticketing.md#tickets-to-keep)."""
 
     apple_certificate_file: Path | None = setting(
         FilePath(),

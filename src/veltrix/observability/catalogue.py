@@ -1,4 +1,4 @@
-"""All metrics with name, type, labels and meaning. docs/metrics.md is printed from them."""
+"""All metrics with name, type, labels and meaning. docs/operators/metrics.md is printed from them."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """The reference of all metrics, printed from their catalogue.
 
-``python -m veltrix.observability.reference > docs/metrics.md``
+``python -m veltrix.observability.reference > docs/operators/metrics.md``
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Every operation follows the rules that docs/api.md lists under "Basics"."""
+"""Every operation follows the rules that docs/api/index.md lists under "Basics"."""
 
 import asyncio
 from collections import Counter

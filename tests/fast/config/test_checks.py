@@ -128,9 +128,11 @@ def test_remarks_tell_what_was_probably_not_meant(variables, expected):
 
 
 def test_the_reference_is_current():
-    """docs/configuration.md is what `veltrix config reference` prints now."""
-    page = (ROOT / "docs" / "configuration.md").read_text(encoding="utf-8")
-    assert page.rstrip("\n") == reference().rstrip("\n"), "veltrix config reference > docs/configuration.md"
+    """docs/operators/configuration.md is what `veltrix config reference` prints now."""
+    page = (ROOT / "docs" / "operators/configuration.md").read_text(encoding="utf-8")
+    assert page.rstrip("\n") == reference().rstrip("\n"), (
+        "veltrix config reference > docs/operators/configuration.md"
+    )
 
 
 def test_the_reference_has_every_setting():

@@ -1,4 +1,4 @@
-"""docs/api.md says who may call an operation, as the operation does."""
+"""docs/api/index.md says who may call an operation, as the operation does."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ async def test_the_tables_say_who_may_call_an_operation():
         }
     found = {}
     for methods, path, scopes in re.findall(
-        r"^\| `([A-Z, ]+) (/v1/[^`]+)` \| ([^|]+) \|", pages.read(pages.DOCS / "api.md"), re.MULTILINE
+        r"^\| `([A-Z, ]+) (/v1/[^`]+)` \| ([^|]+) \|", pages.read(pages.DOCS / "api/index.md"), re.MULTILINE
     ):
         names, words = methods.split(", "), scopes.strip().split("; ")
         words += words[-1:] * (len(names) - len(words))

@@ -1,4 +1,4 @@
-"""docs/asyncapi.yaml describes what is posted, all of it, and nothing else."""
+"""docs/api/asyncapi.yaml describes what is posted, all of it, and nothing else."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.support.wire.examples import FACTS
 from veltrix.encoding.change_webhooks import CHANGE_KINDS
 from veltrix.encoding.public_facts import PING, PUBLIC_KINDS, encode_ping, encode_public_fact
 
-FILE = pages.DOCS / "asyncapi.yaml"
+FILE = pages.DOCS / "api/asyncapi.yaml"
 BASE = "https://tickets.example"
 
 

@@ -1,4 +1,4 @@
-"""The settings in docs/operations.md are those that a cluster on this machine is started with."""
+"""The settings in docs/operators/operations.md are those that a cluster on this machine is started with."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from tests.support.docs import pages
 from veltrix.lab.cluster import etcd, kafka, postgres
 from veltrix.lab.cluster.tools import Tools
 
-OPERATIONS = pages.DOCS / "operations.md"
+OPERATIONS = pages.DOCS / "operators/operations.md"
 
 
 @pytest.fixture

@@ -14,8 +14,10 @@ from tests.support.docs import curl, pages
 from tests.support.docs.examples import examples
 from tests.support.paths import ROOT
 
-README, API = ROOT / "README.md", pages.DOCS / "api.md"
-TICKETING, PAYMENTS, INVOICES = [pages.DOCS / f"{name}.md" for name in ("ticketing", "payments", "invoices")]
+README, API = ROOT / "README.md", pages.DOCS / "api/index.md"
+TICKETING, PAYMENTS, INVOICES = [
+    pages.DOCS / "organizers" / f"{name}.md" for name in ("ticketing", "payments", "invoices")
+]
 
 
 def test_the_stand_in_knows_every_option():

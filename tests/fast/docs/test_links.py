@@ -66,10 +66,12 @@ def test_no_package_registry_is_named(page):
 def test_updating_has_a_section_for_every_earlier_release():
     """The release notes are emptied after a release, so its steps need a lasting place that they link to."""
     releases = {folder.name for folder in (ROOT / "tests" / "released").glob("*.*.*/")}
-    sections = set(re.findall(r"^## From (\S+)$", pages.read(pages.DOCS / "updating.md"), re.MULTILINE))
+    sections = set(
+        re.findall(r"^## From (\S+)$", pages.read(pages.DOCS / "operators/updating.md"), re.MULTILINE)
+    )
     assert "0.3.0" in releases
     assert releases - sections <= {__version__}
-    assert "(updating.md)" in pages.read(pages.DOCS / "new.md")
+    assert "(updating.md)" in pages.read(pages.DOCS / "operators/new.md")
 
 
 def test_every_page_is_reachable_from_the_readme():

@@ -1,4 +1,4 @@
-"""docs/operations.md says what the code says: exit codes, log messages, metrics."""
+"""docs/operators/operations.md says what the code says: exit codes, log messages, metrics."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from tests.support.docs.log_messages import logged
 from veltrix.cli.common.exit_codes import MEANINGS
 from veltrix.observability.catalogue import CATALOGUE
 
-OPERATIONS = pages.DOCS / "operations.md"
+OPERATIONS = pages.DOCS / "operators/operations.md"
 
 
 def test_every_warning_and_error_is_explained():

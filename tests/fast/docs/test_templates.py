@@ -1,4 +1,4 @@
-"""The examples in docs/templates.md do what the page says, and its lists have everything."""
+"""The examples in docs/api/templates.md do what the page says, and its lists have everything."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from veltrix.domain.notices import TEMPLATED
 from veltrix.notification.mail.custom_text_language import FILTERS
 from veltrix.notification.mail.custom_texts import VARIABLES
 
-PAGE = pages.DOCS / "templates.md"
+PAGE = pages.DOCS / "api/templates.md"
 
 
 def listed(heading: str) -> set[str]:

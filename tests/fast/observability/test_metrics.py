@@ -64,9 +64,11 @@ def test_names_follow_the_rules():
 
 
 def test_the_reference_is_current():
-    """docs/metrics.md is what the catalogue gives now."""
-    page = (ROOT / "docs" / "metrics.md").read_text(encoding="utf-8")
-    assert page == reference(), "run: .venv/bin/python -m veltrix.observability.reference > docs/metrics.md"
+    """docs/operators/metrics.md is what the catalogue gives now."""
+    page = (ROOT / "docs" / "operators/metrics.md").read_text(encoding="utf-8")
+    assert page == reference(), (
+        "run: .venv/bin/python -m veltrix.observability.reference > docs/operators/metrics.md"
+    )
 
 
 def test_the_decision_histogram_is_fine_enough():

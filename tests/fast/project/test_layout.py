@@ -59,7 +59,7 @@ def test_tests_mirror_the_source(suite):
 
 def test_the_architecture_page_lists_every_package():
     """Each package is in the first column of a table."""
-    page = (ROOT / "docs" / "architecture.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs" / "contributors/architecture.md").read_text(encoding="utf-8")
     first_cells = " ".join(re.findall(r"^\| ([^|]+) \|", page, re.MULTILINE))
     assert packages() - set(re.findall(r"`(\w+)`", first_cells)) == set()
 

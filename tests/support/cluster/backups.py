@@ -1,4 +1,4 @@
-"""Backs a running local cluster up and puts the backup back, in the order that docs/operations.md gives."""
+"""Backs a running local cluster up and restores the backup, in the order that the manual gives."""
 
 import shutil
 import subprocess

@@ -11,8 +11,8 @@ from veltrix.encoding.wire import FACT_VERSION
 from veltrix.server.openapi_schemas import schemas_of
 
 _INTRODUCTION = """\
-Veltrix posts these messages to the endpoints of organizers, signed by Standard Webhooks 1.0. docs/webhooks.md
-says how to verify and answer them.
+Veltrix posts these messages to the endpoints of organizers, signed by Standard Webhooks 1.0.
+docs/api/webhooks.md says how to verify and answer them.
 """
 _HEADERS: dict[str, Any] = {
     "type": "object",
@@ -43,14 +43,14 @@ _HEADERS: dict[str, Any] = {
 
 def types() -> dict[str, str]:
     """Every type that is posted, with what it means, in the order of the vocabulary."""
-    table = pages.section(pages.read(pages.DOCS / "vocabulary.md"), "Facts")
+    table = pages.section(pages.read(pages.DOCS / "contributors/glossary.md"), "Facts")
     meanings = {pages.code(row[0]): row[1].partition(";")[0].rstrip(".") + "." for row in pages.rows(table)}
     found = {
         f"veltrix.{kind}.v{FACT_VERSION}": meaning
         for kind, meaning in meanings.items()
         if kind in {each.value for each in PUBLIC_KINDS}
     }
-    table = pages.section(pages.read(pages.DOCS / "webhooks.md"), "Money and series")
+    table = pages.section(pages.read(pages.DOCS / "api/webhooks.md"), "Money and series")
     found |= {f"veltrix.{pages.code(row[0])}.v{FACT_VERSION}": row[1] for row in pages.rows(table)}
     return found | {PING: "An organizer requested a test."}
 

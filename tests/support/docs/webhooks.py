@@ -1,10 +1,10 @@
-"""The examples of docs/webhooks.md."""
+"""The examples of docs/api/webhooks.md."""
 
 from __future__ import annotations
 
 from tests.support.docs import pages
 
-PAGE = pages.DOCS / "webhooks.md"
+PAGE = pages.DOCS / "api/webhooks.md"
 
 
 def code(name: str) -> str:

@@ -39,7 +39,7 @@ def offered() -> list[str]:
     found = {
         *_api(description),
         *shown,
-        *_webhooks(yaml.safe_load((pages.DOCS / "asyncapi.yaml").read_text(encoding="utf-8"))),
+        *_webhooks(yaml.safe_load((pages.DOCS / "api/asyncapi.yaml").read_text(encoding="utf-8"))),
         *_commands("veltrix", get_command(app)),
         *_settings(),
         *_metrics(),

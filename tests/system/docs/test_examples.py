@@ -17,13 +17,15 @@ from tests.support.invoices.business import words
 from tests.support.paths import ROOT
 
 METHODS = frozenset({"get", "post", "patch", "put", "delete"})
-README, API = ROOT / "README.md", pages.DOCS / "api.md"
-TICKETING, PAYMENTS, INVOICES = [pages.DOCS / f"{name}.md" for name in ("ticketing", "payments", "invoices")]
+README, API = ROOT / "README.md", pages.DOCS / "api/index.md"
+TICKETING, PAYMENTS, INVOICES = [
+    pages.DOCS / "organizers" / f"{name}.md" for name in ("ticketing", "payments", "invoices")
+]
 
 
 async def test_the_readme_and_then_the_tour_of_the_api_do_what_they_say(platform, tmp_path):
     """The minute in the README works from the start to the mail, with a curl of our own. From there,
-    every example of docs/api.md works and answers as documented. Together with the pages about tickets,
+    every example of docs/api/index.md works and answers as documented. Together with the pages about tickets,
     payments and invoices it leaves no operation out."""
     first = tmp_path / "readme"
     first.mkdir()
@@ -48,12 +50,12 @@ async def test_the_readme_and_then_the_tour_of_the_api_do_what_they_say(platform
         f"{method.upper()} {path}" for path, each in described.items() for method in METHODS & each.keys()
     }
     named = [named_operations(pages.prose(pages.read(page))) for page in (API, TICKETING, PAYMENTS, INVOICES)]
-    about_mail = named_operations(pages.prose(pages.read(pages.DOCS / "mail.md"))) & operations
+    about_mail = named_operations(pages.prose(pages.read(pages.DOCS / "operators/mail.md"))) & operations
     assert about_mail.union(*named) == operations
 
 
 async def test_the_tour_of_ticketing_does_what_it_says(shared_platform, tmp_path):
-    """Every example of docs/ticketing.md works in order and answers as documented."""
+    """Every example of docs/organizers/ticketing.md works in order and answers as documented."""
     variables = {"URL": shared_platform.url, "KEY": await shared_platform.key()}
     if shutil.which("curl") is None:
         variables |= with_stand_in(tmp_path)

@@ -1,4 +1,4 @@
-"""docs/server.md leads from an empty machine to a platform that sells tickets."""
+"""docs/operators/index.md leads from an empty machine to a platform that sells tickets."""
 
 import json
 import re
@@ -57,8 +57,8 @@ def test_the_page_works_as_it_is_printed(tmp_path, engine_tools):
     with debian(tmp_path / "debian") as system:
         home = system / "root"
         wheel = build_wheel(ROOT, home)
-        name, setup, *others = commands("server.md", wheel.name)
-        update, go_back = commands("updating.md", wheel.name)
+        name, setup, *others = commands("operators/index.md", wheel.name)
+        update, go_back = commands("operators/updating.md", wheel.name)
         install(system, name + setup)
         authority(system, engine_tools)
         shutil.copy(HERE / "mailbox.py", home)

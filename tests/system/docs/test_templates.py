@@ -1,4 +1,4 @@
-"""The examples in docs/templates.md do what the page says, and its lists have everything."""
+"""The examples in docs/api/templates.md do what the page says, and its lists have everything."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from tests.support.docs import pages
 from tests.support.docs.examples import compare, run, unexpected, with_stand_in
 from tests.support.e2e.running import Platform, until
 
-PAGE = pages.DOCS / "templates.md"
+PAGE = pages.DOCS / "api/templates.md"
 
 
 async def test_the_page_does_what_it_says(shared_platform: Platform, tmp_path):

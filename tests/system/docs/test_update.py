@@ -1,4 +1,4 @@
-"""Who has the last release updates as docs/updating.md says, finds everything again, and can go back."""
+"""Who has the last release updates as the manual says, finds everything again, and can go back."""
 
 import io
 import json
@@ -61,7 +61,7 @@ def test_the_last_release_is_updated_and_put_back(tmp_path):
     data = tmp_path / "machine" / "lib" / "veltrix"
     data.mkdir(parents=True)
     RELEASES[-1].unpack_embedded(data)
-    update, back = commands("updating.md", new.name, "Update one machine")
+    update, back = commands("operators/updating.md", new.name, "Update one machine")
     ask = "/opt/veltrix/bin/veltrix --version; $TOOLS/python-with-tests -m tests.support.docs.server.ask"
     steps = [
         install(tmp_path / "old" / "docs" / "server.md"),

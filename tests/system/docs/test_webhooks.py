@@ -1,4 +1,4 @@
-"""docs/webhooks.md does what it says: its receiver verifies what a real platform posts."""
+"""docs/api/webhooks.md does what it says: its receiver verifies what a real platform posts."""
 
 from __future__ import annotations
 

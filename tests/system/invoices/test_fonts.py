@@ -27,10 +27,10 @@ def drawn(buyer, *, fonts=True):
 
 @pytest.mark.parametrize("script", NAMES)
 def test_a_name_in_any_script_can_be_read(script):
-    """With the fonts that docs/server.md and the image install."""
+    """With the fonts that docs/operators/index.md and the image install."""
     families = " ".join(typst.Fonts().families())
     if "Noto Sans Thai" not in families or not re.search("Noto Sans CJK|WenQuanYi Micro Hei", families):
-        unavailable("the fonts in docs/operations.md#fonts")
+        unavailable("the fonts in docs/operators/operations.md#fonts")
     assert NAMES[script] in words(drawn(NAMES[script]))
 
 

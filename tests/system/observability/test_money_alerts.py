@@ -76,7 +76,7 @@ def sell_then_provoke(url: str, key: str, stripe: TroubledStripe, asked: Prometh
         assert [alert.name for alert in MONEY.rules if asked.ask(alert.expr)] == []
         assert asked.ask('ALERTS{alertstate="firing"}') == []
         fired_s = seconds_until_alerts(asked, shop.provoke_all(lambda: plant_stalled_jobs(config)))
-        print(fired_s)  # noqa: T201 - the times in docs/monitoring.md, with pytest -s
+        print(fired_s)  # noqa: T201 - the times in docs/operators/monitoring.md, with pytest -s
     assert asked.ask(f"sum(veltrix_refunds_unresolved) == {BUYERS}")
     assert asked.ask(f"veltrix_refunds_failed_total == {BUYERS}")
     assert asked.ask(f'veltrix_provider_webhooks_total{{outcome="refused"}} == {BUYERS}')

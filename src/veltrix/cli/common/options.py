@@ -44,7 +44,7 @@ def configured(
 
 
 SERVED_FROM: Final = (Path("/var/lib/veltrix"), Path("/etc/systemd/system/veltrix.service"))
-"""Where a platform is that the system starts, as docs/server.md installs it."""
+"""Where a platform is that the system starts, as docs/operators/index.md installs it."""
 
 
 def of_platform(file: Path | None, data: str | None) -> Config:

@@ -1,4 +1,4 @@
-"""What notification promises (docs/simulation.md), with workers that are killed at the worst moments.
+"""What notification promises, with workers that are killed at the worst moments.
 
 Each test has a store of its own kind, real SQLite and real PostgreSQL among them. A worker that is killed is
 one that never gets to record what it knows; the next one begins from the store alone.

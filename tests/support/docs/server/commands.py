@@ -1,4 +1,4 @@
-"""The commands of docs/server.md."""
+"""The commands of docs/operators/index.md."""
 
 import re
 

@@ -17,7 +17,7 @@ LIBRARIES = "/opt/libraries"
 def needs_root() -> None:
     """Skip the test where this cannot be tried."""
     if os.geteuid() != 0 or shutil.which("unshare") is None or not Path("/etc/debian_version").exists():
-        unavailable("the commands of docs/server.md: only root on Debian or Ubuntu can try them")
+        unavailable("the commands of docs/operators/index.md: only root on Debian or Ubuntu can try them")
 
 
 def build_wheel(source: Path, folder: Path) -> Path:

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Edits the files as a reader of docs/server.md would."""
+"""Edits the files as a reader of docs/operators/index.md would."""
 
 import sys
 from pathlib import Path

@@ -110,7 +110,7 @@ def load(name: str) -> Profile:
         profile = msgspec.convert(tomllib.loads(text), Profile)
     except (tomllib.TOMLDecodeError, msgspec.ValidationError) as error:
         raise Malformed(
-            f"{name}: {error}; correct it there (docs/simulation.md says what fields mean)"
+            f"{name}: {error}; correct it there (docs/contributors/simulation.md says what fields mean)"
         ) from None
     for failure in [*profile.failure, *(each for one in profile.what_if for each in one.failure)]:
         _check(name, failure)
