@@ -1,0 +1,101 @@
+"""The arithmetic of a draw, which anybody can repeat from the published files.
+
+`docs/api/draw-protocol.md` is the specification. Published proofs depend on every byte of it, so a change
+needs a new protocol name. Hashes, secrets and signatures are lower-case hex strings.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from hashlib import sha256
+from typing import Final
+
+PROTOCOL: Final = "veltrix-draw-1"
+ROUND_DELAY_MS: Final = 30_000
+"""The least time between fixing the list and the round that decides. Part of the protocol, not a limit."""
+
+_ZERO: Final = bytes(32)
+_SHORT_ALPHABET: Final = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"  # Crockford's base 32
+
+
+@dataclass(frozen=True, slots=True)
+class Chain:
+    """A chain of the public randomness beacon drand. Round 1 appears at `genesis_ms`."""
+
+    chain_hash: str
+    public_key: str
+    genesis_ms: int
+    period_ms: int
+
+
+QUICKNET: Final = Chain(
+    chain_hash="52db9ba70e0cc0f6eaf7803dd07447a1f5477735fd3f661792ba94600c84e971",
+    public_key=(
+        "83cf0f2896adee7eb8b5f01fcad3912212c437e0073e911fb90022d3e760183c8c4b450b6a0a6c3ac6a5776a2d106451"
+        "0d1fec758c921cc22b0e17e63aaf4bcb5ed66304de9cf809bd274ca73bab4af5a6e9c76a4bc09e76eae8991ef5ece45a"
+    ),
+    genesis_ms=1_692_803_367_000,
+    period_ms=3_000,
+)
+
+
+def commitment(secret: str, chain_hash: str | None) -> str:
+    """What is published before the first entry. It also fixes whether a beacon is used."""
+    chain = _ZERO if chain_hash is None else _bytes_of(chain_hash)
+    return _tagged_hash("secret", _bytes_of(secret) + chain)
+
+
+def entry_id(registration_id: str) -> str:
+    """Stands for a registration on the public list, without revealing when it was made."""
+    return _tagged_hash("entry", registration_id.encode("ascii"))
+
+
+def short_entry(entry: str) -> str:
+    """The first 40 bits of an entry id for people to read, such as 7KQ4-9XWD. Not always unique."""
+    bits = int(entry[:10], 16)
+    letters = "".join(_SHORT_ALPHABET[bits >> shift & 31] for shift in range(35, -1, -5))
+    return f"{letters[:4]}-{letters[4:]}"
+
+
+def list_file(entry_ids: Iterable[str]) -> bytes:
+    """The published list. It is sorted, so that it says nothing about the order of arrival."""
+    return "".join(f"{entry}\n" for entry in sorted(entry_ids)).encode("ascii")
+
+
+def list_hash(file: bytes) -> str:
+    return sha256(file).hexdigest()
+
+
+def round_after(closed_ms: int) -> int:
+    """The round that decides a list fixed at `closed_ms`: the first that is at least 30 s later."""
+    since_genesis_ms = max(0, closed_ms + ROUND_DELAY_MS - QUICKNET.genesis_ms)
+    return -(-since_genesis_ms // QUICKNET.period_ms) + 1
+
+
+def round_time_ms(round_number: int) -> int:
+    return QUICKNET.genesis_ms + (round_number - 1) * QUICKNET.period_ms
+
+
+def seed(secret: str, list_hash: str, signature: str | None) -> str:
+    """`signature` is the beacon's for the deciding round, or None for a draw without it."""
+    randomness = _ZERO if signature is None else sha256(bytes.fromhex(signature)).digest()
+    return _tagged_hash("seed", _bytes_of(secret) + _bytes_of(list_hash) + randomness)
+
+
+def drawn_order(seed: str, entry_ids: Iterable[str]) -> list[str]:
+    """The entry ids, place 1 first. The order in which they are passed does not matter."""
+    prefix = _bytes_of(seed)
+    return sorted(entry_ids, key=lambda entry: sha256(prefix + bytes.fromhex(entry)).digest())
+
+
+def _tagged_hash(tag: str, content: bytes) -> str:
+    return sha256(f"{PROTOCOL}:{tag}:".encode("ascii") + content).hexdigest()
+
+
+def _bytes_of(value: str) -> bytes:
+    """Parts are joined without separators, which is unambiguous only if all have the same length."""
+    decoded = bytes.fromhex(value)
+    if len(decoded) != 32:
+        raise ValueError(f"expected 32 bytes in hex, got {len(decoded)}")
+    return decoded

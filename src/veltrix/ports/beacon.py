@@ -1,0 +1,15 @@
+"""The public source of randomness that decides a draw (`domain/draw_protocol.py`)."""
+
+from __future__ import annotations
+
+from typing import Protocol
+
+
+class Beacon(Protocol):
+    async def signature(self, round_number: int) -> str:
+        """The verified signature of exactly this round, in lower-case hex. A round has only one.
+
+        Tries once, for a bounded time. Raises `Unavailable` if the round has not appeared yet, or if nobody
+        answers with a valid signature.
+        """
+        ...
