@@ -18,6 +18,7 @@ import httpx
 
 from veltrix.adapters.memory import (
     MemoryAccess,
+    MemoryBeacon,
     MemoryCluster,
     MemoryCoordinator,
     MemoryDocuments,
@@ -156,6 +157,7 @@ class House:
         self.access = MemoryAccess()
         self.documents = MemoryDocuments()
         self.journal_store = MemoryJournal()
+        self.beacon: Any = changes.pop("beacon", None) or MemoryBeacon(self.clock)
         self.signer = Signer(b"s" * 32)
         self.notification_settings, self.notices = MemoryNotificationSettings(), MemoryNotices(clock=clock)
         self.notification_ports = NotificationPorts(
@@ -189,6 +191,7 @@ class House:
             notification=self.notification_ports,
             console=None,
             people=None,
+            beacon=self.beacon,
         )
         self.externals = replace(externals, **changes)
         self.service: Any = RegistrationService(self.externals, settings or Settings())

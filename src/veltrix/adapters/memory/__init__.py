@@ -5,6 +5,7 @@ atomic. Immutable domain values are shared, not copied.
 """
 
 from veltrix.adapters.memory.access import MemoryAccess
+from veltrix.adapters.memory.beacon import MemoryBeacon
 from veltrix.adapters.memory.coordinator import MemoryCluster, MemoryCoordinator
 from veltrix.adapters.memory.documents import MemoryDocuments
 from veltrix.adapters.memory.feed import MemoryFeed, MemoryReplies
@@ -21,6 +22,7 @@ from veltrix.adapters.memory.vault import MemoryVault
 
 __all__ = [
     "MemoryAccess",
+    "MemoryBeacon",
     "MemoryCluster",
     "MemoryClusterSettings",
     "MemoryCoordinator",

@@ -50,6 +50,7 @@ from veltrix.payments.online.practice_provider import PRACTICE, PracticeProvider
 from veltrix.payments.online.records import payment_records
 from veltrix.payments.online.refund_checks import RefundChecks
 from veltrix.payments.online.unaccounted import UnaccountedStore
+from veltrix.ports.beacon import Beacon
 from veltrix.ports.calibrator import Calibrator
 from veltrix.ports.identity import IdentityProvider
 from veltrix.ports.isolation import Isolation
@@ -96,6 +97,7 @@ class Externals:
     people: PeopleSearch | None
     """None: people are searched in this process's memory."""
     calibrator: Calibrator | None = None
+    beacon: Beacon | None = None
 
 
 class Stores:
@@ -173,6 +175,7 @@ class Foundation:
         self.signer = signer = externals.signer
         self.isolation, self.notification = externals.isolation, externals.notification
         self.meters, self.tracer, self.calibrator = externals.meters, externals.tracer, externals.calibrator
+        self.beacon = externals.beacon
         self.settings = LiveSettings(settings)
         self.state = ServiceState()
         self.router = InProcessRouter()
