@@ -503,7 +503,7 @@ class Secrets:
 
 @dataclass(frozen=True, slots=True)
 class Wallet:
-    """[Tickets for Apple Wallet and Google Wallet](../organizers/ticketing.md#tickets-to-keep)."""
+    """[Tickets for Apple Wallet and Google Wallet](../organizers/tickets.md#what-buyers-get)."""
 
     apple_certificate_file: Path | None = setting(
         FilePath(),
