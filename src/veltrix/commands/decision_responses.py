@@ -44,14 +44,14 @@ from veltrix.web.requests import HttpResponse, json_response
 
 EVENT_KINDS = (
     "create_event", "change_event", "open_event", "close_event", "cancel_event", "end_event", "move_day",
-    "cancel_day",
+    "cancel_day", "give_up_beacon",
 )  # fmt: skip
 REGISTRATION_KINDS = (
     "confirm_hold", "extend_hold", "release_hold", "cancel", "move", "transfer", "change_answers",
     "choose_addon", "record_payment", "open_payment", "add_ticket", "return_money",
     "issue_invoice", "correct_card", "withdraw", "reverse_payment", "record_refund", "begin_refund",
     "end_refund", "settle_account", "leave_occurrence", "join_occurrence", "approve", "decline",
-    "refund_day",
+    "refund_day", "verify_entry",
 )  # fmt: skip
 
 

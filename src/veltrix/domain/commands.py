@@ -192,6 +192,34 @@ class Decline:
 
 
 @dataclass(frozen=True, slots=True)
+class VerifyEntry:
+    """Let an unverified registration of `person` enter. The sender has checked the code that was mailed to
+    `mailbox`, a hash."""
+
+    registration: str
+    person: str
+    mailbox: str
+
+
+@dataclass(frozen=True, slots=True)
+class CloseDraw:
+    """Fix the list of entries, and with it the beacon's round. Refused before the draw's time."""
+
+
+@dataclass(frozen=True, slots=True)
+class GiveUpBeacon:
+    """Draw with the secret alone, because the beacon's round is overdue."""
+
+
+@dataclass(frozen=True, slots=True)
+class RevealDraw:
+    """Publish what decides the order. The sender has verified that `signature` is the awaited round's."""
+
+    secret: str
+    signature: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class ConfirmHold:
     """Turn a hold into a confirmed registration. With `mailbox`, the hash of the one whose mail had the code
     that the sender has checked, a provisional order gets the usual terms of payment instead."""
@@ -608,7 +636,7 @@ class Withdraw:
 
 @dataclass(frozen=True, slots=True)
 class ContinuePromotions:
-    """Continue promotions that did not fit into one decision."""
+    """Continue promotions, or a draw, that did not fit into one decision."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -646,58 +674,15 @@ class MarkRestored:
 
 
 Command = (
-    CreateEvent
-    | ChangeEvent
-    | OpenEvent
-    | CloseEvent
-    | CancelEvent
-    | EndEvent
-    | Remind
-    | Register
-    | Approve
-    | Decline
-    | ConfirmHold
-    | ExtendHold
-    | ReleaseHold
-    | ExpireHold
-    | Cancel
-    | Move
-    | Transfer
-    | ChangeAnswers
-    | CheckIn
-    | ErasePerson
-    | RemoveAttendee
-    | AttributeKey
-    | ContinuePromotions
-    | AdoptRules
-    | ChooseAddOn
-    | RecordPayment
-    | CorrectTime
-    | CorrectHold
-    | QuestionPayment
-    | OpenPayment
-    | ClosePayment
-    | AddTicket
-    | DeleteEvent
-    | ReturnMoney
-    | IssueInvoice
-    | EndPractice
-    | UseCard
-    | ReturnVisit
-    | CorrectCard
-    | Withdraw
-    | ReversePayment
-    | RecordRefund
-    | BeginRefund
-    | EndRefund
-    | SettleAccount
-    | LeaveOccurrence
-    | JoinOccurrence
-    | MarkRestored
-    | MoveDay
-    | CancelDay
-    | RefundDay
-)
+    CreateEvent | ChangeEvent | OpenEvent | CloseEvent | CancelEvent | EndEvent | Remind | Register | Approve
+    | Decline | ConfirmHold | ExtendHold | ReleaseHold | ExpireHold | Cancel | Move | Transfer | ChangeAnswers
+    | CheckIn | ErasePerson | RemoveAttendee | AttributeKey | ContinuePromotions | AdoptRules | ChooseAddOn
+    | RecordPayment | CorrectTime | CorrectHold | QuestionPayment | OpenPayment | ClosePayment | AddTicket
+    | DeleteEvent | ReturnMoney | IssueInvoice | EndPractice | UseCard | ReturnVisit | CorrectCard | Withdraw
+    | ReversePayment | RecordRefund | BeginRefund | EndRefund | SettleAccount | LeaveOccurrence
+    | JoinOccurrence | MarkRestored | MoveDay | CancelDay | RefundDay | VerifyEntry | CloseDraw | GiveUpBeacon
+    | RevealDraw
+)  # fmt: skip
 
 # Names in records, metrics and logs. Add new ones, but never change existing ones.
 KINDS: dict[str, type[Command]] = {
@@ -752,6 +737,10 @@ KINDS: dict[str, type[Command]] = {
     "move_day": MoveDay,
     "cancel_day": CancelDay,
     "refund_day": RefundDay,
+    "verify_entry": VerifyEntry,
+    "close_draw": CloseDraw,
+    "give_up_beacon": GiveUpBeacon,
+    "reveal_draw": RevealDraw,
 }
 KIND_OF: dict[type[Command], str] = {command: kind for kind, command in KINDS.items()}
 

@@ -23,6 +23,7 @@ from veltrix.domain.commands import (
     Register,
     Remind,
 )
+from veltrix.domain.draws.rules import is_drawing
 from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.identifiers import arrival_number
@@ -41,7 +42,7 @@ class RulesUnknown(Exception):
 
 @dataclass(slots=True)
 class Judgement:
-    """A decision with its facts, in order. `more`: promotions must be continued by another command."""
+    """A decision with its facts, in order. `more`: another command must continue promotions or a draw."""
 
     decision: Decision
     facts: list[Fact]
@@ -161,7 +162,7 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
         following = decided.then()
         for fact in following.facts:
             _apply(rules, state, event, fact, now_ms)
-        decided = replace(decided, facts=decided.facts + following.facts, then=following.then)
+        decided = Decided(decided.facts + following.facts, decided.refusal, decided.detail, following.then)
     left = most - len(due)
     seated = _promote(rules, state, event, now_ms, left, offering=True) if offering else []
     facts = [*due, *decided.facts, *seated]
@@ -175,10 +176,12 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
         state.next_seq += len(facts)
     state.decided[envelope.id] = decision
     _advance(state, offset, now_ms)
-    more = (
-        event is not None
-        and len(seated) == left
-        and bool(RULES[state.rules_version].promotions(event, now_ms, 1, offering=offering))
+    more = event is not None and (
+        (
+            len(seated) == left
+            and bool(RULES[state.rules_version].promotions(event, now_ms, 1, offering=offering))
+        )
+        or is_drawing(event.event, now_ms)
     )
     return Judgement(decision, facts, more)
 

@@ -16,6 +16,9 @@ from typing import Final
 from zoneinfo import ZoneInfo
 
 from veltrix.domain import limits
+from veltrix.domain.draws.model import Draw as Draw  # noqa: PLC0414 - re-exported
+from veltrix.domain.draws.model import DrawPhase as DrawPhase  # noqa: PLC0414 - re-exported
+from veltrix.domain.draws.model import DrawProgress as DrawProgress  # noqa: PLC0414 - re-exported
 from veltrix.domain.languages import best_tag
 
 ADDED_LATER: Final = MappingProxyType({"added_later": True})
@@ -516,6 +519,7 @@ class EventSpec:
     join_url: str | None = field(default=None, metadata=ADDED_LATER)
     """The link to join online. Only holders of a valid ticket may see it."""
     unpaid_limit: UnpaidLimit | None = field(default=None, metadata=ADDED_LATER)
+    draw: Draw | None = field(default=None, metadata=ADDED_LATER)
 
     @property
     def limits_people(self) -> bool:
@@ -741,6 +745,24 @@ class Event:
     status: EventStatus = EventStatus.DRAFT
     version: int = 1
     reminded_ms: int | None = field(default=None, metadata=ADDED_LATER)
+    draw: DrawProgress | None = field(default=None, metadata=ADDED_LATER)
+
+    def draw_phase(self, now_ms: int) -> DrawPhase | None:
+        """None if the event has no draw. That of a cancelled or ended event stays where it was."""
+        if self.spec.draw is None:
+            return None
+        if self.draw is None:
+            return DrawPhase.OPEN if now_ms < self.spec.draw.closes_ms else DrawPhase.CLOSED
+        if self.draw.revealed_ms is None:
+            return DrawPhase.CLOSED
+        return DrawPhase.DRAWING if self.draw.finished_ms is None else DrawPhase.DONE
+
+    @property
+    def has_pending_draw(self) -> bool:
+        """Whether it has a draw that is still to be finished. Closing registration does not stop one."""
+        if self.spec.draw is None or self.status not in (EventStatus.OPEN, EventStatus.CLOSED):
+            return False
+        return self.draw is None or self.draw.finished_ms is None
 
     def remind_ms(self) -> int | None:
         """When the next reminder is due, ms since the epoch; None if there is none.

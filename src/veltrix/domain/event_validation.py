@@ -21,6 +21,8 @@ from veltrix.domain.event import (
     Day,
     Discount,
     DiscountKind,
+    DrawPhase,
+    Event,
     EventSpec,
     Form,
     OnlinePayment,
@@ -69,6 +71,7 @@ def check_spec(spec: EventSpec) -> list[Fault]:
         *_check_check_in_lists(spec),
         *_check_programme(spec),
         *_check_invitations(spec),
+        *_check_draw(spec),
     ]
 
 
@@ -395,6 +398,41 @@ def _check_approval(spec: EventSpec) -> Iterator[Fault]:
             yield Fault(name, "approval_of_addon")
         elif category.needs_approval and in_series:
             yield Fault(name, "approval_in_series")
+
+
+def _check_draw(spec: EventSpec) -> Iterator[Fault]:
+    """With a price step that ends by quantity, the place would decide the price."""
+    draw = spec.draw
+    if draw is None:
+        return
+    if not 1 <= draw.payment_days <= limits.PAYMENT_DAYS_MAX:
+        params = {"given": draw.payment_days, "most": limits.PAYMENT_DAYS_MAX}
+        yield Fault("draw.payment_days", "outside_one_to", params)
+    if not any(_check_times(spec)) and not 0 <= draw.closes_ms < spec.starts_ms():
+        yield Fault("draw.closes_ms", "draw_after_start")
+    if spec.takes_applications:
+        yield Fault("draw", "draw_with_approval")
+    if spec.invited_only:
+        yield Fault("draw", "draw_invited_only")
+    if spec.series is not None or spec.sells_cards:
+        yield Fault("draw", "draw_in_series")
+    steps = ((spec.category(later.after), later) for later in spec.categories if later.after is not None)
+    if any(earlier and not set(earlier.pools) <= set(later.pools) for earlier, later in steps):
+        yield Fault("draw", "draw_price_steps")
+
+
+def check_entered_draw(event: Event, new: EventSpec, now_ms: int) -> list[Fault]:
+    """What forbids a change of a draw that somebody has entered, or whose list is fixed."""
+    before, after = event.spec.draw, new.draw
+    if before is None:
+        return []
+    if after is None:
+        return [Fault("draw", "draw_fixed")]
+    if (after.beacon, after.commitment) != (before.beacon, before.commitment):
+        return [Fault("draw.beacon", "draw_fixed")]
+    if after.closes_ms != before.closes_ms and event.draw_phase(now_ms) is not DrawPhase.OPEN:
+        return [Fault("draw.closes_ms", "draw_closed")]
+    return []
 
 
 def _check_addons(spec: EventSpec) -> Iterator[Fault]:

@@ -54,6 +54,12 @@ class FactKind(StrEnum):
     REGISTRATION_DECLINED = "registration.declined"
     EVENT_DAY_MOVED = "event.day_moved"
     EVENT_DAY_CANCELLED = "event.day_cancelled"
+    REGISTRATION_UNVERIFIED = "registration.unverified"
+    REGISTRATION_ENTERED = "registration.entered"
+    DRAW_CLOSED = "draw.closed"
+    DRAW_BEACON_GIVEN_UP = "draw.beacon_given_up"
+    DRAW_REVEALED = "draw.revealed"
+    DRAW_FINISHED = "draw.finished"
 
 
 LATE_PAYMENT: Final = "late_payment"
@@ -68,11 +74,21 @@ APPLICATION_WITHDRAWN: Final = "application_withdrawn"
 APPLICATION_REPLACED: Final = "application_replaced"
 """The same, because its address has accepted an invitation. It leads to no notice."""
 
+DRAWN: Final = "drawn"
+"""The reason why an entry is confirmed, held or waitlisted."""
+
+DRAW_TIME: Final = "draw.closes_at"
+"""Among the changed fields of an event, beside `draw`, if the time of its draw has moved."""
+
+ENTRY_WITHDRAWN: Final = "entry_withdrawn"
+"""The reason of a cancellation that ended an undecided entry."""
+
 INVITATION_DECLINED: Final = "invitation_declined"
 """The reason of a cancellation by a no to the invitation."""
 
 MAILBOX_VERIFIED: Final = "mailbox_verified"
-"""The reason why a provisional order is confirmed, or held for the usual time."""
+"""The reason why a provisional order is confirmed, or held for the usual time. Also why an entry that is
+verified after its draw is confirmed, held or waitlisted."""
 
 SUSPICIOUS: Final = "suspicious"
 """The reason of a cancellation of one of many unpaid orders of a network or mailbox."""

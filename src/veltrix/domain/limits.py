@@ -105,7 +105,8 @@ DATABASE_FREE_BYTES: Final = 64 * 1024  # SQLite's shared memory has 32 KiB for 
 
 # -- deciding ------------------------------------------------------------------------------------
 PROMOTIONS_PER_DECISION: Final = 64
-FACTS_PER_DECISION: Final = PROMOTIONS_PER_DECISION + 52  # a payment for 50 tickets that were passed on
+DRAWN_PER_DECISION: Final = 256
+FACTS_PER_DECISION: Final = PROMOTIONS_PER_DECISION + DRAWN_PER_DECISION  # more than any other command has
 SKIPPED_SHOWN: Final = 16
 DETAIL_MAX_CHARS: Final = 500
 STAMP_AHEAD_MS: Final = 5_000
@@ -199,7 +200,13 @@ POOLS_PER_CATEGORY_MAX: Final = 5
 CAPACITY_MAX: Final = 10_000_000
 PRICE_MAX_MINOR: Final = 10**12
 WINDOWS_MAX: Final = 20
-WAITLIST_MAX: Final = 50_000
+WAITLIST_MAX: Final = 200_000
+DRAW_ENTRIES_MAX: Final = 200_000  # that are undecided in one event
+DRAW_PAYMENT_DAYS: Final = 3
+DRAW_POLL_S: Final = 30.0  # a change of an event with a draw is noticed at once
+DRAW_RETRY_S: Final = 1.0  # between attempts to close, to fetch the round or to reveal; it doubles
+DRAW_RETRY_MAX_S: Final = 15.0
+BEACON_GIVE_UP_AFTER_MS: Final = 5 * 60_000  # after the round was due
 APPLICATIONS_MAX: Final = 20_000  # that are open in one event
 APPLICATIONS_REPLACED_MAX: Final = 20  # of one address, by accepting its invitation
 APPROVAL_DAYS: Final = 7  # to pay; stored events omit it, so it never changes

@@ -28,6 +28,7 @@ class Refusal(StrEnum):
     NOT_OPEN = "not_open"
     NOT_ENDED_YET = "not_ended_yet"
     NOT_DELETABLE = "not_deletable"
+    DRAW_NOT_DUE = "draw_not_due"
     WINDOW_NOT_OPEN_YET = "window_not_open_yet"
     WINDOW_OVER = "window_over"
     # permission
@@ -64,6 +65,7 @@ class Refusal(StrEnum):
     ADDON_NOT_ALLOWED = "addon_not_allowed"
     PRICE_REFUSED = "price_refused"
     PAYMENT_REFUSED = "payment_refused"
+    ALREADY_ENTERED = "already_entered"
     ALREADY_REGISTERED = "already_registered"
     SEATS_PER_PERSON = "seats_per_person"
     # free seats
@@ -75,6 +77,19 @@ class Refusal(StrEnum):
 
 
 UNPAID_REFUSALS: Final = (Refusal.MAILBOX_UNPAID, Refusal.NETWORK_UNPAID)
+ENTRY_REFUSALS: Final = (
+    Refusal.EVENT_ENDED,
+    Refusal.NOT_OPEN,
+    Refusal.WINDOW_NOT_OPEN_YET,
+    Refusal.WINDOW_OVER,
+    Refusal.ACCESS_CODE_USED_UP,
+    Refusal.ALREADY_ENTERED,
+    Refusal.ALREADY_REGISTERED,
+    Refusal.SEATS_PER_PERSON,
+    Refusal.FULL,
+    Refusal.WAITLIST_FULL,
+)
+"""Why confirming its address may not let an entry in."""
 
 
 class Outcome(StrEnum):

@@ -18,14 +18,16 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.domain.account import Account, Pot
 from veltrix.domain.account import MoneySource as MoneySource  # noqa: PLC0414 - re-exported
+from veltrix.domain.draws.model import Entry as Entry  # noqa: PLC0414 - re-exported
 from veltrix.domain.event import Day
 from veltrix.domain.holder_versions import HolderSkips, version_before
 
 
 class RegistrationStatus(StrEnum):
     """The status of a registration. Held and confirmed ones have seats; waitlisted ones wait for them.
-    Applied ones wait for the organizer, who approves or declines them. Deleted ones are gone: nobody finds
-    or counts them."""
+    Applied ones wait for the organizer, who approves or declines them. Entered ones wait for a draw, and
+    unverified ones count for nothing until their address is confirmed. Deleted ones are gone: nobody finds or
+    counts them."""
 
     HELD = "held"
     CONFIRMED = "confirmed"
@@ -36,11 +38,15 @@ class RegistrationStatus(StrEnum):
     DELETED = "deleted"
     APPLIED = "applied"
     DECLINED = "declined"
+    UNVERIFIED = "unverified"
+    ENTERED = "entered"
 
 
 SEATED = frozenset({RegistrationStatus.HELD, RegistrationStatus.CONFIRMED})
 SHOWN = tuple(each for each in RegistrationStatus if each is not RegistrationStatus.DELETED)
-ACTIVE = SEATED | {RegistrationStatus.WAITLISTED, RegistrationStatus.APPLIED}
+UNDECIDED = frozenset({RegistrationStatus.APPLIED, RegistrationStatus.ENTERED})
+"""Active, but without seats, charges or a position on the waitlist."""
+ACTIVE = SEATED | UNDECIDED | {RegistrationStatus.WAITLISTED}
 
 
 class Source(StrEnum):
@@ -483,7 +489,7 @@ class Registration:
     """The state of one registration after a fact; `version` counts its facts, from 1.
 
     `arrival` is the arrival number of its command, which always determines its place on the waitlist. An
-    application that joins the waitlist takes that of its approval.
+    application that joins the waitlist takes that of its approval, and an entry the one that it draws.
     `person` is the keyed hash of the contact's e-mail address. `hold_number` counts its holds;
     `hold_deadline_ms` is log time. A confirmed registration has a deadline while add-ons are held: when the
     first of them is released. `invoices` has all documents about it, the oldest first. `invoice_wish` is
@@ -526,6 +532,8 @@ class Registration:
     origin: Origin | UnsetType = UNSET
     approved: bool | UnsetType = UNSET
     """Set if it began as an application. Once approved, it has days to pay for its seats."""
+    entry: Entry | UnsetType = UNSET
+    """Set if it was made while its event's draw was unfinished."""
 
     @property
     def is_application(self) -> bool:
@@ -728,4 +736,5 @@ class Registration:
             self.invitation,
             self.origin,
             self.approved,
+            self.entry,
         )

@@ -226,14 +226,24 @@ def give_seats(event: EventState, after: Registration, now_ms: int) -> None:
     else:
         after.status = RegistrationStatus.HELD
         after.hold_number += 1
-        until_ms = _approved_until_ms(event, now_ms) if after.approved else now_ms + ttl_s * 1000
+        days = _days_to_pay(event, after)
+        until_ms = now_ms + ttl_s * 1000 if days is None else _pay_until_ms(event, now_ms, days)
         after.hold_deadline_ms = hold_end_ms(event, until_ms)
 
 
-def _approved_until_ms(event: EventState, now_ms: int) -> int:
-    """Until when an approved applicant can pay: for days, and before the event if that is still to come."""
+def _days_to_pay(event: EventState, registration: Registration) -> int | None:
+    """Approved applicants and winners of a draw get days, whatever their way to pay."""
     spec = event.event.spec
-    until_ms, starts_ms = now_ms + spec.approval_days * limits.PAYMENT_DAY_S * 1000, spec.starts_ms()
+    if registration.approved:
+        return spec.approval_days
+    if registration.entry is UNSET or spec.draw is None or is_provisional(registration):
+        return None
+    return spec.draw.payment_days
+
+
+def _pay_until_ms(event: EventState, now_ms: int, days: int) -> int:
+    """The time to pay ends before the event, if that is still to come."""
+    until_ms, starts_ms = now_ms + days * limits.PAYMENT_DAY_S * 1000, event.event.spec.starts_ms()
     return min(until_ms, starts_ms) if now_ms < starts_ms else until_ms
 
 

@@ -23,7 +23,9 @@ from veltrix.domain.commands import (
     RecordPayment,
     Register,
     Transfer,
+    VerifyEntry,
 )
+from veltrix.domain.draws.entries import Entries
 from veltrix.domain.event import Event, EventSpec
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.holder_versions import floor_after_restore
@@ -36,6 +38,8 @@ _INVOICES: Final = "invoices"
 """The key under which `code_uses` counts an event's invoices: no code has such a hash. So every ledger keeps
 the count, and processes of earlier releases leave it as it is."""
 _APPLICATIONS: Final = "applications"
+_ENTRIES: Final = "entries"
+_LAST_SEATED_PLACE: Final = "last_seated_place"
 _RESTORED_MS: Final = "restored_ms"
 _SEATS_SKIPPED: Final = "seats_skipped"
 _HOLDER_FLOOR: Final = "holder_floor/"
@@ -74,7 +78,7 @@ class Person:
 class EventState:
     """An event and its loaded parts.
 
-    `registrations` holds all that wait (`Registration.waits`) and those that the batch touches, which
+    `registrations` holds all that wait (`stays_loaded`) and those that the batch touches, which
     `touched` names; None means that a registration does not exist. `people` and `seat_owners` hold what the
     batch touches, and `pools_dropped` the pools that it removed from a draft. `whole`: the event was created
     in this batch, so everything about it is here, and nothing can be loaded. `changed` has the registrations
@@ -99,6 +103,8 @@ class EventState:
     unpaid: Counter[str] = field(default_factory=Counter)
     """Unpaid tickets by the hashes in their `Origin`. The ledger stores only their sum, and counts them anew
     when it loads the event."""
+    entries: Entries = field(default_factory=Entries)
+    """Complete only while the event has a pending draw."""
     _needs: dict[tuple[str, ...], Need] = field(default_factory=dict)
     _always_offered: dict[tuple[str, ...], bool] = field(default_factory=dict)
     _locked: frozenset[str] | None = None
@@ -119,6 +125,11 @@ class EventState:
     def applications(self) -> int:
         """How many are open."""
         return self.code_uses.get(_APPLICATIONS, 0)
+
+    @property
+    def last_seated_place(self) -> int | None:
+        """The last place so far to which the draw gave seats."""
+        return self.code_uses.get(_LAST_SEATED_PLACE)
 
     @property
     def restored_ms(self) -> int:
@@ -181,6 +192,14 @@ class EventState:
             for seat in each.seats:
                 _count_waiting(self, each, seat, +1)
 
+    def add_entries(self, registrations: list[Registration]) -> None:
+        """Add the entries among these registrations from the ledger."""
+        for registration in registrations:
+            if registration.entry is not UNSET:
+                self.entries.put(registration)
+                if registration.status is RegistrationStatus.ENTERED:
+                    self.registrations[registration.id] = registration
+
     @property
     def unpaid_total(self) -> int:
         """How many tickets `unpaid` has once it is loaded."""
@@ -199,6 +218,8 @@ class EventState:
 
     def change(self, event: Event) -> None:
         """Replace the event and its specification."""
+        if self.event.has_pending_draw and not event.has_pending_draw:
+            self.entries = Entries()
         self.event = event
         self._locked = None
         self.settled = False
@@ -254,8 +275,23 @@ def collect_needs(envelope: Envelope, needs: Needs) -> None:
         needs.seats.add((envelope.event, body.seat))
     elif hasattr(body, "registration"):
         needs.registrations.add(body.registration)
-        if isinstance(body, Transfer | RecordPayment | JoinOccurrence):
+        if isinstance(body, Transfer | RecordPayment | JoinOccurrence | VerifyEntry):
             needs.people.add((envelope.event, body.person))
+
+
+def stays_loaded(registration: Registration) -> bool:
+    """Whether a decision may change it although no command names it."""
+    return registration.status is RegistrationStatus.ENTERED or registration.waits()
+
+
+def entries_listed(code_uses: Mapping[str, int]) -> int:
+    """How many entries are on the list of an event's draw, from its counters."""
+    return code_uses.get(_ENTRIES, 0)
+
+
+def has_entries(code_uses: Mapping[str, int]) -> bool:
+    """Whether anybody has ever entered the event's draw, even without confirming."""
+    return _ENTRIES in code_uses
 
 
 def invoices_counted(code_uses: Mapping[str, int]) -> int:
@@ -374,6 +410,8 @@ def put_registration(event: EventState, new: Registration) -> None:
     if new.invoices is not UNSET:
         event.code_uses[_INVOICES] = max(event.invoices, new.invoices[-1].number)
     _count(event, new, +1)
+    if new.entry is not UNSET:
+        _put_entry(event, old, new)
     owners = event.seat_owners
     for seat in new.seats:
         number = seat.number
@@ -381,6 +419,17 @@ def put_registration(event: EventState, new: Registration) -> None:
             event.next_seat = number + 1
         if event.whole or number in owners:
             owners[number] = new.id
+
+
+def _put_entry(event: EventState, old: Registration | None, new: Registration) -> None:
+    assert new.entry is not UNSET
+    before = UNSET if old is None else old.entry
+    was_listed = before is not UNSET and before.listed
+    event.code_uses[_ENTRIES] = entries_listed(event.code_uses) + new.entry.listed - was_listed
+    if before is not UNSET and before.place is None and new.entry.place and new.status in SEATED:
+        event.code_uses[_LAST_SEATED_PLACE] = new.entry.place
+    if event.event.has_pending_draw:
+        event.entries.put(new)
 
 
 def _count(event: EventState, registration: Registration, sign: int) -> None:
@@ -424,6 +473,8 @@ def _count_places(
             event.pools[pool].taken += sign * count
     elif status is RegistrationStatus.APPLIED:
         event.code_uses[_APPLICATIONS] = event.applications + sign
+    elif status is RegistrationStatus.ENTERED:
+        return
     elif sign > 0:
         event.waiting.add(registration.id, registration.arrival, event.need_of(categories))
     else:

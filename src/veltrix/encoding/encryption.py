@@ -176,12 +176,13 @@ class KeyedHashes:
     Creating an HMAC takes four times as long as using it, so one is prepared for each purpose and copied.
     """
 
-    __slots__ = ("_code", "_code_key", "_origin", "_person", "_request", "_single_use")
+    __slots__ = ("_code", "_code_key", "_draw", "_origin", "_person", "_request", "_single_use")
 
     def __init__(self, key: bytes) -> None:
         self._person = _prefixed_hmac(key, b"p\0")
         self._code = _prefixed_hmac(key, b"a\0")
         self._code_key = _prefixed_hmac(key, b"e\0").finalize()
+        self._draw = _prefixed_hmac(key, b"d\0")
         self._origin = _prefixed_hmac(key, b"n\0")
         self._request = _prefixed_hmac(key, b"f\0")
         self._single_use = _prefixed_hmac(key, b"s\0")
@@ -214,6 +215,10 @@ class KeyedHashes:
             return AESSIV(self._code_key).decrypt(encrypted, None).decode()
         except InvalidTag:
             raise DecryptionError("an access code does not open") from None
+
+    def draw_secret(self) -> str:
+        """The secret of the event's only draw, in hex. Nobody may see it before the list is fixed."""
+        return self._draw.copy().finalize().hex()
 
     def single_use_code(self, content: bytes) -> str:
         """The hash that a single-use code is made of."""

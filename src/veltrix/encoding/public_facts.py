@@ -13,6 +13,7 @@ from typing import Final
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from veltrix.domain.draw_protocol import entry_id
 from veltrix.domain.event import Event
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import split_arrival
@@ -73,6 +74,14 @@ class PublicPayment(msgspec.Struct):
     paid_minor: int
 
 
+class PublicEntry(msgspec.Struct):
+    """A registration's part in its event's draw."""
+
+    id: str
+    listed: bool
+    place: int | None
+
+
 class PublicRegistration(msgspec.Struct):
     """The registration after the fact. `version` rises with each change. `url` is its address in the API.
     `booked_with` is the registration of the pass that paid for this occurrence. `practice`: it was bought in
@@ -92,6 +101,7 @@ class PublicRegistration(msgspec.Struct):
     payment: PublicPayment | UnsetType = UNSET
     booked_with: str | UnsetType = UNSET
     practice: bool | UnsetType = UNSET
+    entry: PublicEntry | UnsetType = UNSET
 
 
 class PublicDay(msgspec.Struct):
@@ -232,7 +242,7 @@ def encode_ping(ping: str, organizer: str, endpoint: str, at_ms: int, base_url: 
 
 def public_registration(registration: Registration, base_url: str) -> PublicRegistration:
     generation, offset = split_arrival(registration.arrival)
-    deadline_ms = registration.hold_deadline_ms
+    deadline_ms, entry = registration.hold_deadline_ms, registration.entry
     return PublicRegistration(
         registration.id,
         registration.status.value,
@@ -250,6 +260,7 @@ def public_registration(registration: Registration, base_url: str) -> PublicRegi
         else PublicPayment(registration.payment.method, *recorded_amounts(registration)),
         UNSET if registration.visit is UNSET else registration.visit.card,
         registration.is_practice or UNSET,
+        UNSET if entry is UNSET else PublicEntry(entry_id(registration.id), entry.listed, entry.place),
     )
 
 

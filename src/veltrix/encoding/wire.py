@@ -40,6 +40,7 @@ from veltrix.domain.event import (
     AccessCode,
     BankTransfer,
     Category,
+    DrawProgress,
     Event,
     EventSpec,
     PaymentTerms,
@@ -55,6 +56,9 @@ COMMAND_VERSION: Final = 1
 FACT_VERSION: Final = 1
 NUMBER_MAX: Final = 2**53 - 1
 """The largest whole number in a command. Every JSON parser and 64-bit column can hold it."""
+
+PENDING_DRAW: Final = '"draw_pending":true'
+"""What the ledgers search `encode_stored_spec` for. No text can match: its quotation marks are escaped."""
 
 _NUMBER_CHARS: Final = 19
 _OPTIONAL_IDS: Final = ("order", "payer", "payment")
@@ -111,6 +115,10 @@ class _FactData(msgspec.Struct, omit_defaults=True):
     charges: tuple[Charge, ...] = ()
     entries: tuple[Entry, ...] = ()
     restored_ms: int | None = None
+
+
+class _Drawn(msgspec.Struct):
+    draw_progress: DrawProgress | None = None
 
 
 class _CloudEvent(msgspec.Struct, omit_defaults=True):
@@ -251,6 +259,7 @@ _BACKSLASH: Final = ord(
 _has_nul = re.compile(rb"(?<!\\)(?:\\\\)*\\u0000").search
 _fact_decoder = msgspec.json.Decoder(_CloudEvent)
 _spec_decoder = msgspec.json.Decoder(EventSpec)
+_drawn_decoder = msgspec.json.Decoder(_Drawn)
 
 
 def encode_command(envelope: Envelope) -> bytes:
@@ -489,8 +498,23 @@ def encode_spec(spec: EventSpec) -> bytes:
 
 
 def decode_spec(value: bytes | str) -> EventSpec:
-    """Decode the result of `encode_spec`."""
+    """Decode the result of `encode_spec` or `encode_stored_spec`."""
     return _spec_decoder.decode(value)
+
+
+def encode_stored_spec(event: Event) -> bytes:
+    """The column `spec` of a ledger. It also has the state of a draw, because the row type that processes of
+    earlier releases write to PostgreSQL cannot get more columns."""
+    encoded = encode_spec(event.spec)
+    if event.spec.draw is None:
+        return encoded
+    state = _encoder.encode({"draw_progress": event.draw, "draw_pending": event.has_pending_draw})
+    return encoded[:-1] + b"," + state[1:]
+
+
+def decode_stored_spec(value: bytes) -> tuple[EventSpec, DrawProgress | None]:
+    spec = decode_spec(value)
+    return spec, None if spec.draw is None else _drawn_decoder.decode(value).draw_progress
 
 
 @lru_cache(maxsize=1024)

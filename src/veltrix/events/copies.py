@@ -15,10 +15,11 @@ from zoneinfo import ZoneInfo
 from veltrix.domain import limits
 from veltrix.schemas.access_codes import CodeBatchIn
 from veltrix.schemas.days import existing_times
+from veltrix.schemas.draws import editable_draw
 from veltrix.schemas.events import EventIn
 
 _INSTANT_FIELDS: Final = ("opens_at", "closes_at")
-_NEWER_FIELDS: Final = ("invited_only", "join_url", "needs_approval", "unpaid_limit")
+_NEWER_FIELDS: Final = ("draw", "invited_only", "join_url", "needs_approval", "unpaid_limit")
 """Left out unless they are used, because a series stores the body and release 0.7.0 refuses them."""
 _ACCESS_CODE_FIELDS: Final = ("label", "uses", "categories", "discount", "locks", *_INSTANT_FIELDS)
 _MESSAGE_FIELDS: Final = ("texts", "to", "guests", "send")
@@ -34,6 +35,7 @@ def copy_request_body(
     unless it gets one. So are cancelled days.
     """
     body = {name: event[name] for name in EventIn.__struct_fields__ if name in event}
+    body["draw"] = editable_draw(body.get("draw"))
     for name in _NEWER_FIELDS:
         if not body.get(name):
             body.pop(name, None)

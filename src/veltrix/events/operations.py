@@ -26,12 +26,14 @@ from veltrix.domain.commands import (
     CreateEvent,
     DeleteEvent,
     Envelope,
+    GiveUpBeacon,
     OpenEvent,
 )
 from veltrix.domain.event import Event, EventSpec, EventStatus, FullRefund, OfSeries
-from veltrix.domain.event_validation import check_change, check_sold_days, check_spec
+from veltrix.domain.event_validation import check_change, check_entered_draw, check_sold_days, check_spec
 from veltrix.domain.identifiers import EVENT, command_id, is_id, partition_of
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.state import has_entries
 from veltrix.encoding.encryption import KeyedHashes
 from veltrix.formatting.name_matching import fold_name
 from veltrix.ports.access import ApiKey, Scope
@@ -396,6 +398,8 @@ class EventOperations:
         faults += faults_in_body(check_change(event.spec, spec, published=published), body)
         if (lost_days := check_sold_days(event.spec, spec)) and await self._has_registrations(event):
             faults += faults_in_body(lost_days, body)
+        if event.draw is not None or has_entries(view.code_uses or {}):
+            faults += faults_in_body(check_entered_draw(event, spec, self._clock.now_ms()), body)
         faults = faults or check_plausible(spec, self._clock.now_ms(), event.spec)
         if faults:
             raise invalid_body(*faults)
@@ -423,6 +427,31 @@ class EventOperations:
             event = (await load_own_event(self._event_cache, request)).event
             await self._occurrences.date_changed(replace(event, status=EventStatus.CANCELLED))
         return response
+
+    @Operation(
+        "POST",
+        "/v1/events/{event}/draw/give-up-beacon",
+        "giveUpBeacon",
+        "Draw without the beacon",
+        EVENTS,
+        f"Possible once the beacon's round is {limits.BEACON_GIVE_UP_AFTER_MS // 60_000} minutes overdue. "
+        "The secret alone then decides. That is weaker, and the proof says so.",
+        scope=Scope.WRITE,
+        idempotency=Idempotency.COMMAND,
+        waits=True,
+        etag=True,
+        answers={200: BodySchema(EventOut, meaning="The event")},
+        problems=(
+            "unknown_event",
+            Refusal.EVENT_CANCELLED,
+            Refusal.EVENT_ENDED,
+            Refusal.NOT_OPEN,
+            Refusal.DRAW_NOT_DUE,
+            "upgrade_in_progress",
+        ),
+    )
+    async def give_up_beacon(self, request: HttpRequest) -> HttpResponse:
+        return await self._submit_action(request, "draw/give-up-beacon", GiveUpBeacon())
 
     @Operation(
         "DELETE",

@@ -196,7 +196,8 @@ class Ledger(Protocol):
 
     async def load(self, partition: int, needs: Needs) -> Loaded:
         """Everything that a batch needs. An event includes its pools, its counters, its whole waitlist, all
-        registrations that wait for add-ons, and `unpaid`; a seat includes the registration of its owner."""
+        registrations that wait for add-ons, `unpaid`, and the entries of a pending draw; a seat includes the
+        registration of its owner."""
         ...
 
     async def commit(self, changes: Changes) -> None:

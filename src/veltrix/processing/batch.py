@@ -21,7 +21,7 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.outcomes import Decision, Refusal, split_keys
 from veltrix.domain.outcomes import Outcome as Decided
-from veltrix.domain.state import EventState, Needs, PartitionState, collect_needs
+from veltrix.domain.state import EventState, Needs, PartitionState, collect_needs, stays_loaded
 from veltrix.encoding.wire import WireError, decode_command, describe_invalid_value
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.feed import Reply
@@ -58,7 +58,7 @@ class Entry:
 
 @dataclass(slots=True)
 class Continuation:
-    """An event whose promotions must be continued after the decision at `offset`."""
+    """An event whose promotions or draw must be continued after the decision at `offset`."""
 
     organizer: str
     event: str
@@ -233,7 +233,7 @@ def forget_touched(state: PartitionState, most_events: int) -> None:
         while event.touched:
             key = event.touched.pop()
             held = event.registrations.get(key)
-            if held is None or not held.waits():
+            if held is None or not stays_loaded(held):
                 event.registrations.pop(key, None)
     while len(state.events) > most_events:
         del state.events[next(iter(state.events))]

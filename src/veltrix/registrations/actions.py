@@ -37,15 +37,16 @@ from veltrix.domain.commands import (
     Move,
     ReleaseHold,
     Transfer,
+    VerifyEntry,
 )
 from veltrix.domain.credentials import SEAT_LINK_PREFIX, Link
-from veltrix.domain.event import Form, QuestionScope
 from veltrix.domain.holder_versions import earlier_versions
 from veltrix.domain.identifiers import REGISTRATION, created_ms_of, is_id
 from veltrix.domain.languages import tag_of
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.refunds import may_return_moved
-from veltrix.domain.outcomes import UNPAID_REFUSALS, Refusal
+from veltrix.domain.money.unpaid import is_provisional
+from veltrix.domain.outcomes import ENTRY_REFUSALS, UNPAID_REFUSALS, Refusal
 from veltrix.domain.registration import ACTIVE, FormerHolder, Registration, RegistrationStatus
 from veltrix.domain.rules.bridge.versions import HELD_TRANSFER_RULES, TICKETING_RULES
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
@@ -63,6 +64,7 @@ from veltrix.schemas.registration_requests import (
     check_contact,
     check_line,
     check_texts,
+    move_answers_to_seat,
 )
 from veltrix.schemas.registration_responses import (
     Changed,
@@ -92,7 +94,7 @@ from veltrix.web.requests import HttpRequest, HttpResponse, T, json_response
 
 class ConfirmBody(msgspec.Struct, forbid_unknown_fields=True):
     """Confirm a hold. Organizers can add an `external_ref`, such as a payment number. A registration that
-    `needs_mail_code` is confirmed with the `code` from the link in its mail, and is then paid as usual."""
+    `needs_mail_code` is confirmed with the `code` from the link in its mail."""
 
     external_ref: Annotated[str, Meta(min_length=1, max_length=limits.EXTERNAL_REF_MAX_CHARS)] | None = None
     mail_code: Annotated[str, Meta(max_length=64)] | UnsetType = UNSET
@@ -220,16 +222,6 @@ def _check_access_code(subject: RegistrationAccess, category: str) -> None:
         raise Problem(Refusal.ACCESS_CODE_INVALID.value)
 
 
-def _move_answers_to_seat(person: Person, form: Form) -> None:
-    """Move answers to per-ticket questions to the first seat: the transferred ticket becomes the first of a
-    new registration."""
-    seat_keys = {question.key for question in form.questions if question.scope is QuestionScope.SEAT}
-    seat_answers = {key: answer for key, answer in person.answers.items() if key in seat_keys}
-    if seat_answers:
-        person.seat_answers = [seat_answers]
-        person.answers = {key: answer for key, answer in person.answers.items() if key not in seat_keys}
-
-
 def _authorize_link(request: HttpRequest, subject: RegistrationAccess) -> RegistrationAccess:
     """Return `subject` if the operation is open to this kind of link. Raises `Problem`."""
     open_to = request.operation.open_to
@@ -326,12 +318,13 @@ class RegistrationOperations:
     @change_operation(
         "confirm",
         "Confirm a hold",
-        "Turns held seats into confirmed ones.",
+        "Turns held seats into confirmed ones. With `mail_code`, it also lets an entry into its draw.",
         Audience.CONTACT,
         BodySchema(ConfirmBody, example={}),
         Refusal.NOT_HELD,
         Refusal.ORGANIZER_MUST_CONFIRM,
         Refusal.MAILBOX_UNPAID,
+        *ENTRY_REFUSALS,
         "person_erased",
         "wrong_mail_code",
         "organizers_only",
@@ -346,7 +339,7 @@ class RegistrationOperations:
             faults = list(check_line("/external_ref", body.external_ref))
             if faults:
                 raise invalid_body(*faults)
-        command = ConfirmHold(subject.registration.id, body.external_ref)
+        command: Command = ConfirmHold(subject.registration.id, body.external_ref)
         if body.mail_code is not UNSET:
             command = await self.confirmation_by_mail(subject, body.mail_code)
         return await self.submit_action(request, "confirm", subject, command, body)
@@ -356,12 +349,15 @@ class RegistrationOperations:
         expected = self._links.signer.mail_code(registration.id, registration.holder, registration.person)
         return subject.seat is None and code.isascii() and hmac.compare_digest(code.lower(), expected)
 
-    async def confirmation_by_mail(self, subject: RegistrationAccess, code: str) -> ConfirmHold:
+    async def confirmation_by_mail(self, subject: RegistrationAccess, code: str) -> ConfirmHold | VerifyEntry:
         """Raises `Problem` unless the code is that of the contact's mail."""
         if not self.is_mail_code(subject, code):
             raise Problem("wrong_mail_code")
-        mailbox = await self._submitter.origins.mailbox(subject.entry, subject.registration)
-        return ConfirmHold(subject.registration.id, mailbox=mailbox)
+        registration = subject.registration
+        mailbox = await self._submitter.origins.mailbox(subject.entry, registration)
+        if registration.entry is UNSET or is_provisional(registration):
+            return ConfirmHold(registration.id, mailbox=mailbox)
+        return VerifyEntry(registration.id, registration.person, mailbox)
 
     @change_operation(
         "cancel",
@@ -504,7 +500,7 @@ class RegistrationOperations:
         )
         event, registration = subject.entry.event, subject.registration
         if body.seat is not None and await self.transfer_splits_off(registration, subject.entry.partition):
-            _move_answers_to_seat(person, event.spec.form)
+            move_answers_to_seat(person, event.spec.form)
         command_id = self._submitter.command_id(request, subject.entry)
         form_version = event.spec.form.version
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()

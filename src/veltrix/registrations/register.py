@@ -162,7 +162,7 @@ class RegisterHandler:
         queued=True,
         if_match=True,
         body=(BodySchema(RegisterBody, example=_EXAMPLE),),
-        answers={201: BodySchema(Registered, meaning="Confirmed, held, waitlisted or applied")},
+        answers={201: BodySchema(Registered, meaning="The registration; see its `status`")},
         problems=(
             "unknown_event",
             Refusal.EVENT_CANCELLED,

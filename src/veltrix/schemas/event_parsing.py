@@ -26,6 +26,7 @@ from veltrix.domain.event import (
     Text,
     UnpaidLimit,
     Waitlist,
+    WaitlistMode,
     Window,
 )
 from veltrix.domain.event_validation import Fault
@@ -38,7 +39,8 @@ from veltrix.schemas.access_codes import (
     parse_window,
 )
 from veltrix.schemas.days import DayRuleIn, parse_days
-from veltrix.schemas.events import DEFAULT_LANGUAGE, CategoryIn, EventIn, FormIn, QuestionIn, WaitlistIn
+from veltrix.schemas.draws import parse_draw
+from veltrix.schemas.events import DEFAULT_LANGUAGE, CategoryIn, EventIn, FormIn, QuestionIn
 from veltrix.schemas.payment_methods import (
     TextIn,
     TextOrString,
@@ -82,7 +84,8 @@ def parse_event_spec(
         seats_per_registration=body.seats_per_registration,
         seats_per_person=body.seats_per_person,
         one_per_email=body.one_per_email,
-        waitlist=_parse_waitlist(body.waitlist),
+        waitlist=_parse_waitlist(body),
+        draw=parse_draw(body.draw or None, hashes, faults),
         holds=None if body.holds is None else Holds(body.holds.ttl_s, body.holds.registrant_may_confirm),
         form=_parse_form(body.form, faults, current),
         access_codes=codes,
@@ -212,6 +215,7 @@ _BODY_FIELD_NAMES = {
     "price_minor": "price/amount_minor",
     "currency": "price/currency",
     "window": "closes_at",
+    "closes_ms": "closes_at",
     "valid": "closes_at",
     "tax_bp": "tax_percent",
     "rate_bp": "tax_percent",
@@ -264,8 +268,11 @@ def _parse_category(pointer: str, body: CategoryIn, event: EventIn, faults: list
     )
 
 
-def _parse_waitlist(body: WaitlistIn | None) -> Waitlist | None:
-    return None if body is None else Waitlist(body.size, body.mode, body.promote_after_close)
+def _parse_waitlist(body: EventIn) -> Waitlist | None:
+    """A draw needs one. It skips parties that do not fit, so that the last seats are drawn too."""
+    if body.waitlist is not None:
+        return Waitlist(body.waitlist.size, body.waitlist.mode, body.waitlist.promote_after_close)
+    return Waitlist(limits.WAITLIST_MAX, WaitlistMode.SKIP) if body.draw else None
 
 
 def _parse_check_in_lists(body: EventIn, faults: list[FieldFault]) -> tuple[CheckInList, ...]:

@@ -39,6 +39,7 @@ from veltrix.schemas.access_codes import (
     format_opens_at,
 )
 from veltrix.schemas.days import DayOut, DaysIn, Local, days_out
+from veltrix.schemas.draws import DrawIn, DrawOut, draw_out, editable_draw
 from veltrix.schemas.payment_methods import (
     PaymentIn,
     PaymentOut,
@@ -240,6 +241,7 @@ class EventIn(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     metadata: Metadata | UnsetType = UNSET
     days: DaysIn | UnsetType = UNSET
     join_url: Annotated[str, Meta(max_length=limits.JOIN_URL_MAX_CHARS)] | UnsetType | None = UNSET
+    draw: DrawIn | UnsetType | None = UNSET
 
 
 class PoolOut(msgspec.Struct):
@@ -393,6 +395,7 @@ class EventOut(msgspec.Struct, kw_only=True):
     programme: list[ProgrammeItemOut]
     series: str | None
     days: list[DayOut] = []
+    draw: DrawOut | None = None
     access_codes: list[AccessCodeOut] | UnsetType = UNSET
     code_batches: list[CodeBatchOut] | UnsetType = UNSET
     metadata: dict[str, str] | UnsetType = UNSET
@@ -494,6 +497,7 @@ def event_out(
         approval_days=spec.approval_days,
         programme=_programme_out(spec),
         days=days_out(spec.days),
+        draw=draw_out(spec.draw),
         series=None if spec.series is None else spec.series.id,
         created_at=format_timestamp(event.created_ms),
         changed_at=format_timestamp(event.changed_ms),
@@ -612,4 +616,5 @@ def editable_fields(event: Event) -> dict[str, Any]:
     full: dict[str, Any] = msgspec.to_builtins(event_out(event, "", full=True))
     for code in (*full["access_codes"], *full["code_batches"]):
         del code["used"]
+    full["draw"] = editable_draw(full["draw"])
     return {name: value for name, value in full.items() if name in _WRITABLE}

@@ -36,6 +36,8 @@ def _implausible(spec: EventSpec, now_ms: int) -> Iterator[FieldFault]:
             yield FieldFault(name, "skipped_time")
     if spec.ends_ms() <= now_ms:
         yield FieldFault("/days" if spec.days else "/ends_at", "past")
+    if spec.draw is not None and spec.draw.closes_ms <= now_ms:
+        yield FieldFault("/draw/closes_at", "past")
     is_online = (
         spec.join_url is not None and attendance_of(spec) is Attendance.ONLINE and not spec.sells_cards
     )

@@ -416,3 +416,13 @@ def parse_instant(text: str) -> int | None:
 def escape_pointer(key: str) -> str:
     """A key escaped for a JSON pointer (RFC 6901)."""
     return key.replace("~", "~0").replace("/", "~1")
+
+
+def move_answers_to_seat(person: Person, form: Form) -> None:
+    """Move answers to per-ticket questions to the first seat: the transferred ticket becomes the first of a
+    new registration."""
+    seat_keys = {question.key for question in form.questions if question.scope is QuestionScope.SEAT}
+    seat_answers = {key: answer for key, answer in person.answers.items() if key in seat_keys}
+    if seat_answers:
+        person.seat_answers = [seat_answers]
+        person.answers = {key: answer for key, answer in person.answers.items() if key not in seat_keys}

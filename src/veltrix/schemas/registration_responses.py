@@ -15,6 +15,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from veltrix.domain.credentials import Signer
+from veltrix.domain.draw_protocol import entry_id
 from veltrix.domain.event import Event, EventSpec, QuestionScope
 from veltrix.domain.identifiers import split_arrival
 from veltrix.domain.money.orders import order_of
@@ -157,6 +158,14 @@ class CardLeft(msgspec.Struct):
     valid_until: str
 
 
+class EntryOut(msgspec.Struct):
+    """A registration's part in its event's draw."""
+
+    id: str
+    listed: bool
+    place: int | None
+
+
 class RegistrationOut(msgspec.Struct, kw_only=True):
     """A registration. `arrival` is its position in the order of arrival: log generation and offset. In a
     search by e-mail address, `matching_seats` are that person's seats. `note` and `tags` are the organizer's,
@@ -191,6 +200,7 @@ class RegistrationOut(msgspec.Struct, kw_only=True):
     tags: list[str] | UnsetType = UNSET
     decline_note: str | UnsetType = UNSET
     needs_mail_code: bool | UnsetType = UNSET
+    entry: EntryOut | UnsetType = UNSET
 
 
 class FormerHolderOut(msgspec.Struct):
@@ -334,7 +344,7 @@ def registration_out(
 ) -> RegistrationOut:
     """A registration without personal data or money; with `signer`, it has its ticket codes."""
     confirmed = registration.status is RegistrationStatus.CONFIRMED
-    deadline = registration.hold_deadline_ms
+    deadline, entry = registration.hold_deadline_ms, registration.entry
     return RegistrationOut(
         id=registration.id,
         event=registration.event,
@@ -349,6 +359,7 @@ def registration_out(
         decided_at=format_timestamp(registration.decided_ms),
         practice=registration.is_practice or UNSET,
         needs_mail_code=needs_mail_code(registration) or UNSET,
+        entry=UNSET if entry is UNSET else EntryOut(entry_id(registration.id), entry.listed, entry.place),
     )
 
 

@@ -37,6 +37,8 @@ REFUSALS: Final[dict[str, int]] = {
     Refusal.LINK_REPLACED: 410,
     Refusal.NOT_ACTIVE: 409,
     Refusal.NOT_APPLIED: 409,
+    Refusal.DRAW_NOT_DUE: 409,
+    Refusal.ALREADY_ENTERED: 409,
     Refusal.NOT_HELD: 409,
     Refusal.HOLD_NOT_DUE: 409,
     Refusal.ORGANIZER_MUST_CONFIRM: 403,

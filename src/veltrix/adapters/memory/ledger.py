@@ -232,6 +232,8 @@ class MemoryLedger(MemoryQueries):
         state.line_up_addons(
             [registrations[id_] for id_ in self._tables.waiting_for_addons.get(event_id, ())]
         )
+        if row.event.has_pending_draw:
+            state.add_entries([registrations[id_] for _, id_ in self._tables.arrivals.get(event_id, ())])
         for registration in registrations.values() if state.unpaid_total else ():
             if registration.event == event_id:
                 state.count_unpaid(registration)

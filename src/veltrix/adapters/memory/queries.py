@@ -13,7 +13,7 @@ from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.outcomes import Decision, Outcome
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
-from veltrix.encoding.wire import encode_fact, encode_spec
+from veltrix.encoding.wire import encode_fact, encode_stored_spec
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.ledger import ADDON_WAITING, EventRow, Head, seat_status
 from veltrix.ports.queries import EventView, Filter, PoolView
@@ -240,7 +240,7 @@ def _event_row(partition: int, row: EventRow) -> tuple[object, ...]:
         event.created_ms,
         event.changed_ms,
         event.spec.ends_ms(),
-        encode_spec(event.spec),
+        encode_stored_spec(event),
         row.next_seat,
         _canonical.encode(row.code_uses),
         event.reminded_ms,

@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
-from bisect import insort
+from bisect import bisect_left, insort
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
 from veltrix.domain.event import Event
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.outcomes import Decision
-from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus, Seat
+from veltrix.domain.registration import ACTIVE, UNDECIDED, Registration, RegistrationStatus, Seat
 from veltrix.ports.errors import Fenced, Rejected
 from veltrix.ports.ledger import Changes, EventRow, Head, guests_of
 
-_ADMITTED = ACTIVE - {RegistrationStatus.APPLIED}
-"""What the index `one_per_email` of the databases covers. The rules count applications too."""
+_ADMITTED = ACTIVE - UNDECIDED
+"""What the index `one_per_email` of the databases covers. The rules count applications and entries too."""
+_MAY_ARRIVE_ANEW = UNDECIDED | {RegistrationStatus.UNVERIFIED}
 
 
 @dataclass(slots=True)
@@ -186,9 +187,7 @@ class Tables:
             before = self.registrations.get(registration.id)
             if before is not None and (
                 before.event != registration.event
-                or (
-                    before.arrival != registration.arrival and before.status is not RegistrationStatus.APPLIED
-                )
+                or (before.arrival != registration.arrival and before.status not in _MAY_ARRIVE_ANEW)
             ):
                 raise Rejected(f"registration {registration.id} changed its event or its arrival number")
             if registration.event not in self.events and registration.event not in staged.events:
@@ -199,7 +198,11 @@ class Tables:
         holders: dict[tuple[str, str], str] = {}
         for registration in staged.registrations.values():
             before = self.registrations.get(registration.id)
-            if before is not None and before.person == registration.person:
+            if (
+                before
+                and before.person == registration.person
+                and before.status is not RegistrationStatus.UNVERIFIED
+            ):
                 exclusive = registration.id in self.exclusive
             else:
                 event = registration.event
@@ -258,8 +261,9 @@ class Tables:
             self.registration_partition[registration.id] = partition
             insort(self.arrivals.setdefault(registration.event, []), place)
         elif before.arrival != registration.arrival:
-            self.arrivals[before.event].remove((before.arrival, before.id))
-            insort(self.arrivals[before.event], place)
+            line = self.arrivals[before.event]
+            del line[bisect_left(line, (before.arrival, before.id))]
+            insort(line, place)
         if exclusive:
             self.exclusive.add(registration.id)
             if registration.status in _ADMITTED:

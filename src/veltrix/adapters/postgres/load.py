@@ -34,6 +34,10 @@ _WAITING: Final = """
 SELECT arrival, snapshot FROM ledger.registrations
 WHERE event = $1 AND status = 'waitlisted' AND arrival > $2 ORDER BY arrival LIMIT $3
 """
+_ENTRIES: Final = """
+SELECT arrival, snapshot FROM ledger.registrations
+WHERE event = $1 AND status NOT IN ('unverified', 'refused') AND arrival > $2 ORDER BY arrival LIMIT $3
+"""
 _NEWEST: Final = f"""
 SELECT arrival, snapshot FROM ledger.registrations
 WHERE event = $1 AND arrival < $2 AND {ACTIVE} ORDER BY arrival DESC LIMIT $3
@@ -119,6 +123,8 @@ async def _load_events(connection: Connection, wanted: list[str], loaded: Loaded
         # People keep waiting when an event's waitlist is removed.
         await _load_waiting(connection, _WAITING, -1, state, state.line_up)
         await _load_waiting(connection, _WAITING_FOR_ADDONS, "", state, state.line_up_addons)
+        if event.has_pending_draw:
+            await _load_waiting(connection, _ENTRIES, -1, state, state.add_entries)
         await _load_unpaid(connection, state)
 
 

@@ -106,7 +106,7 @@ CROSS JOIN LATERAL (
         LIMIT {limits.EARLIER_SCANNED}
     ) d JOIN ledger.registrations r ON r.id = d.subject
     WHERE r.event = a.event AND r.person = a.person AND r.arrival < a.arrival
-        AND r.status IN ('held', 'confirmed', 'waitlisted', 'applied')
+        AND r.status IN ('held', 'confirmed', 'waitlisted', 'applied', 'entered')
     ORDER BY r.arrival LIMIT 1
 ) e
 """

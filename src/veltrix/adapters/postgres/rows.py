@@ -11,10 +11,10 @@ from msgspec import UNSET
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.domain.registration import Registration
-from veltrix.encoding.wire import decode_spec, encode_spec
+from veltrix.encoding.wire import decode_stored_spec, encode_stored_spec
 from veltrix.ports.ledger import Head, Term, seat_status
 
-ACTIVE: Final = "status IN ('held', 'confirmed', 'waitlisted', 'applied')"
+ACTIVE: Final = "status IN ('held', 'confirmed', 'waitlisted', 'applied', 'entered')"
 
 # The conditions of partial indexes. PostgreSQL uses such an index only if the query implies its condition.
 FIRST: Final = "original IS NULL AND command <> ''"
@@ -69,22 +69,24 @@ def event_row(event: Event) -> tuple[Any, ...]:
         spec.last_start_ms(),
         event.remind_ms(),
         event.reminded_ms,
-        encode_spec(spec),
+        encode_stored_spec(event),
     )
 
 
 def event_of(row: Sequence[Any]) -> Event:
     """The event in a row of `EVENT_COLUMNS`."""
+    spec, draw = decode_stored_spec(row[10])
     return Event(
         id=row[0],
         organizer=row[2],
-        spec=decode_spec(row[10]),
+        spec=spec,
         hash_key=row[6],
         created_ms=row[7],
         changed_ms=row[8],
         status=EventStatus(row[4]),
         version=row[5],
         reminded_ms=row[13],
+        draw=draw,
     )
 
 

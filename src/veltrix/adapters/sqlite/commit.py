@@ -130,9 +130,11 @@ ON CONFLICT (id) DO UPDATE SET
     hold_ends_ms = CASE WHEN excluded.hold_ends_ms IS NOT NULL AND hold_ends_ms IS NOT NULL
             AND hold_number = excluded.hold_number AND hold_deadline_ms = excluded.hold_deadline_ms
         THEN hold_ends_ms ELSE excluded.hold_ends_ms END,
-    exclusive = CASE WHEN person = excluded.person THEN exclusive & 1 ELSE excluded.exclusive END,
+    exclusive = CASE WHEN person = excluded.person AND status <> 'unverified' THEN exclusive & 1
+        ELSE excluded.exclusive END,
     snapshot = excluded.snapshot, arrival = excluded.arrival
-WHERE event = excluded.event AND (arrival = excluded.arrival OR status = 'applied');
+WHERE event = excluded.event
+    AND (arrival = excluded.arrival OR status IN ('applied', 'unverified', 'entered'));
 SELECT RAISE(ABORT, 'moved') WHERE changes() <> NEW.head ->> 'registrations';
 {_insert("seats", "s", _SEAT)}
 ON CONFLICT (event, number) DO UPDATE SET

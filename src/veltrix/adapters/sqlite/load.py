@@ -45,6 +45,10 @@ _WAITING: Final = """
 SELECT arrival, snapshot FROM registrations
 WHERE event = ? AND status = 'waitlisted' AND arrival > ? ORDER BY arrival LIMIT ?
 """
+_ENTRIES: Final = """
+SELECT arrival, snapshot FROM registrations
+WHERE event = ? AND status NOT IN ('unverified', 'refused') AND arrival > ? ORDER BY arrival LIMIT ?
+"""
 _NEWEST: Final = f"""
 SELECT arrival, snapshot FROM registrations
 WHERE event = ? AND arrival < ? AND {ACTIVE} ORDER BY arrival DESC LIMIT ?
@@ -107,6 +111,8 @@ async def load_events(connection: sqlite3.Connection, events: Iterable[str], loa
         loaded.events[event_id] = state
         await _load_waiting(connection, _WAITING, -1, state, state.line_up)
         await _load_waiting(connection, _WAITING_FOR_ADDONS, "", state, state.line_up_addons)
+        if event.has_pending_draw:
+            await _load_waiting(connection, _ENTRIES, -1, state, state.add_entries)
         await _load_unpaid(connection, state)
 
 

@@ -64,7 +64,7 @@ SELECT asked.value ->> 0, (
         LIMIT {limits.EARLIER_SCANNED}
     ) CROSS JOIN registrations r ON r.id = subject
     WHERE r.event = asked.value ->> 1 AND r.person = asked.value ->> 2 AND r.arrival < asked.value ->> 3
-        AND r.status IN ('held', 'confirmed', 'waitlisted', 'applied')
+        AND r.status IN ('held', 'confirmed', 'waitlisted', 'applied', 'entered')
     ORDER BY r.arrival LIMIT 1
 ) FROM json_each(?1) asked
 """

@@ -15,12 +15,12 @@ from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.domain.registration import Registration
-from veltrix.encoding.wire import decode_fact, decode_spec, encode_spec
+from veltrix.encoding.wire import decode_fact, decode_stored_spec, encode_stored_spec
 
 SHIFT: Final = 48
 NUMBERS: Final = (1 << SHIFT) - 1
 
-ACTIVE: Final = "status IN ('held', 'confirmed', 'waitlisted', 'applied')"
+ACTIVE: Final = "status IN ('held', 'confirmed', 'waitlisted', 'applied', 'entered')"
 
 # The conditions of partial indexes. SQLite uses such an index only if the query repeats its condition.
 FIRST: Final = "original IS NULL AND command <> ''"
@@ -112,22 +112,24 @@ def event_row(partition: int, event: Event) -> tuple[Any, ...]:
         event.spec.last_start_ms(),
         event.remind_ms(),
         event.reminded_ms,
-        encode_spec(event.spec),
+        encode_stored_spec(event),
     )
 
 
 def event_of(row: tuple[Any, ...]) -> Event:
     """The event in a row of `EVENT_COLUMNS`."""
+    spec, draw = decode_stored_spec(row[10])
     return Event(
         id=row[0],
         organizer=row[2],
-        spec=decode_spec(row[10]),
+        spec=spec,
         hash_key=row[6],
         created_ms=row[7],
         changed_ms=row[8],
         status=EventStatus(row[4]),
         version=row[5],
         reminded_ms=row[13],
+        draw=draw,
     )
 
 

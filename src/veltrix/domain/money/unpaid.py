@@ -99,5 +99,7 @@ def asks_for_mail_code(registration: Registration) -> bool:
 
 
 def needs_mail_code(registration: Registration) -> bool:
-    """Whether its hold ends soon, unless the contact confirms it with the code in their mail."""
+    """Whether the contact must confirm it with the code in their mail: to enter a draw, or to keep a hold."""
+    if registration.status is RegistrationStatus.UNVERIFIED:
+        return True
     return registration.status is RegistrationStatus.HELD and asks_for_mail_code(registration)

@@ -124,6 +124,12 @@ def waitlist_refusal(context: Context, tickets: tuple[str, ...]) -> Decided | No
     return None
 
 
+def entries_refusal(context: Context) -> Decided | None:
+    if len(context.event.entries.undecided) < limits.DRAW_ENTRIES_MAX:
+        return None
+    return refused(Refusal.FULL, f"the draw has {limits.DRAW_ENTRIES_MAX} entries already")
+
+
 def form_refusal(context: Context, version: int) -> Decided | None:
     form = context.event.event.spec.form
     if not form.min_version <= version <= form.version:

@@ -12,7 +12,7 @@ from msgspec import UNSET
 
 from veltrix.domain.codes import find_code
 from veltrix.domain.commands import Approve, Decline
-from veltrix.domain.facts import APPROVED, FactKind
+from veltrix.domain.facts import APPROVED, Fact, FactKind
 from veltrix.domain.money.pricing import seats_across_steps
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.registration import Registration, RegistrationStatus, Seat
@@ -51,20 +51,30 @@ def admit(context: Context, after: Registration, reason: str) -> Decided:
     event = context.event
     if not can_seat(event, event.need_of(_tickets(after))):
         after.seats = _in_later_steps(context, after)
+    if fact := take_free_seats(context, after, reason):
+        return accepted(fact)
+    return waitlist_refusal(context, _tickets(after)) or accepted(join_waitlist(context, after, reason))
+
+
+def take_free_seats(context: Context, after: Registration, reason: str) -> Fact | None:
+    """None, and `after` is unchanged, if a newcomer would have to wait."""
+    event = context.event
     need = event.need_of(_tickets(after))
-    if can_seat(event, need):
-        free = event.free_seats()
-        take_seats(free, need)
-        after.seats = tuple(redecide_addons(context, after.seats, free))
-        give_seats(event, after, context.now_ms)
-        is_held = after.status is RegistrationStatus.HELD
-        kind = FactKind.REGISTRATION_HELD if is_held else FactKind.REGISTRATION_CONFIRMED
-        return accepted(context.fact(kind, after, reason=reason))
-    if refusal := waitlist_refusal(context, _tickets(after)):
-        return refusal
+    if not can_seat(event, need):
+        return None
+    free = event.free_seats()
+    take_seats(free, need)
+    after.seats = tuple(redecide_addons(context, after.seats, free))
+    give_seats(event, after, context.now_ms)
+    is_held = after.status is RegistrationStatus.HELD
+    kind = FactKind.REGISTRATION_HELD if is_held else FactKind.REGISTRATION_CONFIRMED
+    return context.fact(kind, after, reason=reason)
+
+
+def join_waitlist(context: Context, after: Registration, reason: str) -> Fact:
     after.status, after.arrival = RegistrationStatus.WAITLISTED, context.arrival
     after.seats = tuple(redecide_addons(context, after.seats, None))
-    return accepted(context.fact(FactKind.REGISTRATION_WAITLISTED, after, reason=reason))
+    return context.fact(FactKind.REGISTRATION_WAITLISTED, after, reason=reason)
 
 
 def _tickets(registration: Registration) -> tuple[str, ...]:

@@ -10,6 +10,7 @@ from veltrix.domain.commands import Cancel
 from veltrix.domain.facts import (
     APPLICATION_WITHDRAWN,
     DATE_CHANGED,
+    ENTRY_WITHDRAWN,
     INVITATION_DECLINED,
     SUSPICIOUS,
     FactKind,
@@ -79,6 +80,10 @@ def cancel(context: Context, body: Cancel) -> Decided:
         reason = SUSPICIOUS
     if registration.status is RegistrationStatus.APPLIED and kind is FactKind.REGISTRATION_CANCELLED:
         reason = APPLICATION_WITHDRAWN
+    if registration.status is RegistrationStatus.ENTERED and kind is FactKind.REGISTRATION_CANCELLED:
+        reason = ENTRY_WITHDRAWN
+        if context.event.event.draw is None:  # a fixed list never changes
+            after.entry = after.entry and replace(after.entry, listed=False)
     fact = context.fact(kind, after, seat=seat_number, reason=reason)
     return accepted(fact, *confirm_if_paid(context, after, reason))
 

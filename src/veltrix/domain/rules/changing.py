@@ -17,7 +17,7 @@ from veltrix.domain.money.pricing import price_with
 from veltrix.domain.money.unpaid import unpaid_tickets
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.passes import cards_of
-from veltrix.domain.registration import SEATED, Registration, RegistrationStatus, Seat
+from veltrix.domain.registration import SEATED, UNDECIDED, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.addons import move_conflict
 from veltrix.domain.rules.admission import (
     category_refusal,
@@ -69,7 +69,7 @@ def move(context: Context, body: Move) -> Decided:
         moved = _with_downgrade_fee(context, registration, moved)
     after = next_version(context, registration, seats=seats_with(registration, moved))
     settle(context.event.event, after)
-    if registration.status is not RegistrationStatus.APPLIED:
+    if registration.status not in UNDECIDED:
         after.origin = registration.origin or body.origin
     if context.by_registrant and after.origin is not UNSET:
         counted = 0 if registration.origin is UNSET else unpaid_tickets(registration)

@@ -12,7 +12,6 @@ from veltrix.domain.commands import (
     CancelEvent,
     ChangeEvent,
     CloseEvent,
-    ContinuePromotions,
     CreateEvent,
     DeleteEvent,
     EndEvent,
@@ -21,13 +20,20 @@ from veltrix.domain.commands import (
     Remind,
 )
 from veltrix.domain.event import Day, DayRefund, Event, EventSpec, EventStatus, FullRefund
-from veltrix.domain.event_validation import Fault, check_change, check_period, check_sold_days, check_spec
-from veltrix.domain.facts import OPEN_APPLICATIONS, FactKind
+from veltrix.domain.event_validation import (
+    Fault,
+    check_change,
+    check_entered_draw,
+    check_period,
+    check_sold_days,
+    check_spec,
+)
+from veltrix.domain.facts import DRAW_TIME, OPEN_APPLICATIONS, FactKind
 from veltrix.domain.identifiers import EVENT, entity_id
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.recorded_faults import recorded
 from veltrix.domain.rules.context import Context, accepted, refused
-from veltrix.domain.state import seats_skipped
+from veltrix.domain.state import has_entries, seats_skipped
 
 _DELETABLE: Final = frozenset({EventStatus.DRAFT, EventStatus.CANCELLED})
 
@@ -73,13 +79,15 @@ def change_event(context: Context, body: ChangeEvent) -> Decided:
     elif not changed:
         return accepted()
     else:
-        after = _next_version(context, spec=spec)
+        after = next_event_version(context, spec=spec)
     return accepted(context.event_fact(FactKind.EVENT_CHANGED, after, reason=changed))
 
 
 def change_faults(context: Context, spec: EventSpec) -> list[Fault]:
     event = context.event.event
     faults = check_change(event.spec, spec, published=event.status is not EventStatus.DRAFT)
+    if has_entries(context.event.code_uses) or event.draw is not None:
+        faults += check_entered_draw(event, spec, context.now_ms)
     return faults + check_sold_days(event.spec, spec) if has_registrations(context) else faults
 
 
@@ -112,7 +120,7 @@ def end_event(context: Context, body: EndEvent) -> Decided:
     if context.now_ms < event.spec.ends_ms():
         detail = f"the event ends at {event.spec.ends_local} {event.spec.time_zone}"
         return refused(Refusal.NOT_ENDED_YET, detail)
-    after = _next_version(context, status=EventStatus.ENDED)
+    after = next_event_version(context, status=EventStatus.ENDED)
     reason = OPEN_APPLICATIONS if context.event.applications else None
     return accepted(context.event_fact(FactKind.EVENT_ENDED, after, reason=reason))
 
@@ -127,7 +135,9 @@ def delete_event(context: Context, body: DeleteEvent) -> Decided:
         return refused(Refusal.NOT_DELETABLE, f"the event is {event.status}")
     if has_registrations(context):
         return refused(Refusal.NOT_DELETABLE, "somebody registered for the event")
-    after = _next_version(context, spec=replace(event.spec, slug=f"~{event.id}"), status=EventStatus.DELETED)
+    after = next_event_version(
+        context, spec=replace(event.spec, slug=f"~{event.id}"), status=EventStatus.DELETED
+    )
     return accepted(context.event_fact(FactKind.EVENT_DELETED, after))
 
 
@@ -144,7 +154,7 @@ def remind(context: Context, body: Remind) -> Decided:
     latest_ms = max(at_ms for at_ms in spec.reminders_ms() if at_ms <= now_ms)
     day = next((day for day in spec.scheduled_days() if latest_ms < day.starts_ms(spec.time_zone)), None)
     reason = day.key if day is not None and now_ms < day.starts_ms(spec.time_zone) else None
-    after = _next_version(context, reminded_ms=now_ms)
+    after = next_event_version(context, reminded_ms=now_ms)
     return accepted(context.event_fact(FactKind.EVENT_REMINDED, after, reason=reason))
 
 
@@ -169,7 +179,7 @@ def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> 
         return refused(Refusal.INVALID_CHANGE, recorded(spec))
     if spec.payment is not None and spec.starts_ms() != event.spec.starts_ms() and has_registrations(context):
         spec = _with_full_refund(spec, context.now_ms)
-    return accepted(context.event_fact(kind, _next_version(context, spec=spec), reason=body.day))
+    return accepted(context.event_fact(kind, next_event_version(context, spec=spec), reason=body.day))
 
 
 def with_changed_day(spec: EventSpec, body: MoveDay | CancelDay, now_ms: int) -> EventSpec | Fault:
@@ -221,11 +231,6 @@ def _with_full_refund(spec: EventSpec, now_ms: int) -> EventSpec:
     return replace(spec, full_refund=FullRefund(max(until_ms, offered_ms), now_ms))
 
 
-def continue_promotions(context: Context, body: ContinuePromotions) -> Decided:
-    """Does nothing itself: the decider makes the promotions that are due around every command."""
-    return accepted()
-
-
 def has_registrations(context: Context) -> bool:
     return context.event.next_seat > 1 + seats_skipped(context.event.code_uses)
 
@@ -248,11 +253,14 @@ def _changed_fields(before: EventSpec, after: EventSpec) -> str:
 
     Values are compared as text, because the order of a question's choices matters.
     """
-    return ",".join(
+    changed = [
         field.name
         for field in fields(after)
         if repr(getattr(before, field.name)) != repr(getattr(after, field.name))
-    )
+    ]
+    if before.draw and after.draw and before.draw.closes_ms != after.draw.closes_ms:
+        changed.append(DRAW_TIME)
+    return ",".join(changed)
 
 
 def _change_status(context: Context, status: EventStatus, kind: FactKind) -> Decided:
@@ -260,9 +268,9 @@ def _change_status(context: Context, status: EventStatus, kind: FactKind) -> Dec
         return refusal
     if context.event.event.status is status:
         return accepted()
-    return accepted(context.event_fact(kind, _next_version(context, status=status)))
+    return accepted(context.event_fact(kind, next_event_version(context, status=status)))
 
 
-def _next_version(context: Context, **changes: Any) -> Event:
+def next_event_version(context: Context, **changes: Any) -> Event:
     event = context.event.event
     return replace(event, version=event.version + 1, changed_ms=context.now_ms, **changes)

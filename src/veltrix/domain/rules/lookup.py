@@ -41,7 +41,7 @@ def find_registration(context: Context, registration_id: str) -> Registration | 
 
 
 def find_active_registration(context: Context, registration_id: str) -> Registration | Decided:
-    """Like `find_registration`, but it must be held, confirmed, waitlisted or applied."""
+    """Like `find_registration`, but it must be active."""
     registration = find_registration(context, registration_id)
     if isinstance(registration, Decided) or registration.status in ACTIVE:
         return registration

@@ -1,4 +1,4 @@
-"""The rule for a new registration: it gets seats, joins the waitlist, applies, or is refused."""
+"""The rule for a new registration: it gets seats, joins the waitlist, applies, enters, or is refused."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from veltrix.domain import limits
 from veltrix.domain.account import Account, MoneySource, ReceivedPayment
 from veltrix.domain.codes import find_code, times_used
 from veltrix.domain.commands import Register
+from veltrix.domain.draws.model import DrawPhase, Entry
 from veltrix.domain.event import AccessCode
 from veltrix.domain.facts import APPLICATION_REPLACED, FactKind
 from veltrix.domain.identifiers import REGISTRATION, entity_id
@@ -40,6 +41,7 @@ from veltrix.domain.rules.admission import (
     bank_transfers_ended,
     closed_refusal,
     code_refusal,
+    entries_refusal,
     form_refusal,
     invitation_refusal,
     is_paid_to_organizer,
@@ -54,7 +56,7 @@ from veltrix.domain.rules.admission import (
 )
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import addon_seats, next_version, payment_of
-from veltrix.domain.seating import can_seat, first_hold_s, hold_end_ms
+from veltrix.domain.seating import can_seat, could_ever_fit, first_hold_s, hold_end_ms
 
 
 def register(context: Context, body: Register) -> Decided:
@@ -92,11 +94,12 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
         or combination_refusal(context, body)
         or price_refusal(context, body)
         or payment_method_refusal(context, body)
-        or person_limit_refusal(context, body.person, len(body.categories), replaced)
     )
-    if refusal is not None:
-        return _record_refusal(context, body, refusal)
     event = context.event
+    if refusal is None and event.event.has_pending_draw and _is_stranger(context, body):
+        return _enter(context, body)
+    if refusal := refusal or person_limit_refusal(context, body.person, len(body.categories), replaced):
+        return _record_refusal(context, body, refusal)
     is_seated = can_seat(event, event.need_of(body.categories))
     if not is_seated and (refusal := _price_step_refusal(context, body) or _waitlist_refusal(context, body)):
         return _record_refusal(context, body, refusal)
@@ -135,10 +138,39 @@ def _receive_total(context: Context, registration: Registration) -> None:
         registration.account = books.account()
 
 
+def _is_stranger(context: Context, body: Register) -> bool:
+    """Whoever the organizer adds or invites needs no approval, and no luck."""
+    return context.by_registrant and body.invitation is UNSET
+
+
 def _must_apply(context: Context, body: Register) -> bool:
-    """Whoever the organizer adds or invites needs no approval."""
-    is_stranger = context.by_registrant and body.invitation is UNSET
-    return is_stranger and context.event.event.spec.needs_approval_for(body.categories)
+    return _is_stranger(context, body) and context.event.event.spec.needs_approval_for(body.categories)
+
+
+def _enter(context: Context, body: Register) -> Decided:
+    """Make an entry (`draws/`). Until the draw closes, it counts for nothing before it is verified. A later
+    one has a newcomer's limits, and is decided after the list."""
+    event = context.event
+    need, is_late = (
+        event.need_of(body.categories),
+        event.event.draw_phase(context.now_ms) is not DrawPhase.OPEN,
+    )
+    status = RegistrationStatus.CONFIRMED if can_seat(event, need) else RegistrationStatus.WAITLISTED
+    registration = _with_seats(context, body, status)  # so its add-ons show what is available
+    refusal = _total_refusal(body, registration)
+    if is_late:
+        refusal = refusal or person_limit_refusal(context, body.person, len(body.categories))
+    if not could_ever_fit(event, need):
+        refusal = refusal or refused(Refusal.FULL, "the party is larger than the event")
+    refusal = refusal or entries_refusal(context)
+    if is_late:
+        refusal = refusal or _limit_unpaid(context, body, registration)
+    if refusal is not None:
+        return _record_refusal(context, body, refusal)
+    registration.status = RegistrationStatus.ENTERED if is_late else RegistrationStatus.UNVERIFIED
+    registration.entry = Entry("", context.arrival)
+    kind = FactKind.REGISTRATION_ENTERED if is_late else FactKind.REGISTRATION_UNVERIFIED
+    return accepted(context.fact(kind, registration))
 
 
 def _apply(context: Context, body: Register, registration: Registration) -> Decided:

@@ -104,13 +104,13 @@ def can_reinstate(context: Context, registration: Registration, person: str, pai
         and context.now_ms < event.spec.ends_ms()
         and person_limit_refusal(context, person, len(tickets)) is None
         and paid_minor >= sum(ticket.price_minor for ticket in tickets)
-        and _codes_have_uses_left(context, registration)
+        and codes_have_uses_left(context, registration)
         and not _was_invitation_used_again(context, registration)
         and can_seat(context.event, _need_of_tickets(context, registration))
     )
 
 
-def _codes_have_uses_left(context: Context, registration: Registration) -> bool:
+def codes_have_uses_left(context: Context, registration: Registration) -> bool:
     uses = Counter(ticket.code for ticket in registration.tickets() if ticket.code is not UNSET)
     if registration.access_code is not None:
         uses[registration.access_code] += 1

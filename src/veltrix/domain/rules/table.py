@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from veltrix.domain import commands, limits, seating
+from veltrix.domain.draws import rules as draws
 from veltrix.domain.outcomes import Decided
 from veltrix.domain.rules import (
     addons,
@@ -52,11 +53,15 @@ _STEPS: Final[Steps] = {
     commands.MoveDay: events.move_day,
     commands.CancelDay: events.cancel_day,
     commands.RefundDay: refunds.refund_day,
-    commands.ContinuePromotions: events.continue_promotions,
+    commands.ContinuePromotions: draws.continue_draw,
     commands.MarkRestored: restores.mark_restored,
     commands.Register: registering.register,
     commands.Approve: applications.approve,
     commands.Decline: applications.decline,
+    commands.VerifyEntry: draws.verify_entry,
+    commands.CloseDraw: draws.close_draw,
+    commands.GiveUpBeacon: draws.give_up_beacon,
+    commands.RevealDraw: draws.reveal_draw,
     commands.ChooseAddOn: addons.choose_addon,
     commands.Cancel: cancelling.cancel,
     commands.Move: changing.move,

@@ -24,7 +24,15 @@ from veltrix.domain.money.orders import order_of, order_of_holder
 from veltrix.domain.money.refunds import bought_ms
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.passes import split_passes
-from veltrix.domain.registration import SEATED, FormerHolder, Payment, Registration, RegistrationStatus, Seat
+from veltrix.domain.registration import (
+    SEATED,
+    UNDECIDED,
+    FormerHolder,
+    Payment,
+    Registration,
+    RegistrationStatus,
+    Seat,
+)
 from veltrix.domain.rules.admission import person_limit_refusal
 from veltrix.domain.rules.billing import is_invoiced
 from veltrix.domain.rules.context import Context, accepted, refused
@@ -58,6 +66,8 @@ def transfer(context: Context, body: Transfer) -> Decided:
         return registration
     if context.by_registrant and not may_transfer(context.event.event.spec, registration, body.seat):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer transfers tickets of this event")
+    if registration.status is RegistrationStatus.ENTERED:
+        return refused(Refusal.NOT_CONFIRMED, "an entry cannot change hands before it is drawn")
     tickets = registration.tickets()
     if body.seat is not None:
         tickets = [seat for seat in tickets if seat.number == body.seat and link_covers(context, seat)]
@@ -82,8 +92,7 @@ def transfer(context: Context, body: Transfer) -> Decided:
 def may_transfer(spec: EventSpec, registration: Registration, seat: int | None) -> bool:
     """Whether its holder may transfer this ticket, or all. An approval is for those who applied."""
     tickets = [ticket.category for ticket in registration.tickets() if seat in (None, ticket.number)]
-    is_application = registration.status is RegistrationStatus.APPLIED
-    return spec.passing_on and not is_application and not spec.needs_approval_for(tickets)
+    return spec.passing_on and registration.status not in UNDECIDED and not spec.needs_approval_for(tickets)
 
 
 def _transferred(context: Context, body: Transfer, before: Registration, after: Registration) -> Fact:
@@ -248,6 +257,8 @@ def _correct_address(context: Context, body: Transfer) -> Decided:
             return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not change the contact")
         if context.by_registrant and registration.approved:
             return refused(Refusal.ORGANIZER_MUST_CHANGE, "an approval is for the address that applied")
+        if context.by_registrant and registration.status is RegistrationStatus.ENTERED:
+            return refused(Refusal.ORGANIZER_MUST_CHANGE, "an entry is for the address that confirmed it")
         if body.person != registration.person and (
             refusal := person_limit_refusal(context, body.person, len(registration.tickets()))
         ):

@@ -92,7 +92,7 @@ def oldest_rules_for(command: Command) -> int:
 def _oldest_rules_for_event(spec: EventSpec) -> int:
     if spec.days or spec.invited_only or spec.join_url is not None or spec.unpaid_limit is not None:
         return 11
-    if spec.takes_applications or spec.approval_days != APPROVAL_DAYS:
+    if spec.takes_applications or spec.approval_days != APPROVAL_DAYS or spec.draw is not None:
         return 11
     if _uses_version_7(spec):
         return 7

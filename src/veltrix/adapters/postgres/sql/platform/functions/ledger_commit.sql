@@ -77,10 +77,11 @@ BEGIN
                     AND o.hold_number = excluded.hold_number
                     AND o.hold_deadline_ms = excluded.hold_deadline_ms
                 THEN o.hold_ends_ms ELSE excluded.hold_ends_ms END,
-            exclusive = CASE WHEN o.person = excluded.person THEN o.exclusive & 1::smallint
-                ELSE excluded.exclusive END,
+            exclusive = CASE WHEN o.person = excluded.person AND o.status <> 'unverified'
+                THEN o.exclusive & 1::smallint ELSE excluded.exclusive END,
             snapshot = excluded.snapshot, arrival = excluded.arrival
-        WHERE o.event = excluded.event AND (o.arrival = excluded.arrival OR o.status = 'applied');
+        WHERE o.event = excluded.event
+            AND (o.arrival = excluded.arrival OR o.status IN ('applied', 'unverified', 'entered'));
         GET DIAGNOSTICS v_rows = ROW_COUNT;
         IF v_rows <> cardinality(p_changed) THEN
             RAISE EXCEPTION 'a registration changed its event or its arrival number' USING ERRCODE = 'VX002';

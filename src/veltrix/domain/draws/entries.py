@@ -1,0 +1,84 @@
+"""The entries of an unfinished draw, as the decider keeps them in memory."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from heapq import heappop, heappush
+from typing import NamedTuple
+
+from msgspec import UNSET
+
+from veltrix.domain import draw_protocol
+from veltrix.domain.draws.model import DrawProgress
+from veltrix.domain.registration import Registration, RegistrationStatus
+
+
+class Turn(NamedTuple):
+    """The entry that is decided next, and the arrival number that it gets. Only listed ones have a place."""
+
+    registration: str
+    arrival: int
+    place: int | None
+
+
+class Entries:
+    """Everything here follows from the entries' latest versions, so the ledger can load it at any step.
+
+    Only `list_hash` and the first `next_turn` take time that grows with their number.
+    """
+
+    __slots__ = ("_late", "_listed", "_turn", "_turns", "mailboxes", "undecided")
+
+    def __init__(self) -> None:
+        self.mailboxes: set[str] = set()
+        """Those of the listed entries."""
+        self.undecided: set[str] = set()
+        self._listed: dict[str, int] = {}
+        self._late: list[tuple[int, str]] = []
+        self._turns: Iterator[Turn] | None = None
+        self._turn: Turn | None = None
+
+    def put(self, registration: Registration) -> None:
+        """Add a registration that has an entry, or its next version."""
+        entry, identity = registration.entry, registration.id
+        assert entry is not UNSET, "only entries are put"
+        if entry.listed:
+            self._listed[identity] = entry.arrival
+            self.mailboxes.add(entry.mailbox)
+        elif self._listed.pop(identity, None) is not None:
+            self.mailboxes.remove(entry.mailbox)
+        if registration.status is not RegistrationStatus.ENTERED:
+            self.undecided.discard(identity)
+        elif identity not in self.undecided:
+            self.undecided.add(identity)
+            if not entry.listed:
+                heappush(self._late, (entry.arrival, identity))
+
+    @property
+    def listed(self) -> int:
+        return len(self._listed)
+
+    def list_hash(self) -> str:
+        return draw_protocol.list_hash(draw_protocol.list_file(map(draw_protocol.entry_id, self._listed)))
+
+    def next_turn(self, draw: DrawProgress) -> Turn | None:
+        """The first undecided entry of a revealed draw: by place, and then the others by arrival."""
+        if self._turns is None:
+            self._turns = self._drawn_turns(draw)
+            self._turn = next(self._turns, None)
+        while self._turn is not None and self._turn.registration not in self.undecided:
+            self._turn = next(self._turns, None)
+        if self._turn is not None:
+            return self._turn
+        while self._late and self._late[0][1] not in self.undecided:
+            heappop(self._late)
+        return Turn(self._late[0][1], self._late[0][0], None) if self._late else None
+
+    def _drawn_turns(self, draw: DrawProgress) -> Iterator[Turn]:
+        assert draw.secret is not None, "the order follows from the secret"
+        owners = {draw_protocol.entry_id(identity): identity for identity in self._listed}
+        order = draw_protocol.drawn_order(
+            draw_protocol.seed(draw.secret, draw.list_hash, draw.signature), owners
+        )
+        arrivals = sorted(self._listed.values())
+        return map(Turn, [owners[entry] for entry in order], arrivals, range(1, len(order) + 1))

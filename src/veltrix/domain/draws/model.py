@@ -1,0 +1,81 @@
+"""A draw's terms and progress, and an entry in it. Hashes, secrets and signatures are in lower-case hex."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+from veltrix.domain import limits
+from veltrix.domain.draw_protocol import QUICKNET, round_time_ms
+
+
+@dataclass(frozen=True, slots=True)
+class Draw:
+    """Visitors enter until `closes_ms`, and are then decided in a drawn order. Winners have `payment_days` to
+    pay. `commitment` is the hash of the secret, and of whether the public `beacon` is used."""
+
+    closes_ms: int
+    beacon: bool = True
+    payment_days: int = limits.DRAW_PAYMENT_DAYS
+    commitment: str = ""
+
+    @property
+    def chain_hash(self) -> str | None:
+        return QUICKNET.chain_hash if self.beacon else None
+
+
+class DrawPhase(StrEnum):
+    """`closed`: the time is up, and the order is not known yet. `drawing`: entries are being decided."""
+
+    OPEN = "open"
+    CLOSED = "closed"
+    DRAWING = "drawing"
+    DONE = "done"
+
+
+@dataclass(frozen=True, slots=True)
+class DrawProgress:
+    """A draw since its list of so many `entries` was fixed. Times are log time.
+
+    `round` and `signature` are the beacon's. `last_seated_place` is known at the end: the last place that got
+    seats at once, or None if none did.
+    """
+
+    closed_ms: int
+    entries: int
+    list_hash: str
+    round: int | None = None
+    given_up_ms: int | None = None
+    secret: str | None = None
+    signature: str | None = None
+    revealed_ms: int | None = None
+    finished_ms: int | None = None
+    last_seated_place: int | None = None
+
+    @property
+    def awaited_round(self) -> int | None:
+        """The beacon's round, for as long as the draw waits for it."""
+        return self.round if self.given_up_ms is None and self.revealed_ms is None else None
+
+    @property
+    def give_up_from_ms(self) -> int | None:
+        """From when the organizer may give up on the beacon; None if the draw does not wait for it."""
+        awaited = self.awaited_round
+        return None if awaited is None else round_time_ms(awaited) + limits.BEACON_GIVE_UP_AFTER_MS
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """A registration's part in a draw. `mailbox` is the hash of the one that confirmed it, if one did.
+
+    `arrival` is the arrival number of the command by which it entered, and never changes. The draw deals
+    these numbers out anew: place k gets the k-th smallest of the list as `Registration.arrival`. They are the
+    numbers of confirmations, so no two registrations ever have the same, even halfway through.
+
+    One that is withdrawn after closing stays `listed`, and gets no `place`.
+    """
+
+    mailbox: str
+    arrival: int
+    listed: bool = False
+    place: int | None = None

@@ -1,0 +1,54 @@
+"""The API bodies of an event's draw. Their docstrings are published in the OpenAPI description."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Annotated, Any
+
+import msgspec
+from msgspec import Meta
+
+from veltrix.domain import draw_protocol, limits
+from veltrix.domain.draws.model import Draw
+from veltrix.encoding.encryption import KeyedHashes
+from veltrix.schemas.access_codes import Instant, parse_window
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.web.problems import FieldFault
+
+
+class DrawIn(msgspec.Struct, forbid_unknown_fields=True):
+    """Visitors enter until `closes_at`, and then get seats or join the waitlist in a drawn order."""
+
+    closes_at: Instant
+    beacon: bool = True
+    payment_days: Annotated[int, Meta(ge=1, le=limits.PAYMENT_DAYS_MAX)] = limits.DRAW_PAYMENT_DAYS
+
+
+class DrawOut(msgspec.Struct):
+    """The terms of a draw."""
+
+    closes_at: str
+    beacon: bool
+    payment_days: int
+    commitment: str
+
+
+def parse_draw(body: DrawIn | None, hashes: KeyedHashes, faults: list[FieldFault]) -> Draw | None:
+    if body is None:
+        return None
+    window = parse_window("/draw", None, body.closes_at, faults)
+    closes_ms = (window and window.closes_ms) or 0
+    chain_hash = Draw(closes_ms, body.beacon).chain_hash
+    commitment = draw_protocol.commitment(hashes.draw_secret(), chain_hash)
+    return Draw(closes_ms, body.beacon, body.payment_days, commitment)
+
+
+def draw_out(draw: Draw | None) -> DrawOut | None:
+    if draw is None:
+        return None
+    return DrawOut(format_timestamp(draw.closes_ms), draw.beacon, draw.payment_days, draw.commitment)
+
+
+def editable_draw(draw: Mapping[str, Any] | None) -> dict[str, Any] | None:
+    """A `DrawOut` in JSON as its organizer would send it."""
+    return None if draw is None else {name: draw[name] for name in DrawIn.__struct_fields__}
