@@ -68,6 +68,10 @@ def _print(report: AuditReport, seconds: float) -> None:
         )
         for problem in journal.problems:
             out.print(Text(f"  {problem}"), soft_wrap=True)
+    if report.draws:
+        out.print(f"Repeated {report.draws:,} draw(s)", soft_wrap=True)
+    for problem in report.draw_problems:
+        out.print(Text(f"  {problem}"), soft_wrap=True)
     if report.passed:
         out.print(Text("VERDICT PASS: the ledger matches the log", style="bold green"))
     else:

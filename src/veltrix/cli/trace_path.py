@@ -170,7 +170,7 @@ async def path_of(sources: Sources, registration: str) -> Path | None:
     partition = partition_of(registration)
     wanted = Wanted(registration=registration)
     notices = await sources.deliveries.search(wanted, None, NOTICES_MAX)
-    offsets = {found.arrival}
+    offsets = {found.undrawn_arrival}
     by_offset: dict[int, list[Delivery]] = {}
     for delivery in reversed(notices):
         seq = delivery.notice.seq

@@ -540,6 +540,11 @@ class Registration:
         """Whether it is an application, or has ended as one."""
         return self.approved is False
 
+    @property
+    def undrawn_arrival(self) -> int:
+        """An arrival number that a draw does not change."""
+        return self.arrival if self.entry is UNSET else self.entry.arrival
+
     def held_since(self, holder: int) -> int:
         """The first holder version of the person who had this one; 1 stands for the very first."""
         while holder in (self.corrected or ()):

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 
 from msgspec import UNSET
@@ -51,6 +52,18 @@ def has_room(free: Mapping[str, int], need: Need) -> bool:
 def take_seats(free: dict[str, int], need: Need) -> None:
     for pool, count in need:
         free[pool] -= count
+
+
+def counted_pools(tickets: Iterable[Collection[str]]) -> Iterator[str]:
+    """The fewest pools that every ticket needs one of; `tickets` has the pools of each kind.
+
+    Pools that limit only some of the tickets of another one are not counted again.
+    """
+    left = [set(pools) for pools in tickets]
+    while any(left):
+        (pool, _), *_ = Counter(pool for pools in left for pool in sorted(pools)).most_common(1)
+        yield pool
+        left = [pools for pools in left if pool not in pools]
 
 
 def must_queue(event: EventState, need: Need, free: Mapping[str, int] | None = None) -> bool:

@@ -196,8 +196,9 @@ class EventState:
         """Add the entries among these registrations from the ledger."""
         for registration in registrations:
             if registration.entry is not UNSET:
-                self.entries.put(registration)
-                if registration.status is RegistrationStatus.ENTERED:
+                is_undecided = registration.status is RegistrationStatus.ENTERED
+                self.entries.put(registration.id, registration.entry, is_undecided=is_undecided)
+                if is_undecided:
                     self.registrations[registration.id] = registration
 
     @property
@@ -429,7 +430,7 @@ def _put_entry(event: EventState, old: Registration | None, new: Registration) -
     if before is not UNSET and before.place is None and new.entry.place and new.status in SEATED:
         event.code_uses[_LAST_SEATED_PLACE] = new.entry.place
     if event.event.has_pending_draw:
-        event.entries.put(new)
+        event.entries.put(new.id, new.entry, is_undecided=new.status is RegistrationStatus.ENTERED)
 
 
 def _count(event: EventState, registration: Registration, sign: int) -> None:

@@ -238,7 +238,7 @@ class MessageSender:
                 break
             recipients += own_recipients
             registration_ids += [registration_id] * len(own_recipients)
-            progress.last_arrival = registration.arrival
+            progress.last_arrival = registration.undrawn_arrival
             context.count("sent")
         notice_filter = Wanted(event=event.id, ids=tuple(registration_ids))
         progress.last_action = await self._queue_action(
@@ -270,7 +270,7 @@ class MessageSender:
             attendees += await self.past_attendees.recipients(entry, past_events, event_index, part)
         last = await queries.registration(batch[-1])
         if last is not None:
-            progress.last_arrival = last.arrival
+            progress.last_arrival = last.undrawn_arrival
         context.count("sent", len(attendees))
         if attendees:
             registrations = [attendee.registration for attendee in attendees]
@@ -312,7 +312,7 @@ class MessageSender:
         while low < high:
             middle = (low + high) // 2
             registration = await self._ports.queries.registration(ids[middle])
-            if registration is not None and registration.arrival > arrival:
+            if registration is not None and registration.undrawn_arrival > arrival:
                 high = middle
             else:
                 low = middle + 1

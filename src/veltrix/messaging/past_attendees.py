@@ -85,7 +85,9 @@ class PastAttendees:
 
     async def opted_in_ids(self, entry: CachedEvent) -> Sequence[str]:
         """The ids of an event's active registrations that opted in, in order of arrival."""
-        query = PeopleQuery(Filter(entry.event.id, ACTIVE), answer=(NEWS_QUESTION, "true"))
+        query = PeopleQuery(
+            Filter(entry.event.id, ACTIVE), answer=(NEWS_QUESTION, "true"), undrawn_order=True
+        )
         while True:
             matches = await self._people.find(query)  # waits briefly while the search index is loading
             if matches.complete:

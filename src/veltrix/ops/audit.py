@@ -14,7 +14,9 @@ from typing import Any, Final
 
 from veltrix.adapters.memory import MemoryLedger
 from veltrix.domain import limits
+from veltrix.domain.facts import NumberedFact
 from veltrix.domain.state import PartitionState
+from veltrix.ops.draw_audit import DrawAudit
 from veltrix.ops.journal_audit import JournalReport
 from veltrix.ports.errors import Mismatch
 from veltrix.ports.ledger import LedgerRows, Term
@@ -26,6 +28,7 @@ Row = tuple[str, tuple[object, ...]]
 _TERM = Term(0, 1)
 Step = Callable[[str, int, int], None]
 """Called with the current step, how much of it is done, and the total."""
+OnFact = Callable[[NumberedFact], None]
 _FROZEN_EVERY: Final = 20_000
 """Commands after which garbage is collected. What is left is the replayed ledger, and not searched again."""
 _REPORTED_EVERY: Final = 1_000
@@ -63,6 +66,8 @@ class AuditReport:
     difference: Difference | None = None
     reason: str = ""
     journal: JournalReport | None = None
+    draws: int = 0
+    draw_problems: list[str] = field(default_factory=list)
 
     @property
     def passed(self) -> bool:
@@ -74,20 +79,25 @@ class AuditReport:
         if journal.problems and not self.reason:
             self.reason = "the journal does not balance"
 
+    def add_draws(self, draws: DrawAudit) -> None:
+        self.draws, self.draw_problems = draws.finished, draws.problems
+        if draws.problems and not self.reason:
+            self.reason = "a draw does not follow the protocol"
+
     def to_json(self) -> dict[str, Any]:
         """For `--json`."""
         return {"verdict": "PASS" if self.passed else "FAIL", **asdict(self)}
 
 
-async def audit(log: Log, ledger: LedgerRows, step: Step) -> AuditReport:
+async def audit(log: Log, ledger: LedgerRows, step: Step, on_fact: OnFact = lambda _: None) -> AuditReport:
     """Replay and compare. `step` is called with the number of replayed commands, then with that of compared
-    rows.
+    rows. `on_fact` gets every replayed fact.
 
     Raises `Mismatch` if the log is shorter than the ledger.
     """
     async with aclosing(ledger.rows()) as theirs:  # an open generator would fail when the event loop closes
         with _garbage_left():
-            return await _audited(log, ledger, theirs, step)
+            return await _audited(log, ledger, theirs, step, on_fact)
 
 
 @contextmanager
@@ -105,7 +115,9 @@ def _garbage_left() -> Iterator[None]:
             gc.enable()
 
 
-async def _audited(log: Log, ledger: LedgerRows, theirs: AsyncIterator[Row], step: Step) -> AuditReport:
+async def _audited(
+    log: Log, ledger: LedgerRows, theirs: AsyncIterator[Row], step: Step, on_fact: OnFact
+) -> AuditReport:
     report = AuditReport()
     replayed = MemoryLedger(clock=_NoClock())
     row = await anext(theirs, None)
@@ -118,7 +130,9 @@ async def _audited(log: Log, ledger: LedgerRows, theirs: AsyncIterator[Row], ste
     for partition, end in ends.items():
         quarantined = await ledger.quarantined(partition)
         report.quarantined += sum(offset < end for offset in quarantined)
-        await _replay(log, replayed, partition, end, quarantined, _from(step, report.commands, total))
+        await _replay(
+            log, replayed, partition, end, quarantined, _from(step, report.commands, total), on_fact
+        )
         report.commands += end
     report.partitions = len(ends)
     ours = replayed.own_rows()
@@ -140,6 +154,7 @@ async def _replay(
     end: int,
     quarantined: dict[int, str],
     progress: Callable[[int], None],
+    on_fact: OnFact,
 ) -> None:
     """Decide a partition's records up to `end` into `ledger`."""
     head = await ledger.take_over(partition, _TERM, "audit", log.identity)
@@ -157,6 +172,8 @@ async def _replay(
         await load_state(state, entries, ledger)
         outcome = decide_batch(state, entries, _TERM, quarantined)
         await ledger.commit(outcome.changes)
+        for fact in outcome.changes.facts:
+            on_fact(fact)
         forget_touched(state, limits.EVENTS_CACHED)
         progress(state.next_offset)
         if state.next_offset - frozen >= _FROZEN_EVERY:

@@ -35,6 +35,8 @@ class PeopleQuery:
     metadata: tuple[str, str] | None = None
     suspicious: str = ""
     """Only the orders of the `SuspiciousGroup` with this id; "true" for all groups."""
+    undrawn_order: bool = False
+    """Sort by `Registration.undrawn_arrival`, for work that must find its position again after a draw."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -89,6 +89,10 @@ class Queries(Protocol):
         """One event with its numbers."""
         ...
 
+    async def pending_draws(self) -> list[Event]:
+        """All events with a pending draw, by id. It searches every open or closed event."""
+        ...
+
     async def event_by_slug(self, organizer: str, slug: str) -> EventView | None:
         """The organizer's event with that slug."""
         ...

@@ -14,7 +14,7 @@ import msgspec
 
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.domain import limits
-from veltrix.domain.event import EventStatus, QuestionScope
+from veltrix.domain.event import EventSpec, EventStatus, QuestionScope
 from veltrix.domain.registration import Registration
 from veltrix.events.operations import load_own_event
 from veltrix.formatting.formats import language_of
@@ -35,6 +35,7 @@ from veltrix.spreadsheets import xlsx_export
 from veltrix.spreadsheets.csv_writer import csv_line
 from veltrix.spreadsheets.exported_columns import (
     DAY_PREFIX,
+    DRAW_COLUMNS,
     MONEY_COLUMNS,
     REGISTRATION_COLUMNS,
     SEAT_COLUMNS,
@@ -247,10 +248,16 @@ class RegistrationExports:
         metadata_keys: list[str],
     ) -> AsyncIterator[list[list[Any]]]:
         """Pages of rows, each a list of cells."""
-        days = [day.key for day in cached_event.event.spec.scheduled_days()]
+        spec = cached_event.event.spec
+        days = [day.key for day in spec.scheduled_days()]
         async for rows in self.rows.build_pages(cached_event, pages, by):
             yield [
-                [*_standard_cells(row), *_extra_cells(row, questions, metadata_keys, days)] for row in rows
+                [
+                    *_standard_cells(row),
+                    *_extra_cells(row, questions, metadata_keys, days),
+                    *_draw_cells(row, spec),
+                ]
+                for row in rows
             ]
 
     @staticmethod
@@ -272,7 +279,15 @@ def _columns(cached_event: CachedEvent, by: str, metadata_keys: list[str]) -> tu
     standard = REGISTRATION_COLUMNS if by == "registration" else SEAT_COLUMNS
     extra = (*(f"answers.{key}" for key in questions), *(f"metadata.{key}" for key in metadata_keys))
     days = (f"{DAY_PREFIX}{day.key}" for day in cached_event.event.spec.scheduled_days())
-    return [*standard, *extra, "note", "tags", *(MONEY_COLUMNS if by == "registration" else days)], questions
+    draw = () if cached_event.event.spec.draw is None else DRAW_COLUMNS
+    last = (*MONEY_COLUMNS, *draw) if by == "registration" else days
+    return [*standard, *extra, "note", "tags", *last], questions
+
+
+def _draw_cells(row: RegistrationOut | SeatRow, spec: EventSpec) -> list[Any]:
+    if spec.draw is None or isinstance(row, SeatRow):
+        return []
+    return [row.entry.id, row.entry.place] if row.entry and row.entry.listed else [None, None]
 
 
 def _standard_cells(row: RegistrationOut | SeatRow) -> list[Any]:

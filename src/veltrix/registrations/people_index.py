@@ -13,6 +13,7 @@ import sys
 from collections import Counter, OrderedDict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
+from operator import attrgetter
 from typing import Final
 
 from msgspec import UNSET
@@ -170,6 +171,9 @@ class PeopleIndex:
             row_filter = replace(row_filter, payments=None)
         if row_filter != Filter(row_filter.event):
             entries = [entry for entry in entries if row_filter.matches(entry.registration)]
+        if index.event is not None and index.event.spec.draw is not None:  # it changes arrival numbers
+            order = "registration.undrawn_arrival" if query.undrawn_order else "registration.arrival"
+            entries.sort(key=attrgetter(order), reverse=True)
         page = entries[query.offset :][: query.limit]
         return PeopleFound(tuple(entry.registration.id for entry in page), len(entries), complete)
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Mapping
+from dataclasses import replace
 from enum import StrEnum
 from typing import Final, TypeVar
 
@@ -103,12 +104,12 @@ SELECTION: Final = tuple(param.name for param in (*FILTERS, *SEARCHES))
 async def select_registration_ids(
     people: PeopleSearch, signer: Signer, event: Event, parameters: Mapping[str, str]
 ) -> tuple[str, ...]:
-    """The ids of all registrations that are in a selection now, in order of arrival.
+    """The ids of all registrations that are in a selection now, by `Registration.undrawn_arrival`.
 
     Waits until the search index has loaded the event. Raises `Problem` for an invalid parameter, and
     `Unavailable`.
     """
-    query = people_query(signer, event, parameters)
+    query = replace(people_query(signer, event, parameters), undrawn_order=True)
     while True:
         result = await people.find(query)  # waits briefly while the index is loading
         if result.complete:

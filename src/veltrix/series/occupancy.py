@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from veltrix.domain import limits
 from veltrix.domain.event import EventStatus
-from veltrix.domain.ticket_pools import counted_pools
+from veltrix.domain.seating import counted_pools
 from veltrix.ports.queries import EventView
 from veltrix.series.records import Series
 

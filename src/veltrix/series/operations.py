@@ -141,6 +141,8 @@ class SeriesOperations:
             raise invalid_body(FieldFault("/event", "in_series"))
         if spec.takes_applications:
             raise invalid_body(FieldFault("/event", "approval_in_series"))
+        if spec.draw is not None:
+            raise invalid_body(FieldFault("/event/draw", "draw_in_series"))
         if spec.invited_only:
             raise invalid_body(FieldFault("/event/invited_only", "invited_series"))
         if len(await self._store.list_all(organizer)) >= limits.SERIES_PER_ORGANIZER_MAX:

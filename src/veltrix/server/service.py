@@ -108,6 +108,7 @@ class RegistrationService:
             "wallets": features.wallet_updates.run(),
             "bookings": features.bookings.coordinator.work.run(),
             "cards": features.passes.visits.run(),
+            "draws": features.draw_worker.run(),
             "answers": features.answer_deletion.run(),
             "series": features.series.generator.run(),
             "invoices": features.invoices.keys.run(),

@@ -11,6 +11,8 @@ REGISTRATION_COLUMNS: Final = (
 )  # fmt: skip
 MONEY_COLUMNS: Final = ("total_minor", "paid_minor", "due_minor", "currency", "reference")
 """At the end of an export by registration."""
+DRAW_COLUMNS: Final = ("entry", "draw_place")
+"""After those, if the event has a draw."""
 SEAT_COLUMNS: Final = (
     "registration", "arrival", "registration_status", "number", "category", "status", "amount_minor",
     "currency", "ticket", "checked_in_at", "name", "email", "contact_name", "contact_email", "erased",
@@ -26,7 +28,15 @@ AMOUNT_COLUMNS: Final = {
 """Columns in minor units, and their names in workbooks, which show them as amounts."""
 _IMPORTED_COLUMNS: Final = {"name", "email", "locale", "category", "categories"}
 EXPORT_ONLY_COLUMNS: Final = frozenset(
-    {*REGISTRATION_COLUMNS, *SEAT_COLUMNS, *MONEY_COLUMNS, *AMOUNT_COLUMNS.values(), "note", "tags"}
+    {
+        *REGISTRATION_COLUMNS,
+        *SEAT_COLUMNS,
+        *MONEY_COLUMNS,
+        *DRAW_COLUMNS,
+        *AMOUNT_COLUMNS.values(),
+        "note",
+        "tags",
+    }
     - _IMPORTED_COLUMNS
 )
 """Export columns that an import does not map to fields, and does not report as unknown."""

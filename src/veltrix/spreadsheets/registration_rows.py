@@ -42,7 +42,7 @@ _LAST_FIRST_HEADING: Final = re.compile(
 )
 _MAY_SAY_UNPAID: Final = re.compile("type|status|statut|pay|zahl|paie", re.IGNORECASE)
 _NOTE_CHARS: Final = 200
-ENDED_STATUSES: Final = frozenset({"cancelled", "expired", "refused", "declined"})
+ENDED_STATUSES: Final = frozenset({"cancelled", "expired", "refused", "declined", "unverified"})
 
 
 class ListRow(NamedTuple):

@@ -20,6 +20,7 @@ from tests.support.domain.partition import (
     under_rules,
     with_capacity,
 )
+from tests.support.draws import PartitionDraw
 from veltrix.domain import commands as ask
 from veltrix.domain.account import MoneySource
 from veltrix.domain.commands import Actor
@@ -297,6 +298,28 @@ def decline(reasons: Reasons) -> Judgement:
     return _answer(reasons, lambda registration, _: ask.Decline(registration, "we"))
 
 
+def verify(reasons: Reasons) -> Judgement:
+    """An entry's verification, after another entry."""
+    draw = PartitionDraw(one_per_email=R.ALREADY_REGISTERED in reasons)
+    draw.enter(person="we")
+    entry = draw.request(person="we")
+    outcome_of_status(draw.partition, draw.event, reasons)
+    if R.NOT_OPEN in reasons:
+        draw.ask(ask.CloseEvent())
+    return draw.verify(entry, "we" if R.ALREADY_ENTERED in reasons else "other mailbox")
+
+
+def give_up(reasons: Reasons) -> Judgement:
+    """A draw without its beacon."""
+    draw = PartitionDraw()
+    draw.close()
+    draw.partition.later(30 if R.DRAW_NOT_DUE in reasons else 600)
+    outcome_of_status(draw.partition, draw.event, reasons)
+    return draw.ask(
+        ask.GiveUpBeacon(), Actor.SYSTEM if R.ORGANIZER_MUST_CHANGE in reasons else Actor.ORGANIZER
+    )
+
+
 def extend(reasons: Reasons) -> Judgement:
     """A hold's extension."""
     subject = Subject(reasons, held=R.NOT_HELD not in reasons)
@@ -482,6 +505,8 @@ TABLE: dict[Case, tuple[R, ...]] = {
     confirm: (*TOUCH, R.NOT_HELD, R.ORGANIZER_MUST_CONFIRM),
     approve: (*TOUCH, R.EVENT_ENDED, R.NOT_APPLIED, R.ORGANIZER_MUST_CONFIRM, R.FULL),
     decline: (*TOUCH, R.EVENT_ENDED, R.NOT_APPLIED, R.ORGANIZER_MUST_CONFIRM),
+    verify: (R.EVENT_CANCELLED, R.EVENT_ENDED, R.NOT_OPEN, R.ALREADY_ENTERED, R.ALREADY_REGISTERED),
+    give_up: (R.EVENT_CANCELLED, R.DRAW_NOT_DUE, R.ORGANIZER_MUST_CHANGE),
     extend: (*TOUCH, R.NOT_HELD),
     release: (*TOUCH, R.NOT_HELD),
     expire: (R.UNKNOWN_EVENT, R.HOLD_NOT_DUE),
@@ -563,6 +588,8 @@ ADDED_HERE: dict[Case, set[R]] = {
     register_unpaid: set(R),
     approve: set(R),
     decline: set(R),
+    verify: set(R),
+    give_up: set(R),
     pay: set(R),
     refund: set(R),
     choose: set(R),
@@ -613,7 +640,9 @@ NEVER_MEET = {
     (R.SLUG_TAKEN, R.VERSION_CONFLICT),
     (R.INVALID_CHANGE, R.NOT_OPEN),
     (R.NOT_ENDED_YET, R.NOT_DELETABLE),
-    (R.NOT_DELETABLE, R.WINDOW_NOT_OPEN_YET),
+    (R.NOT_DELETABLE, R.DRAW_NOT_DUE),
+    (R.DRAW_NOT_DUE, R.WINDOW_NOT_OPEN_YET),
+    (R.PAYMENT_REFUSED, R.ALREADY_ENTERED),
     (R.INVITATION_USED, R.UNKNOWN_REGISTRATION),
     (R.NOT_ACTIVE, R.NOT_APPLIED),
     (R.NOT_APPLIED, R.NOT_HELD),

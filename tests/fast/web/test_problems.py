@@ -10,6 +10,7 @@ import httpx
 import msgspec
 import pytest
 
+from tests.support.draws import open_draw
 from tests.support.house import EVENT, House, a_house, person, quick, strong_key
 from tests.support.invoices.business import SELLER, TAXED, invoiced
 from tests.support.payments.refund_files import IBAN, Office
@@ -300,6 +301,16 @@ async def not_active(house):
 async def not_applied(house):
     registered = (await house.register(await house.open_event())).json()
     return await house.organizer.post(f"/v1/registrations/{registered['registration']['id']}/approve")
+
+
+async def draw_not_due(house):
+    return await house.organizer.post(f"/v1/events/{(await open_draw(house)).event}/draw/give-up-beacon")
+
+
+async def already_entered(house):
+    draw = await open_draw(house)
+    await draw.enter("Ada")
+    return await draw.verify(await draw.request("Ada+again"))
 
 
 async def not_held(house):

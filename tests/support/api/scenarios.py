@@ -6,6 +6,7 @@ import json
 from tests.payment_doubles import stripe
 from tests.support.api.walking import with_stripe
 from tests.support.console.browsing import mails
+from tests.support.draws import open_draw
 from tests.support.filling.organizers import picture
 from tests.support.house import EVENT, POLL_S, person
 from tests.support.invoices.business import COMPANY, SELLER
@@ -89,6 +90,12 @@ async def applications(walk):
     await walk("approveRegistration")
     await walk.register("Gus")
     await walk("declineRegistration", other={"note": "Next time."})
+
+
+async def draws(walk):
+    draw = await open_draw(walk.house)
+    await draw.make_beacon_overdue()
+    await walk("giveUpBeacon", event=draw.event)
 
 
 async def holders(walk):
@@ -304,7 +311,7 @@ async def online_payments(walk):
 SCENARIOS = (
     events, days, registrations, applications, holders, door, jobs, organizers, messaging, bounces, series,
     bank_statements, bank_refunds, mail_account, legal_texts, online_payments,
-    invitations,
+    invitations, draws,
 )  # fmt: skip
 """Those that make changes."""
 

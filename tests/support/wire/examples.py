@@ -19,6 +19,7 @@ from veltrix.domain.account import (
     SeatCharge,
 )
 from veltrix.domain.commands import KINDS, Actor, Command, Envelope
+from veltrix.domain.draws.model import Draw, DrawProgress, Entry
 from veltrix.domain.event import (
     AccessCode,
     Category,
@@ -147,6 +148,10 @@ BODIES: dict[str, Command] = {
     "close_payment": ask.ClosePayment(REGISTRATION, "pay_" + "0e" * 16),
     "approve": ask.Approve(REGISTRATION),
     "decline": ask.Decline(REGISTRATION, ANN, BOX),
+    "verify_entry": ask.VerifyEntry(REGISTRATION, ANN, "3b" * 16),
+    "close_draw": ask.CloseDraw(),
+    "give_up_beacon": ask.GiveUpBeacon(),
+    "reveal_draw": ask.RevealDraw("5e" * 32, "51" * 48),
     "add_ticket": ask.AddTicket(REGISTRATION, "dinner"),
     "delete_event": ask.DeleteEvent(),
     "return_money": ask.ReturnMoney(REGISTRATION),
@@ -220,6 +225,8 @@ STATUSES = {
     FactKind.REGISTRATION_WAITLISTED: RegistrationStatus.WAITLISTED,
     FactKind.REGISTRATION_APPLIED: RegistrationStatus.APPLIED,
     FactKind.REGISTRATION_DECLINED: RegistrationStatus.DECLINED,
+    FactKind.REGISTRATION_UNVERIFIED: RegistrationStatus.UNVERIFIED,
+    FactKind.REGISTRATION_ENTERED: RegistrationStatus.ENTERED,
     FactKind.REGISTRATION_REFUSED: RegistrationStatus.REFUSED,
     FactKind.REGISTRATION_CANCELLED: RegistrationStatus.CANCELLED,
     FactKind.REGISTRATION_RELEASED: RegistrationStatus.CANCELLED,
@@ -241,6 +248,18 @@ EVENT_STATUSES = {
     FactKind.EVENT_DAY_MOVED: EventStatus.OPEN,
     FactKind.EVENT_DAY_CANCELLED: EventStatus.OPEN,
     FactKind.EVENT_DELETED: EventStatus.DELETED,
+}
+ENTRIES = {
+    FactKind.REGISTRATION_UNVERIFIED: Entry("", (1 << 48) | 1042),
+    FactKind.REGISTRATION_ENTERED: Entry("3b" * 16, (1 << 48) | 1050, listed=True),
+}
+_CLOSED = DrawProgress(MS, 2, "11" * 32, round=35_732_222)
+_REVEALED = replace(_CLOSED, secret="5e" * 32, signature="51" * 48, revealed_ms=MS)
+DRAWS = {
+    FactKind.DRAW_CLOSED: _CLOSED,
+    FactKind.DRAW_BEACON_GIVEN_UP: replace(_CLOSED, given_up_ms=MS),
+    FactKind.DRAW_REVEALED: _REVEALED,
+    FactKind.DRAW_FINISHED: replace(_REVEALED, finished_ms=MS, last_seated_place=1),
 }
 
 
@@ -275,6 +294,7 @@ def registration(kind: FactKind) -> Registration:
         payment=Payment(PaymentMethod.TRANSFER, 36_500)
         if kind is FactKind.REGISTRATION_PAYMENT_RECORDED
         else UNSET,
+        entry=ENTRIES.get(kind, UNSET),
     )
 
 
@@ -325,6 +345,10 @@ def fact(kind: FactKind) -> Fact:
         return Fact(kind, "", ORGANIZER, **extra)
     if kind in (FactKind.PERSON_ERASED, FactKind.EVENT_RESTORED):
         return Fact(kind, EVENT, ORGANIZER, **extra)
+    if kind in DRAWS:
+        opened = event_after(FactKind.EVENT_OPENED)
+        drawn = replace(opened, spec=replace(SPEC, draw=Draw(MS, commitment="c0" * 32)), draw=DRAWS[kind])
+        return Fact(kind, EVENT, ORGANIZER, event_after=drawn)
     if kind.startswith("event."):
         return Fact(kind, EVENT, ORGANIZER, event_after=event_after(kind), **extra)
     return Fact(kind, EVENT, ORGANIZER, registration=registration(kind), **extra)

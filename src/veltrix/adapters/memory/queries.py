@@ -33,6 +33,10 @@ class MemoryQueries:
         row = self._tables.events.get(event)
         return None if row is None or _deleted(row) else self._view(row.event)
 
+    async def pending_draws(self) -> list[Event]:
+        self._check_open()
+        return [row.event for _, row in sorted(self._tables.events.items()) if row.event.has_pending_draw]
+
     async def event_by_slug(self, organizer: str, slug: str) -> EventView | None:
         self._check_open()
         event = self._tables.slugs.get((organizer, slug))

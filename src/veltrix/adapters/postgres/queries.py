@@ -24,7 +24,7 @@ from veltrix.domain.event import Event
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.registration import Registration
-from veltrix.encoding.wire import decode_fact
+from veltrix.encoding.wire import PENDING_DRAW, decode_fact
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 from veltrix.ports.ledger import ADDON_WAITING, Head
 from veltrix.ports.queries import EventView, Filter, PoolView
@@ -65,6 +65,10 @@ WHERE d.command = $1 AND {FIRST}
 _PAGE: Final = f"""
 SELECT snapshot FROM ledger.registrations
 WHERE event = $1 AND arrival > $2 AND {_KEPT} ORDER BY arrival LIMIT $3
+"""
+_PENDING_DRAWS: Final = f"""
+SELECT {EVENT_COLUMNS} FROM ledger.events e JOIN ledger.counters c ON c.event = e.id
+WHERE e.status IN ('open', 'closed') AND position('{PENDING_DRAW}'::bytea IN e.spec) > 0 ORDER BY e.id
 """
 _PAGE_OF_STATUS: Final = """
 SELECT snapshot FROM ledger.registrations
@@ -161,6 +165,9 @@ class PostgresQueries:
         if known is not None and await self._value(_NEXT_OFFSET, known.partition) == known.next_offset:
             return known
         return self._one(await self._rows(f"{_VIEW} WHERE e.id = $1 AND {_THERE}", event))
+
+    async def pending_draws(self) -> list[Event]:
+        return [event_of(row) for row in await self._rows(_PENDING_DRAWS)]
 
     async def event_by_slug(self, organizer: str, slug: str) -> EventView | None:
         return self._one(

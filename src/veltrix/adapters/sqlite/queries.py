@@ -30,6 +30,7 @@ from veltrix.domain.event import Event
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.registration import Registration
+from veltrix.encoding.wire import PENDING_DRAW
 from veltrix.ports.ledger import ADDON_WAITING, Head, Term
 from veltrix.ports.queries import EventView, Filter, PoolView
 
@@ -41,6 +42,10 @@ SCAN_ROWS: Final = 500
 _THERE: Final = "e.status <> 'deleted'"
 _KEPT: Final = "status <> 'deleted'"
 _EVENT: Final = f"SELECT {EVENT_COLUMNS} FROM events e JOIN counters c ON c.event = e.id"
+_PENDING_DRAWS: Final = f"""
+SELECT {EVENT_COLUMNS} FROM events e INDEXED BY events_by_end CROSS JOIN counters c ON c.event = e.id
+WHERE e.status IN ('open', 'closed') AND instr(e.spec, CAST('{PENDING_DRAW}' AS BLOB)) ORDER BY e.id
+"""
 _DECISION: Final = (
     f"SELECT {DECISION_COLUMNS} FROM decisions WHERE id IN ({of_commands('SELECT ?1 AS it', '?2', '?3')})"
 )
@@ -146,6 +151,10 @@ class SqliteQueries:
                 if _next_offset(connection, known.partition) == known.next_offset:
                     return known
         return self._one_event(f"{_EVENT} WHERE e.id = ? AND {_THERE}", event)
+
+    async def pending_draws(self) -> list[Event]:
+        with self._snapshots.now() as connection:
+            return [self._decode_event(row) for row in connection.execute(_PENDING_DRAWS)]
 
     async def event_by_slug(self, organizer: str, slug: str) -> EventView | None:
         return self._one_event(f"{_EVENT} WHERE e.organizer = ? AND e.slug = ? AND {_THERE}", organizer, slug)

@@ -17,7 +17,7 @@ from veltrix.console.common.pages import Visitor
 from veltrix.console.common.provider_limits import refused_price_text
 from veltrix.console.common.sale_status import sale_of
 from veltrix.domain.event import EventStatus
-from veltrix.domain.ticket_pools import counted_pools
+from veltrix.domain.seating import counted_pools
 from veltrix.kit.parts import Link
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.accounts import MailState

@@ -6,11 +6,8 @@ from collections.abc import Iterator
 from heapq import heappop, heappush
 from typing import NamedTuple
 
-from msgspec import UNSET
-
 from veltrix.domain import draw_protocol
-from veltrix.domain.draws.model import DrawProgress
-from veltrix.domain.registration import Registration, RegistrationStatus
+from veltrix.domain.draws.model import DrawProgress, Entry
 
 
 class Turn(NamedTuple):
@@ -38,16 +35,14 @@ class Entries:
         self._turns: Iterator[Turn] | None = None
         self._turn: Turn | None = None
 
-    def put(self, registration: Registration) -> None:
-        """Add a registration that has an entry, or its next version."""
-        entry, identity = registration.entry, registration.id
-        assert entry is not UNSET, "only entries are put"
+    def put(self, identity: str, entry: Entry, *, is_undecided: bool) -> None:
+        """Add a registration's entry, or its next version."""
         if entry.listed:
             self._listed[identity] = entry.arrival
             self.mailboxes.add(entry.mailbox)
         elif self._listed.pop(identity, None) is not None:
             self.mailboxes.remove(entry.mailbox)
-        if registration.status is not RegistrationStatus.ENTERED:
+        if not is_undecided:
             self.undecided.discard(identity)
         elif identity not in self.undecided:
             self.undecided.add(identity)

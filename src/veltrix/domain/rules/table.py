@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Final
 
 from veltrix.domain import commands, limits, seating
-from veltrix.domain.draws import rules as draws
 from veltrix.domain.outcomes import Decided
 from veltrix.domain.rules import (
     addons,
@@ -30,6 +29,7 @@ from veltrix.domain.rules import (
 )
 from veltrix.domain.rules.bridge.commands import for_current_rules
 from veltrix.domain.rules.context import Context
+from veltrix.domain.rules.draws import drawing, verification
 from veltrix.domain.rules.rule_set import RuleSet, Steps
 
 
@@ -53,15 +53,15 @@ _STEPS: Final[Steps] = {
     commands.MoveDay: events.move_day,
     commands.CancelDay: events.cancel_day,
     commands.RefundDay: refunds.refund_day,
-    commands.ContinuePromotions: draws.continue_draw,
+    commands.ContinuePromotions: drawing.continue_draw,
     commands.MarkRestored: restores.mark_restored,
     commands.Register: registering.register,
     commands.Approve: applications.approve,
     commands.Decline: applications.decline,
-    commands.VerifyEntry: draws.verify_entry,
-    commands.CloseDraw: draws.close_draw,
-    commands.GiveUpBeacon: draws.give_up_beacon,
-    commands.RevealDraw: draws.reveal_draw,
+    commands.VerifyEntry: verification.verify_entry,
+    commands.CloseDraw: drawing.close_draw,
+    commands.GiveUpBeacon: drawing.give_up_beacon,
+    commands.RevealDraw: drawing.reveal_draw,
     commands.ChooseAddOn: addons.choose_addon,
     commands.Cancel: cancelling.cancel,
     commands.Move: changing.move,

@@ -18,10 +18,10 @@ from veltrix.domain.money.unpaid import (
     provisional_allowance,
     unpaid_tickets,
 )
-from veltrix.domain.registration import ACTIVE, SEATED, Registration, RegistrationStatus
+from veltrix.domain.registration import ACTIVE, SEATED, UNDECIDED, Registration, RegistrationStatus
 from veltrix.ports.notification.notices import Notice
 
-_APPLIED: Final = RegistrationStatus.APPLIED
+_NOT_ADMITTED: Final = UNDECIDED | {RegistrationStatus.DECLINED, RegistrationStatus.UNVERIFIED}
 _ADMITTED: Final = SEATED | {RegistrationStatus.WAITLISTED, RegistrationStatus.EXPIRED}
 """These have seats, or can get them without the organizer."""
 
@@ -79,7 +79,7 @@ def check_admission(
 
 
 def _early_applicant(fact: Fact, after: Registration) -> Iterator[str]:
-    if after.status not in (_APPLIED, RegistrationStatus.DECLINED):
+    if after.status not in _NOT_ADMITTED:
         return
     if fact.charges or (after.account is not UNSET and after.account.charges):
         yield "an applicant is charged"

@@ -15,13 +15,15 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.domain.event import Event, EventStatus, WaitlistMode
-from veltrix.domain.facts import APPROVED, LATE_PAYMENT, Fact, FactKind, NumberedFact
+from veltrix.domain.facts import APPROVED, DRAWN, LATE_PAYMENT, Fact, FactKind, NumberedFact
 from veltrix.domain.registration import ACTIVE, SEATED, AddOnStatus, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.bridge.versions import TICKETING_RULES
 from veltrix.lab.invariants.tickets import CodeUses, wrong_tickets
 
 _WAITS: Final = RegistrationStatus.WAITLISTED
 _APPLIED: Final = RegistrationStatus.APPLIED
+_ENTERED: Final = RegistrationStatus.ENTERED
+_UNVERIFIED: Final = RegistrationStatus.UNVERIFIED
 _HELD: Final = RegistrationStatus.HELD
 _CONFIRMED: Final = RegistrationStatus.CONFIRMED
 _FIRST: Final = {
@@ -30,6 +32,8 @@ _FIRST: Final = {
     FactKind.REGISTRATION_WAITLISTED: _WAITS,
     FactKind.REGISTRATION_RECEIVED: _CONFIRMED,
     FactKind.REGISTRATION_APPLIED: _APPLIED,
+    FactKind.REGISTRATION_UNVERIFIED: _UNVERIFIED,
+    FactKind.REGISTRATION_ENTERED: _ENTERED,
 }
 _ENDS: Final = {
     FactKind.REGISTRATION_CANCELLED: (ACTIVE, RegistrationStatus.CANCELLED),
@@ -255,7 +259,15 @@ def _check_transition(
         yield f"version {after.version} after {before.version}"
     if fact.reason == APPROVED:
         yield from _check_approval(fact, before, after)
-        return
+    elif fact.reason == DRAWN or (before.status is _UNVERIFIED and after.status is not _UNVERIFIED):
+        yield from _check_entry(fact, before, after)
+    else:
+        yield from _check_change(fact, before, after, now_ms, ends_ms)
+
+
+def _check_change(
+    fact: Fact, before: Registration, after: Registration, now_ms: int, ends_ms: int
+) -> Iterator[str]:
     if (after.event, after.arrival) != (before.event, before.arrival):
         yield f"its event or arrival changed from {before.event} {before.arrival}"
     if fact.kind in _ENDS:
@@ -294,6 +306,13 @@ def _check_approval(fact: Fact, before: Registration, after: Registration) -> It
         yield f"from {before.status} to {after.status}: only applications are approved"
     if after.arrival <= before.arrival if after.status is _WAITS else after.arrival != before.arrival:
         yield f"it is {after.status} with arrival {after.arrival}, after {before.arrival}"
+
+
+def _check_entry(fact: Fact, before: Registration, after: Registration) -> Iterator[str]:
+    """Check that an entry begins anew when it is verified, and when it is drawn. `draws.py` has the order."""
+    expected = _ENTERED if fact.reason == DRAWN else _UNVERIFIED
+    if before.status is not expected or after.status is not _FIRST.get(fact.kind):
+        yield f"from {before.status} to {after.status}"
 
 
 def _check_door(fact: Fact, before: Registration, after: Registration) -> Iterator[str]:

@@ -14,6 +14,7 @@ from random import Random
 from typing import Any, TypeVar
 
 from veltrix.adapters.memory import MemoryLedger, MemoryNotices, MemoryVault
+from veltrix.domain.event import Event
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.state import Needs
 from veltrix.encoding.wire import WireError, decode_command
@@ -222,6 +223,9 @@ class SimLedger:
     async def event(self, event: str) -> EventView | None:
         """Return an event."""
         return await self._read(lambda ledger: ledger.event(event))
+
+    async def pending_draws(self) -> list[Event]:
+        return await self._read(lambda ledger: ledger.pending_draws())
 
     async def event_by_slug(self, organizer: str, slug: str) -> EventView | None:
         """Return an event by its slug."""

@@ -30,7 +30,7 @@ MONEY: Final = Group(
             severity=Severity.WARNING,
             expr=f"max by (kind) (veltrix_oldest_due_seconds) > {limits.STALLED_AFTER_S}",
             hold="30s",
-            summary="A payment, refund, booking or job is not completed.",
+            summary="A payment, refund, booking, draw or job is not completed.",
             description="The oldest due {{ $labels.kind }} has waited for {{ $value | humanizeDuration }}.",
         ),
         Alert(

@@ -19,6 +19,7 @@ def fact_follower(base: Foundation, features: Features) -> FactFollower:
             features.online_payments.learn,
             base.billing.reconciler.apply_fact,
             features.passes.visits.apply_fact,
+            features.draw_worker.apply_fact,
             features.wallet_updates.learn,
             *([] if reviews is None else [reviews.apply_fact]),
             registrations.changes.publish,
@@ -27,6 +28,7 @@ def fact_follower(base: Foundation, features: Features) -> FactFollower:
         on_loss=(
             base.cache_updates.forget,
             base.journal.reset_partition,
+            lambda _partition: features.draw_worker.rescan(),
             lambda _partition: registrations.seats.refresh_all(),
             registrations.changes.reset_partition,
             features.door_lists.reset_partition,

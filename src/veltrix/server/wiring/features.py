@@ -9,6 +9,7 @@ from veltrix.commands.decisions import DecisionOperations
 from veltrix.domain import limits
 from veltrix.door.access import DoorAccess
 from veltrix.door.ticket_list import DoorListOperations, DoorTicketReader
+from veltrix.events.draw_worker import DrawWorker
 from veltrix.events.measurements import Measurements
 from veltrix.imports.jobs import ImportJobs
 from veltrix.imports.run import Importer
@@ -515,6 +516,14 @@ class Features:
             base.stores.retries,
         )
         self.measurements = _measurements(base)
+        self.draw_worker = DrawWorker(
+            base.ports.queries,
+            base.ports.clock,
+            base.event_cache,
+            base.submitter.gateway,
+            base.beacon,
+            base.meters,
+        )
         self.exports = RegistrationExports(
             base.ports.queries, base.event_cache, base.rows, base.isolation, base.people
         )

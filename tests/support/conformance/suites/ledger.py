@@ -11,7 +11,9 @@ from tests.support.conformance.adapters import HandClock, Subject, WholeLedger
 from tests.support.conformance.batches import LOG, TERM, CommandGateway, by_hand, gateway, rows
 from tests.support.conformance.ledger_examples import decision
 from tests.support.domain.partition import ORGANIZER, category, event_spec, sealed, with_capacity
+from tests.support.draws import OPEN_FOR_MS, SECRET, draw_spec
 from tests.support.rules_versions import APPROVAL, VERSION_7
+from veltrix.domain import limits
 from veltrix.domain.commands import (
     Actor,
     AdoptRules,
@@ -21,8 +23,10 @@ from veltrix.domain.commands import (
     ChangeAnswers,
     ChangeEvent,
     CheckIn,
+    CloseDraw,
     CloseEvent,
     ConfirmHold,
+    ContinuePromotions,
     CreateEvent,
     DeleteEvent,
     EndPractice,
@@ -31,15 +35,19 @@ from veltrix.domain.commands import (
     OpenEvent,
     RecordPayment,
     Remind,
+    RevealDraw,
     Transfer,
+    VerifyEntry,
 )
 from veltrix.domain.decider import REMINDING_RULES
 from veltrix.domain.event import Holds, OnlinePayment, PaymentTerms, PoolSpec, UnpaidLimit, Waitlist
 from veltrix.domain.facts import FactKind
 from veltrix.domain.identifiers import first_offset, split_arrival
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.registration import Origin, RegistrationStatus
+from veltrix.domain.registration import ACTIVE, Origin, RegistrationStatus
 from veltrix.domain.state import Needs, Person
+from veltrix.encoding.wire import PENDING_DRAW
+from veltrix.lab.invariants.draws import check_draws
 from veltrix.ports.errors import Fenced, Mismatch, Rejected, Unavailable
 from veltrix.ports.ledger import Due, PoolRow, Term
 from veltrix.ports.log import LogIdentity
@@ -422,6 +430,47 @@ async def test_an_approved_application_waits_at_the_end(ledger: Subject[WholeLed
     assert (state.pools["main"].taken, state.applications) == (1, 1)
     assert [identity for _, line in state.waiting.lines() for _, identity in line] == [added.id, ada.id]
     assert loaded.people[event, "bob"].registrations == 1
+
+
+async def test_a_draw_goes_on_from_the_ledger(ledger: Subject[WholeLedger], monkeypatch: pytest.MonkeyPatch):
+    """Each step has a new owner. The list includes who has withdrawn after closing, or is decided."""
+    monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 2)
+    at = await gateway(ledger.it)
+    await at.decide(at.ask(AdoptRules(APPROVAL)))
+    event = await at.create(draw_spec(1, beacon=False))
+    await at.create(event_spec(slug="other", metadata=(("draw_pending", PENDING_DRAW),)))
+    orders = [replace(at.register(event), actor=Actor.REGISTRANT) for _ in range(7)]
+    *entries, _ = (await at.decide(*orders)).registrations
+    await at.decide(*(at.ask(VerifyEntry(entry.id, entry.person, entry.person), event) for entry in entries))
+    at.now_ms += OPEN_FOR_MS
+    for step in CloseDraw(), Cancel(entries[0].id), RevealDraw(SECRET), *[ContinuePromotions()] * 3:
+        assert [pending.id for pending in await ledger.it.pending_draws()] == [event]
+        await at.take_over()
+        await at.decide(at.ask(step, event))
+    assert await ledger.it.pending_draws() == []
+    view = await ledger.it.event(event)
+    assert view is not None
+    assert view.event.draw is not None
+    assert (view.event.draw.entries, view.event.draw.secret, view.waiting) == (6, SECRET, 4)
+    assert check_draws(await ledger.it.facts(0, 0, 100), lambda *_: False) == []
+    stored = await ledger.it.registrations(Filter(event, ACTIVE), -1, 9)
+    places = [registration.entry and registration.entry.place for registration in stored]
+    assert (len(places), places) == (5, sorted(places))
+
+
+async def test_one_registration_for_an_address_counts_from_the_verification(ledger: Subject[WholeLedger]):
+    """If the organizer has dropped that rule by then, the ledger's index must not stop the draw."""
+    at = await gateway(ledger.it)
+    await at.decide(at.ask(AdoptRules(APPROVAL)))
+    event = await at.create(draw_spec(beacon=False, one_per_email=True))
+    orders = [replace(at.register(event, "ada"), actor=Actor.REGISTRANT) for _ in range(2)]
+    entries = (await at.decide(*orders)).registrations
+    await at.decide(at.ask(ChangeEvent(draw_spec(beacon=False), 2), event))
+    at.now_ms += OPEN_FOR_MS
+    await at.decide(*(at.ask(VerifyEntry(entry.id, "ada", "ada"), event) for entry in entries))
+    steps = CloseDraw(), RevealDraw(SECRET), ContinuePromotions()
+    changes = await at.decide(*(at.ask(step, event) for step in steps))
+    assert [registration.status for registration in changes.registrations] == ["confirmed"] * 2
 
 
 async def test_load_gives_copies(ledger: Subject[WholeLedger]):

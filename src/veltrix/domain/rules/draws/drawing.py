@@ -1,8 +1,4 @@
-"""Rules for a draw: entries are verified, the list is fixed, the secret is revealed, and all are decided.
-
-`rules/registering.py` makes the entries. Like applications, they have no seats, no charges and no waitlist
-position. A draw goes on when registration is closed, and stops for good when its event is cancelled or over.
-"""
+"""Rules for the steps of a draw: the list is fixed, the secret is revealed, and all are decided."""
 
 from __future__ import annotations
 
@@ -20,68 +16,18 @@ from veltrix.domain.commands import (
     ContinuePromotions,
     GiveUpBeacon,
     RevealDraw,
-    VerifyEntry,
 )
-from veltrix.domain.draws.model import DrawPhase, DrawProgress, Entry
+from veltrix.domain.draws.model import DrawProgress, Entry
 from veltrix.domain.event import Event, EventStatus
-from veltrix.domain.facts import DRAWN, MAILBOX_VERIFIED, FactKind
+from veltrix.domain.facts import DRAWN, FactKind
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
-from veltrix.domain.rules.admission import (
-    closed_refusal,
-    entries_refusal,
-    mailbox_refusal,
-    person_limit_refusal,
-)
-from veltrix.domain.rules.applications import admit, join_waitlist, take_free_seats
+from veltrix.domain.rules.applications import join_waitlist, take_free_seats
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.events import finished_refusal, next_event_version
-from veltrix.domain.rules.lookup import find_any_registration, next_version, not_active
-from veltrix.domain.rules.settlement import codes_have_uses_left
+from veltrix.domain.rules.lookup import next_version
 
 _SECRET: Final = re.compile(r"[0-9a-f]{64}")
 _SIGNATURE: Final = re.compile(r"(?:[0-9a-f]{2})+")
-
-
-def verify_entry(context: Context, body: VerifyEntry) -> Decided:
-    """Put the entry on the list, or behind it if that is closed. After the draw it is a newcomer.
-
-    What depends on other registrations is checked only now, so that nobody can use up or probe what belongs
-    to an address that is not theirs.
-    """
-    registration = find_any_registration(context, body.registration)
-    if isinstance(registration, Decided):
-        return registration
-    if registration.status is not RegistrationStatus.UNVERIFIED:
-        return accepted() if registration.status in ACTIVE else not_active(registration)
-    phase = context.event.event.draw_phase(context.now_ms)
-    after = next_version(context, registration, status=RegistrationStatus.ENTERED)
-    after.entry = Entry(body.mailbox, context.arrival, listed=phase is DrawPhase.OPEN)
-    if phase is DrawPhase.OPEN:
-        after.origin = UNSET  # one entry for each mailbox replaces the limit of unpaid seats
-    else:
-        after.arrival = context.arrival
-        after.origin = after.origin and replace(after.origin, mailbox=body.mailbox, verified=True)
-    if refusal := closed_refusal(context) or _verification_refusal(context, body, after):
-        return refusal
-    if phase is DrawPhase.DONE:
-        return admit(context, after, MAILBOX_VERIFIED)
-    return accepted(context.fact(FactKind.REGISTRATION_ENTERED, after))
-
-
-def _verification_refusal(context: Context, body: VerifyEntry, after: Registration) -> Decided | None:
-    if body.person != after.person:
-        return refused(Refusal.VERSION_CONFLICT, "the contact's address has changed")
-    if not codes_have_uses_left(context, after):
-        return refused(Refusal.ACCESS_CODE_USED_UP, "others have used up the access code")
-    if after.entry and after.entry.listed and body.mailbox in context.event.entries.mailboxes:
-        return refused(Refusal.ALREADY_ENTERED, "this mailbox has an entry")
-    priced = 0 if after.origin is UNSET else sum(ticket.price_minor > 0 for ticket in after.tickets())
-    return (
-        person_limit_refusal(context, after.person, len(after.tickets()))
-        or entries_refusal(context)
-        or mailbox_refusal(context, body.mailbox, priced)
-    )
 
 
 def close_draw(context: Context, body: CloseDraw) -> Decided:

@@ -1,0 +1,177 @@
+"""Moves draws on: fixes the list when its time is up, fetches the beacon's round, and reveals the secret.
+
+It runs in the registration service, which may read the key that the secret is derived from. What is due
+follows from the event alone, so no crash or restore can lose it. Every process does the same, and a command
+that comes second has no effect.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from dataclasses import dataclass
+
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.gateway import CommandGateway, DecidedCommand
+from veltrix.domain import limits
+from veltrix.domain.commands import (
+    KIND_OF,
+    Actor,
+    CloseDraw,
+    Command,
+    ContinuePromotions,
+    Envelope,
+    RevealDraw,
+)
+from veltrix.domain.draw_protocol import round_time_ms
+from veltrix.domain.event import Event
+from veltrix.domain.facts import NumberedFact
+from veltrix.domain.identifiers import command_id
+from veltrix.observability.logging import get_logger
+from veltrix.ports.beacon import Beacon
+from veltrix.ports.errors import PortError, Unavailable
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock
+from veltrix.web.meters import Meters
+from veltrix.web.problems import Problem
+
+_log = get_logger("registration")
+
+
+@dataclass(slots=True)
+class _Pending:
+    """One version of an event, and when to try its next step."""
+
+    event: Event
+    next_try_ms: int
+    pause_s: float = limits.DRAW_RETRY_S
+
+
+def next_step_ms(event: Event) -> int:
+    """When the next step of a pending draw is due."""
+    assert event.spec.draw is not None, "its draw is pending"
+    draw = event.draw
+    if draw is None:
+        return event.spec.draw.closes_ms
+    if draw.revealed_ms is not None:
+        return draw.revealed_ms + limits.DRAW_CONTINUE_AFTER_MS
+    if draw.awaited_round is not None:
+        return round_time_ms(draw.awaited_round)
+    return draw.given_up_ms or draw.closed_ms
+
+
+class DrawWorker:
+    def __init__(
+        self,
+        queries: Queries,
+        clock: Clock,
+        event_cache: EventCache,
+        gateway: CommandGateway,
+        beacon: Beacon | None,
+        meters: Meters,
+    ) -> None:
+        self._queries = queries
+        self._clock = clock
+        self._event_cache = event_cache
+        self._gateway = gateway
+        self._beacon = beacon
+        self._meters = meters
+        self._pending: dict[str, _Pending] = {}
+        self._working: set[str] = set()
+        self._woken = asyncio.Event()
+        self._next_scan_s = 0.0
+
+    def apply_fact(self, numbered: NumberedFact) -> None:
+        if numbered.fact.event_after is not None:
+            self._track(numbered.fact.event_after)
+
+    def rescan(self) -> None:
+        """Search the ledger again, because facts were lost."""
+        self._next_scan_s = 0.0
+        self._woken.set()
+
+    async def run(self) -> None:
+        """Work until cancelled. Each draw has a task of its own, so none waits for another one's beacon."""
+        async with asyncio.TaskGroup() as tasks:
+            while True:
+                self._woken.clear()
+                if self._clock.monotonic_s() >= self._next_scan_s:
+                    await self._scan()
+                pause_s = min(self._start_due(tasks), self._next_scan_s - self._clock.monotonic_s())
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(max(pause_s, limits.BACKOFF_MIN_S)):
+                        await self._woken.wait()
+
+    async def _scan(self) -> None:
+        self._next_scan_s = self._clock.monotonic_s() + limits.DRAW_SCAN_S
+        try:
+            for event in await self._queries.pending_draws():
+                self._track(event)
+        except PortError as error:  # failures of engines are reported elsewhere
+            _log.debug("not_checked", error=str(error))
+            self._next_scan_s = self._clock.monotonic_s() + limits.DRAW_RETRY_S
+
+    def _track(self, event: Event) -> None:
+        known = self._pending.get(event.id)
+        if known is not None and known.event.version >= event.version:
+            return
+        if event.has_pending_draw:
+            self._pending[event.id] = _Pending(event, next_step_ms(event))
+        elif self._pending.pop(event.id, None) is None:
+            return
+        self._woken.set()
+
+    def _start_due(self, tasks: asyncio.TaskGroup) -> float:
+        """Returns the seconds until more may be due."""
+        now_ms, overdue_ms = self._clock.now_ms(), 0
+        pause_s = limits.DRAW_POLL_S if self._pending else limits.DRAW_SCAN_S
+        for event_id, pending in self._pending.items():
+            overdue_ms = max(overdue_ms, now_ms - next_step_ms(pending.event))
+            if pending.next_try_ms > now_ms:
+                pause_s = min(pause_s, (pending.next_try_ms - now_ms) / 1000)
+            elif event_id not in self._working:
+                self._working.add(event_id)
+                tasks.create_task(self._try_step(pending), name="draws/step")
+        self._meters.oldest_due("draw", overdue_ms / 1000)
+        return pause_s
+
+    async def _try_step(self, pending: _Pending) -> None:
+        """A step that succeeds leads to the event's next version, which replaces `pending`."""
+        event_id = pending.event.id
+        try:
+            cached = await self._event_cache.latest(event_id)
+            self._track(cached.event)
+            if self._pending.get(event_id) is pending:
+                await self._submit(cached, await self._next_command(cached, pending.event))
+        except (PortError, Problem) as error:
+            if pending.pause_s >= limits.DRAW_RETRY_MAX_S:  # relays need a moment for every round
+                _log.warning("draw_waits", event=event_id, error=str(error))
+        except Exception:  # a bug; other draws must go on
+            _log.exception("draw_failed", event=event_id)
+        finally:
+            pending.next_try_ms = self._clock.now_ms() + round(pending.pause_s * 1000)
+            pending.pause_s = min(2 * pending.pause_s, limits.DRAW_RETRY_MAX_S)
+            self._working.discard(event_id)
+            self._woken.set()
+
+    async def _next_command(self, cached: CachedEvent, event: Event) -> Command:
+        draw = event.draw
+        if draw is None:
+            return CloseDraw()
+        if draw.revealed_ms is not None:
+            return ContinuePromotions()
+        if draw.awaited_round is None:
+            return RevealDraw(cached.hashes.draw_secret())
+        if self._beacon is None:
+            raise Unavailable("this process has no beacon")
+        return RevealDraw(cached.hashes.draw_secret(), await self._beacon.signature(draw.awaited_round))
+
+    async def _submit(self, cached: CachedEvent, command: Command) -> None:
+        """The time is part of the id, because a command is refused while log time lags behind the clock."""
+        event, now_ms = cached.event, self._clock.now_ms()
+        identity = command_id((event.organizer, KIND_OF[type(command)], event.id, "system", str(now_ms)))
+        envelope = Envelope(identity, event.organizer, event.id, command, Actor.SYSTEM, now_ms, "")
+        outcome = await self._gateway.append_and_wait(envelope, cached.partition, limits.WAIT_MAX_S, "")
+        if isinstance(outcome, DecidedCommand) and outcome.decision.refusal is not None:
+            raise Unavailable(f"{envelope.kind} was refused: {outcome.decision.detail}")
+        self._track((await self._event_cache.latest(event.id)).event)

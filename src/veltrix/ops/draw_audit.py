@@ -1,0 +1,147 @@
+"""Checks draws against the published protocol, from their facts alone.
+
+It does not use the decider's rules, so that the two can disagree. `veltrix audit` and the simulator share it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+
+from msgspec import UNSET
+
+from veltrix.domain import draw_protocol, limits
+from veltrix.domain.event import Draw, DrawProgress, Event
+from veltrix.domain.facts import DRAWN, Fact, FactKind, NumberedFact
+from veltrix.domain.registration import Registration, RegistrationStatus
+
+SignatureCheck = Callable[[int, str], bool]
+"""Whether a signature is the beacon's for this round."""
+
+
+@dataclass(slots=True)
+class _Draw:
+    """`listed` has the mailbox of each listed registration, and `undecided` its arrival number. `order` is
+    set by the reveal, and `passed` of its places are done."""
+
+    terms: Draw
+    progress: DrawProgress | None = None
+    listed: dict[str, str] = field(default_factory=dict)
+    undecided: dict[str, int] = field(default_factory=dict)
+    order: list[str] = field(default_factory=list)
+    passed: int = 0
+    last_arrival: int = -1
+
+
+class DrawAudit:
+    """Give `read` the facts of each partition in order. `finished` counts the draws that it has followed."""
+
+    def __init__(self, is_valid_signature: SignatureCheck) -> None:
+        self._is_valid_signature = is_valid_signature
+        self._draws: dict[str, _Draw] = {}
+        self.problems: list[str] = []
+        self.finished = 0
+
+    def read(self, numbered: NumberedFact) -> None:
+        fact = numbered.fact
+        if fact.event_after is not None:
+            problems = self._read_event(fact, fact.event_after, numbered.log_time_ms)
+        elif fact.registration is not None and fact.registration.entry is not UNSET:
+            problems = _read_entry(self._draws.get(fact.event), fact, fact.registration)
+        else:
+            return
+        for problem in problems:
+            if len(self.problems) < limits.AUDIT_PROBLEMS_SHOWN:
+                self.problems.append(f"fact {numbered.partition}-{numbered.seq} of {fact.event}: {problem}")
+
+    def _read_event(self, fact: Fact, event: Event, now_ms: int) -> Iterator[str]:
+        terms, progress, draw = event.spec.draw, event.draw, self._draws.get(event.id)
+        is_fixed = draw is not None and (draw.listed or draw.progress is not None)
+        if draw is not None and is_fixed and (terms is None or terms.commitment != draw.terms.commitment):
+            yield "the commitment changed after the first entry"
+        if terms is None:
+            return
+        draw = self._draws.setdefault(event.id, _Draw(terms))
+        before, draw.terms, draw.progress = draw.progress, terms, progress
+        if progress is None:
+            return
+        if fact.kind is FactKind.DRAW_CLOSED:
+            yield from (
+                _check_closing(draw, progress, now_ms) if before is None else ["the list was fixed twice"]
+            )
+        elif before is None or (before.list_hash, before.round) != (progress.list_hash, progress.round):
+            yield "the list or the round changed after closing"
+        elif fact.kind is FactKind.DRAW_REVEALED:
+            yield from self._check_reveal(draw, progress) if before.secret is None else ["a second reveal"]
+        elif fact.kind is FactKind.DRAW_FINISHED:
+            if draw.undecided:
+                yield f"the draw left out {min(draw.undecided)}"
+            self._draws[event.id] = _Draw(terms, progress)
+            self.finished += 1
+
+    def _check_reveal(self, draw: _Draw, progress: DrawProgress) -> Iterator[str]:
+        secret, signature = progress.secret or "", progress.signature
+        if draw_protocol.commitment(secret, draw.terms.chain_hash) != draw.terms.commitment:
+            yield "the secret is not the one of the commitment"
+        if progress.round is None or progress.given_up_ms is not None:
+            if signature is not None:
+                yield "a draw without the beacon has a signature"
+        elif signature is None or not self._is_valid_signature(progress.round, signature):
+            yield f"the signature is not that of round {progress.round}"
+        owners = {draw_protocol.entry_id(identity): identity for identity in draw.listed}
+        seed = draw_protocol.seed(secret, progress.list_hash, signature)
+        draw.order = [owners[entry] for entry in draw_protocol.drawn_order(seed, owners)]
+
+
+def _check_closing(draw: _Draw, progress: DrawProgress, now_ms: int) -> Iterator[str]:
+    file = draw_protocol.list_file(map(draw_protocol.entry_id, draw.listed))
+    if (progress.entries, progress.list_hash) != (len(draw.listed), draw_protocol.list_hash(file)):
+        yield f"the list is not that of the {len(draw.listed)} entries"
+    if len(set(draw.listed.values())) != len(draw.listed):
+        yield "a mailbox is on the list twice"
+    if now_ms < draw.terms.closes_ms:
+        yield "the list was fixed before its time"
+    if progress.round != (draw_protocol.round_after(now_ms) if draw.terms.beacon else None):
+        yield f"round {progress.round} does not follow from the time of closing"
+
+
+def _read_entry(draw: _Draw | None, fact: Fact, registration: Registration) -> Iterator[str]:
+    identity, entry = registration.id, registration.entry
+    assert entry is not UNSET
+    if draw is None:
+        yield f"{identity} is an entry without a draw"
+        return
+    if fact.reason == DRAWN:
+        yield from _check_turn(draw, registration, entry.place)
+    if draw.progress is None and entry.listed:
+        draw.listed[identity] = entry.mailbox
+    elif draw.progress is None:
+        draw.listed.pop(identity, None)
+    elif draw.progress.finished_ms is None and entry.listed != (identity in draw.listed):
+        yield f"{identity} joined or left the list after closing"
+    if registration.status is RegistrationStatus.ENTERED:
+        draw.undecided[identity] = registration.arrival
+        return
+    was_undecided = draw.undecided.pop(identity, None) is not None
+    if was_undecided and fact.reason != DRAWN and registration.status is not RegistrationStatus.CANCELLED:
+        yield f"{identity} became {registration.status} without being drawn"
+
+
+def _check_turn(draw: _Draw, registration: Registration, place: int | None) -> Iterator[str]:
+    """Listed entries come by place, and then the others. All line up by rising arrival numbers."""
+    identity, order = registration.id, draw.order
+    if draw.progress is None or draw.progress.revealed_ms is None:
+        yield f"{identity} was drawn before the reveal"
+    if identity not in draw.undecided:
+        yield f"{identity} was drawn twice, or is no entry"
+        return
+    while draw.passed < len(order) and order[draw.passed] not in draw.undecided:
+        draw.passed += 1
+    if draw.passed < len(order):
+        if (identity, place) != (order[draw.passed], draw.passed + 1):
+            yield f"{identity} got place {place}, but {order[draw.passed]} is next, at {draw.passed + 1}"
+    elif place is not None or registration.arrival != draw.undecided[identity]:
+        yield f"{identity} is not on the list, and did not keep its position"
+    if registration.arrival <= draw.last_arrival:
+        yield f"{identity} is lined up before an entry that was drawn earlier"
+    draw.last_arrival = registration.arrival

@@ -1,0 +1,355 @@
+"""The rules for a draw: entering, closing, revealing and deciding."""
+
+from dataclasses import replace
+from random import Random
+
+import pytest
+from msgspec import UNSET
+
+from tests.support.conformance.batches import gateway, rows
+from tests.support.domain.asking import ENDS_S
+from tests.support.domain.partition import category, kinds, sealed, with_capacity
+from tests.support.draws import SECRET, SIGNATURE, PartitionDraw, draw_spec
+from veltrix.adapters.memory import MemoryLedger
+from veltrix.domain import commands as ask
+from veltrix.domain import draw_protocol, limits
+from veltrix.domain.commands import Actor
+from veltrix.domain.event import (
+    AccessCode,
+    DrawPhase,
+    OfSeries,
+    OnlinePayment,
+    PaymentTerms,
+    PoolSpec,
+    UnpaidLimit,
+    Waitlist,
+    WaitlistMode,
+)
+from veltrix.domain.event_validation import check_spec
+from veltrix.domain.facts import DRAWN, FactKind
+from veltrix.domain.outcomes import Refusal
+from veltrix.domain.registration import Origin
+from veltrix.domain.rules.bridge.versions import oldest_rules_for
+from veltrix.domain.state import entries_listed
+from veltrix.lab.invariants.draws import check_draws
+from veltrix.lab.invariants.seats import check_seats
+
+PAID = {"categories": (category("std", price_minor=5_000),), "payment": PaymentTerms(online=OnlinePayment())}
+BOX = sealed("cmd_" + "0" * 32)
+
+
+def published_order(entries, signature=SIGNATURE):
+    """What anybody computes from the published files."""
+    owners = {draw_protocol.entry_id(entry): entry for entry in entries}
+    seed = draw_protocol.seed(SECRET, draw_protocol.list_hash(draw_protocol.list_file(owners)), signature)
+    return [owners[entry] for entry in draw_protocol.drawn_order(seed, owners)]
+
+
+def drawn(facts):
+    return [fact.registration for fact in facts if fact.reason == DRAWN]
+
+
+def change(draw, **changes):
+    event = draw.partition.event(draw.event)
+    return draw.ask(ask.ChangeEvent(replace(event.spec, **changes), event.version), Actor.ORGANIZER)
+
+
+def test_entries_get_seats_and_then_wait_in_the_published_order(monkeypatch):
+    """Over several decisions, and beyond the waitlist's size. A free seat goes to the next place."""
+    monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 3)
+    draw = PartitionDraw(3)
+    entries = [draw.enter() for _ in range(10)]
+    order, results = published_order(entries), drawn(draw.finish())
+    assert order != entries
+    assert [(result.id, result.entry.place) for result in results] == list(
+        zip(order, range(1, 11), strict=True)
+    )
+    assert [result.status for result in results] == ["confirmed"] * 3 + ["waitlisted"] * 7
+    event = draw.partition.event(draw.event)
+    assert (event.draw_phase(0), event.draw.entries, event.draw.last_seated_place) == (DrawPhase.DONE, 10, 3)
+    assert draw.ask(ask.Cancel(order[0])).facts[1].registration.id == order[3]
+
+
+def test_an_unverified_entry_counts_for_nothing():
+    """A stranger can neither block an address nor learn that it has entered."""
+    draw = PartitionDraw(one_per_email=True)
+    forged, own = draw.request(person="ann"), draw.enter(person="ann")
+    assert kinds(draw.partition.register(draw.event, person="ann")) == [FactKind.REGISTRATION_UNVERIFIED]
+    assert [result.id for result in drawn(draw.finish())] == [own]
+    assert draw.partition.registration(forged).status == "unverified"
+
+
+def test_a_mailbox_enters_once_and_again_after_withdrawing():
+    """Verifying twice changes nothing."""
+    draw = PartitionDraw()
+    first, second = draw.request(), draw.request()
+    draw.verify(first, "box")
+    assert (draw.verify(first, "box").decision.refusal, draw.verify(first, "box").facts) == (None, [])
+    assert draw.verify(second, "box").decision.refusal is Refusal.ALREADY_ENTERED
+    draw.ask(ask.Cancel(first), Actor.REGISTRANT)
+    assert entries_listed(draw.partition.of(draw.event).code_uses) == 0
+    assert kinds(draw.verify(second, "box")) == [FactKind.REGISTRATION_ENTERED]
+    assert draw.close().facts[0].event_after.draw.entries == 1
+
+
+def test_a_code_is_used_by_verifying():
+    """So unverified entries cannot use it up, and no more entries than its uses get in."""
+    draw = PartitionDraw(access_codes=(AccessCode("code", uses=1),))
+    first, second = (draw.request(access_code="code") for _ in range(2))
+    assert draw.verify(second).decision.refusal is None
+    assert draw.verify(first).decision.refusal is Refusal.ACCESS_CODE_USED_UP
+
+
+def test_withdrawing_after_closing_changes_no_place():
+    """The entry stays on the list, and is skipped."""
+    draw = PartitionDraw()
+    order = published_order([draw.enter() for _ in range(4)])
+    draw.close()
+    draw.ask(ask.Cancel(order[1]), Actor.REGISTRANT)
+    assert [result.entry.place for result in drawn(draw.finish())] == [1, 3, 4]
+    assert draw.partition.registration(order[1]).entry.listed
+
+
+def test_late_arrivals_go_behind_the_list():
+    """Whether they register or verify late, and before or after the list is fixed. Then the sale is usual."""
+    draw = PartitionDraw(1, waitlist=Waitlist(9))
+    slow, slowest = draw.request(), draw.request()
+    order = published_order([draw.enter() for _ in range(3)])
+    draw.partition.later(600)
+    late = draw.request()
+    draw.close()
+    draw.verify(slow)
+    assert [result.id for result in drawn(draw.finish())] == [*order, late, slow]
+    newcomer = draw.request()
+    assert kinds(draw.verify(slowest)) == [FactKind.REGISTRATION_WAITLISTED]
+    ((_, line),) = draw.partition.of(draw.event).waiting.lines()
+    assert [identity for _, identity in line] == [*order[1:], late, slow, newcomer, slowest]
+
+
+def test_late_arrivals_stay_under_the_unpaid_limit():
+    """Entries that were stocked up before closing do not get around it."""
+    draw = PartitionDraw(9, **PAID, seats_per_registration=1, unpaid_limit=UnpaidLimit(100, 1))
+    first, second = (draw.request(origin=Origin("network", "box")) for _ in range(2))
+    draw.close()
+    assert draw.verify(first, "box").decision.refusal is None
+    assert draw.verify(second, "box").decision.refusal is Refusal.MAILBOX_UNPAID
+    late = draw.partition.register(draw.event, origin=Origin("network", "box"))
+    assert late.decision.refusal is Refusal.MAILBOX_UNPAID
+
+
+def test_winners_have_days_to_pay():
+    """Also those who are promoted later. Nobody is charged before."""
+    draw = PartitionDraw(1, **PAID)
+    entries = [draw.enter() for _ in range(2)]
+    assert not any(draw.partition.registration(entry).account.charges for entry in entries)
+    winner, _ = drawn(draw.finish())
+    promoted = draw.ask(ask.Cancel(winner.id)).facts[-1].registration
+    for held in winner, promoted:
+        assert (held.status, held.hold_deadline_ms) == ("held", draw.partition.now_ms + 3 * limits.DAY_MS)
+
+
+def test_addons_wait_in_the_drawn_order():
+    """Not in the order of entering, nor of ids."""
+    pools = (PoolSpec("main", 9), PoolSpec("side", 1))
+    categories = (category("std"), category("dinner", "side", addon_to=()))
+    draw = PartitionDraw(pools=pools, categories=categories, waitlist=Waitlist(9))
+    order = published_order([draw.enter(addons=((0, "dinner"),)) for _ in range(6)])
+    draw.finish()
+    promoted = [draw.ask(ask.Cancel(entry)).facts[-1].registration.id for entry in order[:-1]]
+    assert promoted == order[1:]
+
+
+def test_added_and_invited_people_need_no_luck():
+    """They take seats before the draw."""
+    draw = PartitionDraw()
+    added, invited = draw.request(actor=Actor.ORGANIZER), draw.request(invitation=ask.Invited(1))
+    for registration in map(draw.partition.registration, (added, invited)):
+        assert (registration.status, registration.entry) == ("confirmed", UNSET)
+
+
+def test_an_entry_stays_with_its_mailbox():
+    """Only the organizer corrects its address."""
+    draw = PartitionDraw()
+    entry = draw.enter()
+    for actor in Actor.REGISTRANT, Actor.ORGANIZER:
+        assert draw.ask(ask.Transfer(entry, "bob", BOX), actor).decision.refusal is not None
+    correction = ask.Transfer(entry, "bob", BOX, corrects=True)
+    assert draw.ask(correction, Actor.REGISTRANT).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
+    assert draw.ask(correction, Actor.ORGANIZER).decision.refusal is None
+
+
+def test_only_the_committed_secret_and_the_awaited_round_reveal():
+    """Nothing happens before its time, or twice."""
+    draw = PartitionDraw()
+    for early in ask.CloseDraw(), ask.RevealDraw(SECRET, SIGNATURE):
+        assert draw.ask(early).decision.refusal is Refusal.DRAW_NOT_DUE
+    closed = draw.close().facts[0].event_after.draw
+    assert closed.round == draw_protocol.round_after(draw.partition.now_ms)
+    for secret, signature in ("00" * 32, SIGNATURE), ("no hex", SIGNATURE), (SECRET, None), (SECRET, "xy"):
+        assert draw.ask(ask.RevealDraw(secret, signature)).decision.refusal is Refusal.INVALID_CHANGE
+    assert kinds(draw.reveal()) == [FactKind.DRAW_REVEALED]
+    assert draw.close().facts == draw.ask(ask.RevealDraw(SECRET, "00")).facts == []
+
+
+def test_after_giving_up_the_round_is_not_used():
+    """Otherwise the operator could still choose between two results."""
+    draw = PartitionDraw()
+    entries = [draw.enter() for _ in range(6)]
+    draw.close()
+    draw.partition.later(600)
+    assert kinds(draw.ask(ask.GiveUpBeacon(), Actor.ORGANIZER)) == [FactKind.DRAW_BEACON_GIVEN_UP]
+    assert draw.ask(ask.RevealDraw(SECRET, SIGNATURE)).decision.refusal is Refusal.INVALID_CHANGE
+    assert [result.id for result in drawn(draw.finish())] == published_order(entries, None)
+
+
+def test_the_terms_are_fixed_by_the_first_entry():
+    """The time can be moved until it has passed."""
+    draw = PartitionDraw()
+    terms = draw.partition.event(draw.event).spec.draw
+    other = draw_spec(beacon=False).draw
+    assert [change(draw, draw=value).decision.refusal for value in (None, other, terms)] == [None] * 3
+    draw.request()
+    assert {change(draw, draw=value).decision.refusal for value in (None, other)} == {Refusal.INVALID_CHANGE}
+    later = replace(terms, closes_ms=terms.closes_ms + 1_000)
+    assert change(draw, draw=later).facts[0].reason == "draw,draw.closes_at"
+    draw.partition.later(601)
+    assert change(draw, draw=terms).decision.refusal is Refusal.INVALID_CHANGE
+
+
+def test_a_secret_serves_one_draw():
+    """Even a draw without entries cannot be removed or moved once its secret may be known."""
+    draw = PartitionDraw()
+    draw.finish()
+    terms = draw.partition.event(draw.event).spec.draw
+    for value in None, replace(terms, closes_ms=terms.closes_ms + limits.DAY_MS):
+        assert change(draw, draw=value).decision.refusal is Refusal.INVALID_CHANGE
+
+
+def test_closing_registration_does_not_stop_the_draw():
+    """Those who have entered are decided."""
+    draw = PartitionDraw()
+    draw.enter()
+    draw.ask(ask.CloseEvent())
+    assert [result.status for result in drawn(draw.finish())] == ["confirmed"]
+
+
+@pytest.mark.parametrize("is_cancelled", [True, False], ids=["cancelled", "over"])
+def test_a_draw_stops_with_its_event(is_cancelled):
+    """Nobody wins seats for nothing, and no continuation follows."""
+    draw = PartitionDraw()
+    draw.enter()
+    draw.close()
+    draw.reveal()
+    draw.ask(ask.CancelEvent()) if is_cancelled else draw.partition.later(ENDS_S)
+    judgement = draw.ask(ask.ContinuePromotions())
+    assert (judgement.facts, judgement.more) == ([], False)
+
+
+def test_entries_are_bounded(monkeypatch):
+    """Both ways in are refused."""
+    monkeypatch.setattr(limits, "DRAW_ENTRIES_MAX", 1)
+    draw = PartitionDraw()
+    waiting = draw.request()
+    draw.enter()
+    assert draw.verify(waiting).decision.refusal is draw.partition.register(draw.event).decision.refusal
+    assert draw.verify(waiting).decision.refusal is Refusal.FULL
+
+
+@pytest.mark.parametrize(
+    ("changes", "code"),
+    [
+        ({"needs_approval": True}, "draw_with_approval"),
+        ({"invited_only": True}, "draw_invited_only"),
+        ({"series": OfSeries("srs_1")}, "draw_in_series"),
+        ({"starts_local": "2027-01-01T10:00"}, "draw_after_start"),
+        (
+            {
+                "pools": (PoolSpec("main", 9), PoolSpec("early", 2)),
+                "categories": (category("early", "main", "early"), category("std", after="early")),
+            },
+            "draw_price_steps",
+        ),
+    ],
+)
+def test_what_does_not_go_with_a_draw(changes, code):
+    """Each has a fault of its own. Older rules get no draw at all."""
+    assert [fault.code for fault in check_spec(draw_spec(**changes))] == [code]
+    assert oldest_rules_for(ask.CreateEvent(draw_spec(), "key")) == 11
+
+
+def play(seed):
+    """A random draw, with commands of all kinds in each of its phases."""
+    random = Random(seed)
+    draw = PartitionDraw(
+        beacon=random.random() < 0.5,
+        pools=(PoolSpec("main", random.randint(2, 9)), PoolSpec("side", 2)),
+        categories=(
+            category("std", price_minor=random.choice([0, 900])),
+            category("tea", "side", addon_to=()),
+        ),
+        payment=PaymentTerms(online=OnlinePayment()),
+        waitlist=Waitlist(random.randint(1, 9), random.choice(list(WaitlistMode))),
+        one_per_email=random.random() < 0.5,
+        unpaid_limit=UnpaidLimit(),
+    )
+    partition, known = draw.partition, [draw.request()]
+
+    def register():
+        name, actor = (
+            f"p{random.randrange(30)}",
+            Actor.REGISTRANT if random.random() < 0.9 else Actor.ORGANIZER,
+        )
+        party, addons = ["std"] * random.randint(1, 3), ((0, "tea"),) * random.randint(0, 1)
+        made = partition.register(
+            draw.event, *party, person=name, actor=actor, addons=addons, origin=Origin("network", name)
+        )
+        known.append(made.decision.subject)
+        if random.random() < 0.8:
+            draw.verify(known[-1])
+
+    def reconfigure():
+        spec = with_capacity(partition.event(draw.event).spec, main=random.randint(2, 12))
+        change(draw, pools=spec.pools, one_per_email=random.random() < 0.5)
+
+    actions = [
+        *[register] * 6,
+        reconfigure,
+        lambda: draw.verify(random.choice(known)),
+        lambda: draw.ask(ask.Cancel(random.choice(known)), Actor.REGISTRANT),
+        lambda: draw.ask(ask.ChangeAnswers(random.choice(known), "p0", BOX, 1), Actor.REGISTRANT),
+        lambda: draw.ask(ask.ErasePerson(f"p{random.randrange(30)}")),
+    ]
+    steps = [lambda: partition.later(600), draw.close, draw.reveal]
+    steps += [lambda: draw.ask(ask.ContinuePromotions())] * 4 + [draw.finish, lambda: None]
+    for index, step in enumerate(steps):
+        for _ in range(random.randint(0, 4) if index else 30):
+            random.choice(actions)()
+        step()
+    return partition.log
+
+
+async def replay(log, *, reloads):
+    ledger = MemoryLedger()
+    owner = await gateway(ledger)
+    await owner.decide(owner.ask(ask.AdoptRules(limits.NEWEST_RULES)))
+    for envelope, owner.now_ms in log:
+        if reloads:
+            owner.state.events.clear()
+        await owner.decide(envelope)
+    return ledger
+
+
+@pytest.mark.parametrize("seed", range(20))
+async def test_any_draw_is_the_same_if_the_state_is_reloaded_at_every_step(seed, monkeypatch):
+    """It also keeps the invariants, and no two registrations ever have the same arrival number."""
+    monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 3)
+    log = play(seed)
+    kept, reloaded = await replay(log, reloads=False), await replay(log, reloads=True)
+    assert await rows(reloaded) == await rows(kept)
+    facts = await kept.facts(0, 0, 10_000)
+    assert [numbered.fact.kind for numbered in facts].count(FactKind.DRAW_FINISHED) == 1
+    assert len(drawn(numbered.fact for numbered in facts)) > 3
+    assert [*check_seats(facts), *check_draws(facts, lambda _, signature: signature == SIGNATURE)] == []
+    owners = {}
+    for registration in filter(None, (numbered.fact.registration for numbered in facts)):
+        assert owners.setdefault(registration.arrival, registration.id) == registration.id

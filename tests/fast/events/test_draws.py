@@ -1,0 +1,161 @@
+"""A draw through the API, with the worker that closes and reveals it."""
+
+import csv
+import io
+from datetime import timedelta
+
+from tests.support.draws import draw_body, open_draw
+from tests.support.house import EVENT, a_house, until
+from veltrix.domain import draw_protocol, limits
+from veltrix.encoding.public_facts import encode_public_fact
+from veltrix.events.copies import copy_request_body, shift_event
+from veltrix.ops.audit import audit
+from veltrix.ops.draw_audit import DrawAudit
+from veltrix.processing.processor import Processor
+from veltrix.registrations.selections import select_registration_ids
+
+NAMES = ("Ada", "Bo", "Cy", "Di", "Ed", "Fay", "Gus", "Hal")
+
+
+async def view_of(house, entry):
+    return (await house.public.get(f"/v1/registrations/{entry['link']}")).json()["registration"]
+
+
+async def test_a_draw_runs_by_itself(monkeypatch):
+    """Places and waitlist positions agree in views, exports and webhooks, and the audit repeats it."""
+    monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 3)
+    async with a_house() as house:
+        draw = await open_draw(house)
+        entries = [await draw.enter(name) for name in NAMES]
+        progress = (await draw.finish()).draw
+        assert house.beacon.requested == {progress.round}
+        views = sorted(
+            [await view_of(house, entry) for entry in entries], key=lambda view: view["entry"]["place"]
+        )
+        ids = [view["entry"]["id"] for view in views]
+        seed = draw_protocol.seed(progress.secret, progress.list_hash, progress.signature)
+        assert ids == draw_protocol.drawn_order(seed, ids)
+        assert [view["waitlist_ahead"] for view in views] == [None, None, None, 0, 1, 2, 3, 4]
+        export = await house.organizer.get(f"/v1/events/{draw.event}/export", params={"format": "csv"})
+        rows = csv.DictReader(io.StringIO(export.text))
+        assert [(row["entry"], int(row["draw_place"])) for row in rows] == list(
+            zip(ids, range(1, 9), strict=True)
+        )
+        last_result = (await house.ledger.facts(0, 0, 100))[-2]
+        assert (
+            f'"entry":{{"id":"{ids[-1]}","listed":true,"place":8}}'
+            in encode_public_fact(last_result, "").decode()
+        )
+        draws = DrawAudit(lambda _, signature: signature == progress.signature)
+        report = await audit(house.log, house.ledger, lambda *_: None, draws.read)
+        report.add_draws(draws)
+        assert (report.passed, report.draws) == (True, 1)
+
+
+async def test_only_the_mail_lets_an_entry_in():
+    """Neither the response nor its link is enough."""
+    async with a_house() as house:
+        draw = await open_draw(house)
+        entry = await draw.request()
+        assert (entry["registration"]["status"], entry["registration"]["needs_mail_code"]) == (
+            "unverified",
+            True,
+        )
+        assert await draw.mail_code(entry) not in str(entry)
+        for body in {}, {"mail_code": "guess"}:
+            assert (await house.public.post(f"/v1/registrations/{entry['link']}/confirm", json=body)).is_error
+        assert (await draw.verify(entry)).json()["registration"]["status"] == "entered"
+
+
+async def test_without_its_round_a_draw_waits_for_the_organizer():
+    """Until then the secret is in no record, and other events sell."""
+    async with a_house() as house:
+        draw = await open_draw(house)
+        await draw.enter()
+        await draw.make_beacon_overdue()
+        await until(lambda: house.beacon.requested)
+        assert (await house.register(await house.open_event())).status_code == 201
+        before = b"".join(record.value for record in await house.log.read(0, 0, 1_000, 0))
+        assert (await draw.stored_event()).draw.revealed_ms is None
+        assert (await house.organizer.post(f"/v1/events/{draw.event}/draw/give-up-beacon")).status_code == 200
+        progress = (await draw.finish()).draw
+        assert (progress.signature, progress.given_up_ms is not None) == (None, True)
+        assert progress.secret.encode() not in before
+
+
+async def test_a_new_process_finds_a_draw_whose_continuation_is_lost(monkeypatch):
+    """What is due is in the ledger."""
+    async with a_house() as house:
+        draw = await open_draw(house, beacon=False)
+        entry = await draw.enter()
+        lost = []
+
+        async def lose(_, continuation):
+            lost.append(continuation)
+
+        monkeypatch.setattr(Processor, "_continue", lose)
+        await draw.close()
+        await until(lambda: lost)
+        await house.service.stop()
+        house.service = type(house.service)(house.externals, house.service.settings)
+        await house.service.start()
+        draw.advance_clock(house.clock.now_ms() + limits.DRAW_CONTINUE_AFTER_MS)
+        await draw.finish()
+        assert (await draw.stored(entry)).status == "confirmed"
+
+
+async def test_erasing_an_entrant_leaves_the_list():
+    """The list has nothing of the person."""
+    async with a_house() as house:
+        draw = await open_draw(house)
+        entry = await draw.enter("Ada")
+        erased = await house.organizer.post(
+            f"/v1/events/{draw.event}/erasures", json={"email": "ada@example.org"}
+        )
+        assert erased.status_code == 200, erased.text
+        progress = (await draw.finish()).draw
+        listed = draw_protocol.list_file([entry["registration"]["entry"]["id"]])
+        assert progress.list_hash == draw_protocol.list_hash(listed)
+
+
+async def test_a_selection_keeps_its_order_through_a_draw():
+    """A message that is being sent finds its position by it."""
+    async with a_house() as house:
+        draw = await open_draw(house)
+        entries = tuple([(await draw.enter(name))["registration"]["id"] for name in NAMES])
+        event = await draw.finish()
+        assert await select_registration_ids(house.service.base.people, house.signer, event, {}) == entries
+
+
+async def test_a_draw_brings_a_waitlist_and_survives_other_changes():
+    """Once somebody has entered, it cannot be removed."""
+    async with a_house() as house:
+        draw = await open_draw(house, waitlist=None)
+        path = f"/v1/events/{draw.event}"
+        before = (await house.public.get(path)).json()
+        await draw.request()
+        after = (await house.organizer.patch(path, json={"venue": "Hall"})).json()
+        assert (after["draw"], after["waitlist"]["size"]) == (before["draw"], limits.WAITLIST_MAX)
+        for patch, field in (None, "/draw"), ({"beacon": False}, "/draw/beacon"):
+            refused = await house.organizer.patch(path, json={"draw": patch})
+            assert [error["field"] for error in refused.json()["errors"]] == [field]
+
+
+async def test_a_draw_closes_in_the_future():
+    """Nobody could enter otherwise."""
+    async with a_house() as house:
+        refused = await house.organizer.post(
+            "/v1/events", json=EVENT | {"draw": {"closes_at": "2020-01-01T00:00:00Z"}}
+        )
+        assert [error["field"] for error in refused.json()["errors"]] == ["/draw/closes_at"]
+
+
+async def test_a_copy_has_another_secret():
+    """Its time moves with the event."""
+    async with a_house() as house:
+        path = f"/v1/events/{await house.open_event(draw=draw_body(house))}"
+        original = (await house.organizer.get(path)).json()
+        body = shift_event(copy_request_body(original), timedelta(days=7)) | {"slug": "copy"}
+        copy = (await house.organizer.post("/v1/events", json=body)).json()
+        assert copy["draw"]["commitment"] != original["draw"]["commitment"]
+        assert copy["draw"]["closes_at"] > original["draw"]["closes_at"]

@@ -1,0 +1,52 @@
+"""The check of draws finds what breaks the protocol."""
+
+from dataclasses import replace
+
+import pytest
+
+from tests.support.draws import SIGNATURE, PartitionDraw
+from veltrix.domain.decider import judge
+from veltrix.domain.facts import DRAWN, NumberedFact
+from veltrix.domain.state import PartitionState
+from veltrix.lab.invariants.draws import check_draws
+
+
+def facts_of_a_draw():
+    """Five entries. The last seven facts are the reveal, their results, and the end."""
+    draw = PartitionDraw()
+    for _ in range(5):
+        draw.enter()
+    draw.finish()
+    state = PartitionState(0, rules_version=draw.partition.state.rules_version)
+    facts = [
+        NumberedFact(0, 0, offset, envelope.id, now_ms, "", fact)
+        for offset, (envelope, now_ms) in enumerate(draw.partition.log)
+        for fact in judge(state, envelope, offset, now_ms).facts
+    ]
+    assert [numbered.fact.reason for numbered in facts[-6:-1]] == [DRAWN] * 5
+    return facts
+
+
+def with_progress(numbered, **changes):
+    event = numbered.fact.event_after
+    event = replace(event, draw=replace(event.draw, **changes))
+    return replace(numbered, fact=replace(numbered.fact, event_after=event))
+
+
+@pytest.mark.parametrize(
+    ("spoil", "problem"),
+    [
+        (lambda facts: [*facts[:-1], *facts[-2:]], "drawn twice"),
+        (lambda facts: [*facts[:-2], facts[-1]], "left out"),
+        (lambda facts: [*facts[:-3], facts[-2], facts[-3], facts[-1]], "is next"),
+        (lambda facts: [*facts[:-9], *facts[-8:]], "the list is not that"),
+        (lambda facts: [*facts[:-7], with_progress(facts[-7], signature="00")], "the signature is not"),
+        (lambda facts: [*facts[:-7], with_progress(facts[-7], secret="00" * 32)], "the secret is not"),
+        (lambda facts: [*facts[:-8], with_progress(facts[-8], round=7)], "does not follow from the time"),
+    ],
+)
+def test_a_spoiled_draw_is_found(spoil, problem):
+    """The real one passes."""
+    facts = facts_of_a_draw()
+    assert check_draws(facts, lambda _, signature: signature == SIGNATURE) == []
+    assert problem in "\n".join(check_draws(spoil(facts), lambda _, signature: signature == SIGNATURE))

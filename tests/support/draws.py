@@ -1,0 +1,158 @@
+"""Events with a draw, and their entries: through the API of a house, or in a partition of the domain."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import dataclass
+from typing import Any
+
+import httpx
+
+from tests.support.domain.partition import NOW_MS, Partition, event_spec, under_rules
+from tests.support.house import POLL_S, House, person
+from veltrix.domain import commands, draw_protocol
+from veltrix.domain.commands import Actor
+from veltrix.domain.decider import Judgement
+from veltrix.domain.event import Draw, DrawPhase, Event, EventSpec, Waitlist
+from veltrix.domain.facts import Fact
+from veltrix.domain.registration import Registration
+from veltrix.encoding.wire import rfc3339
+
+OPEN_FOR_MS = 600_000
+SECRET = "5e" * 32
+SIGNATURE = "51" * 48
+
+
+@dataclass
+class HouseDraw:
+    """An open event with a draw. Its methods set the house's clock forward, and the worker does the rest.
+
+    Entries are the JSON of the response to registering, with `link` and `registration`.
+    """
+
+    house: House
+    event: str
+    closes_ms: int
+
+    async def request(self, name: str = "Ada", **more: Any) -> dict[str, Any]:
+        """Send the form. Before closing, the entry is unverified."""
+        response = await self.house.register(self.event, person(name, **more))
+        assert response.status_code == 201, response.text
+        return response.json()
+
+    async def mail_code(self, entry: dict[str, Any]) -> str:
+        stored = await self.stored(entry)
+        return self.house.signer.mail_code(stored.id, stored.holder, stored.person)
+
+    async def verify(self, entry: dict[str, Any]) -> httpx.Response:
+        path = f"/v1/registrations/{entry['link']}/confirm"
+        return await self.house.public.post(path, json={"mail_code": await self.mail_code(entry)})
+
+    async def enter(self, name: str = "Ada", **more: Any) -> dict[str, Any]:
+        """Send the form, and confirm the address."""
+        entry = await self.request(name, **more)
+        verified = await self.verify(entry)
+        assert verified.status_code == 200, verified.text
+        return entry | {"registration": verified.json()["registration"]}
+
+    async def stored(self, entry: dict[str, Any]) -> Registration:
+        return await self.house.ledger.registration(entry["registration"]["id"])
+
+    async def stored_event(self) -> Event:
+        return (await self.house.ledger.event(self.event)).event
+
+    async def close(self) -> Event:
+        """Fix the list. With the beacon, the draw then waits for its round."""
+        self.advance_clock(self.closes_ms)
+        return await self._until(lambda event: event.draw is not None)
+
+    async def make_beacon_overdue(self) -> Event:
+        """Close, and let the beacon fail until the organizer may give up on it."""
+        self.house.beacon.is_down = True
+        event = await self.close()
+        self.advance_clock(event.draw.give_up_from_ms)
+        return event
+
+    async def finish(self) -> Event:
+        """Close if that is still to do, and wait until all entries are decided."""
+        event = await self.close()
+        if event.draw.awaited_round is not None:
+            self.advance_clock(draw_protocol.round_time_ms(event.draw.awaited_round))
+        return await self._until(lambda event: event.draw_phase(0) is DrawPhase.DONE)
+
+    def advance_clock(self, to_ms: int) -> None:
+        clock = self.house.clock
+        read_before, ahead_ms = clock.now_ms, max(0, to_ms - clock.now_ms())
+        clock.now_ms = lambda: read_before() + ahead_ms
+        self.house.service.features.draw_worker.rescan()
+
+    async def _until(self, condition: Any) -> Event:
+        """Also waits for the service's cache, which pages read."""
+        cache = self.house.service.base.event_cache
+        async with asyncio.timeout(30):
+            while not condition((await cache.find(self.event)).event):  # noqa: ASYNC110 - it has no signal
+                await asyncio.sleep(POLL_S)
+        return await self.stored_event()
+
+
+def draw_body(house: House, **terms: Any) -> dict[str, Any]:
+    """The field `draw` of an event, for one that closes in ten minutes."""
+    return {"closes_at": rfc3339((house.clock.now_ms() + OPEN_FOR_MS) // 1000 * 1000), **terms}
+
+
+async def open_draw(house: House, *, beacon: bool = True, payment_days: int = 3, **changes: Any) -> HouseDraw:
+    """`changes` are fields of the event. By default it has three seats."""
+    await house.adopted()
+    event = await house.open_event(draw=draw_body(house, beacon=beacon, payment_days=payment_days), **changes)
+    return HouseDraw(house, event, (await house.ledger.event(event)).event.spec.draw.closes_ms)
+
+
+def draw_spec(capacity: int = 3, *, beacon: bool = True, **changes: Any) -> EventSpec:
+    """An event whose draw has `SECRET`, and closes ten minutes after a partition's first instant."""
+    commitment = draw_protocol.commitment(SECRET, draw_protocol.QUICKNET.chain_hash if beacon else None)
+    draw = Draw(NOW_MS + OPEN_FOR_MS, beacon, commitment=commitment)
+    return event_spec(capacity, **{"draw": draw, "waitlist": Waitlist(2), **changes})
+
+
+class PartitionDraw:
+    """An open event of `draw_spec` in a partition of its own. Entries are registration ids."""
+
+    def __init__(self, capacity: int = 3, **changes: Any) -> None:
+        self.partition: Partition = under_rules()
+        self.event = self.partition.create(draw_spec(capacity, **changes))
+
+    def ask(self, body: commands.Command, actor: Actor = Actor.SYSTEM) -> Judgement:
+        holder = 1 if actor is Actor.REGISTRANT else None
+        return self.partition.ask(body, self.event, actor=actor, holder=holder)
+
+    def request(self, *categories: str, **rest: Any) -> str:
+        return self.partition.registered(self.event, *categories, **rest)
+
+    def verify(self, entry: str, mailbox: str = "") -> Judgement:
+        contact = self.partition.registration(entry).person
+        return self.ask(commands.VerifyEntry(entry, contact, mailbox or contact), Actor.REGISTRANT)
+
+    def enter(self, *categories: str, **rest: Any) -> str:
+        entry = self.request(*categories, **rest)
+        decision = self.verify(entry).decision
+        assert decision.refusal is None, decision.detail
+        return entry
+
+    def close(self) -> Judgement:
+        self.partition.now_ms = max(
+            self.partition.now_ms, self.partition.event(self.event).spec.draw.closes_ms
+        )
+        return self.ask(commands.CloseDraw())
+
+    def reveal(self) -> Judgement:
+        awaited = self.partition.event(self.event).draw.awaited_round
+        return self.ask(commands.RevealDraw(SECRET, None if awaited is None else SIGNATURE))
+
+    def finish(self) -> list[Fact]:
+        """Do whatever is left, and return the facts after the reveal."""
+        self.close()
+        judgement, facts = self.reveal(), []
+        while judgement.more:
+            judgement = self.ask(commands.ContinuePromotions())
+            facts += judgement.facts
+        return facts
