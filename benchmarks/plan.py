@@ -1,7 +1,8 @@
 """Compares the predictions of `veltrix plan` with `veltrix load --browsers`.
 
 None of these situations was used to fit the model. Each round calibrates anew, because the speed of shared
-cores varies. As a program, this module takes half a core.
+cores varies, and what other programs disturbed is repeated. As a program,
+this module takes half a core.
 """
 
 import os
@@ -9,14 +10,19 @@ import subprocess
 import sys
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 from statistics import median
+from typing import TypeVar
+
+import psutil
 
 from benchmarks import servers
 from veltrix.lab.browsers.command import execute
+from veltrix.lab.browsers.costs import ProcessTree
 from veltrix.lab.browsers.options import RELOADS, BrowserOptions
 from veltrix.lab.calibration.journeys import PEOPLE, Usage, measure_costs
 from veltrix.lab.load.options import LoadOptions, Mix, Payment
@@ -32,7 +38,10 @@ _SLICE_S = 0.005
 _SATURATED = 0.7
 _WARMING = 100
 _GOAL = 0.1
+_QUIET_CORES = 0.2
+_ATTEMPTS = 3
 _SEATS_PER_ORDER = sum(seats * share for seats, share in enumerate(Mix().party_weights, 1))
+T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -52,19 +61,20 @@ class Case:
 
 
 CASES = (
-    Case("few seats, free", 5_000, 200),
-    Case("few seats, paid", 4_000, 400, Payment.DOOR),
-    Case("seats for all, free", 1_800, 9_000),
-    Case("seats for all, bank transfer", 1_500, 9_000, Payment.TRANSFER),
-    Case("long form, few seats", 3_500, 300, questions=20),
-    Case("long form, seats for all, paid", 1_400, 9_000, Payment.DOOR, questions=12),
-    Case("8 events, paid", 3_200, 120, Payment.DOOR, events=8),
-    Case("everybody reloads", 3_500, 500, reloads=1.0),
-    Case("within 6 s", 1_200, 600, Payment.DOOR, over_s=6.0),
-    Case("two HTTP processes, few seats", 4_500, 350, Payment.DOOR, processes=2),
-    Case("two HTTP processes, 3 events", 1_800, 3_000, events=3, processes=2),
-    Case("half a core taken, few seats", 3_500, 250, Payment.DOOR, is_disturbed=True),
-    Case("half a core taken, seats for all", 1_400, 9_000, is_disturbed=True),
+    Case("few seats, free", 6_500, 320),
+    Case("few seats, paid", 9_000, 550, Payment.DOOR),
+    Case("seats for all, free", 2_200, 9_000),
+    Case("seats for all, bank transfer", 1_700, 9_000, Payment.TRANSFER),
+    Case("long form, few seats", 5_200, 450, questions=16),
+    Case("long form, seats for all, paid", 1_600, 9_000, Payment.DOOR, questions=24),
+    Case("5 events, paid", 4_400, 220, Payment.DOOR, events=5),
+    Case("everybody reloads", 6_800, 750, reloads=1.0),
+    Case("within 4 s", 900, 500, Payment.DOOR, over_s=4.0),
+    Case("within 1.5 s, too fast", 6_200, 650, over_s=1.5),
+    Case("two HTTP processes, few seats", 8_200, 480, Payment.DOOR, processes=2),
+    Case("two HTTP processes, 6 events", 2_900, 3_000, events=6, processes=2),
+    Case("half a core taken, few seats", 6_400, 380, Payment.DOOR, is_disturbed=True),
+    Case("half a core taken, seats for all", 1_750, 9_000, is_disturbed=True),
 )
 
 
@@ -151,7 +161,7 @@ async def compare(
     data: Path | None, cases: Sequence[Case], rounds: int, scale: float, say: Callable[[str], None]
 ) -> Comparison:
     """Calibrate, predict and measure in each round. Prints the table of all situations."""
-    comparison = Comparison()
+    comparison, attempts = Comparison(), _ATTEMPTS if scale >= 1 else 1
     with ExitStack() as stack:
         by_processes = {
             count: stack.enter_context(servers.veltrix(data, settings={"VELTRIX_HTTP_PROCESSES": str(count)}))
@@ -163,10 +173,10 @@ async def compare(
         for server in list(by_processes.values())[1:]:
             await _browse(server, Case("warming", _WARMING, _WARMING, Payment.DOOR))
         for number in range(1, rounds + 1):
-            costs = await measure_costs(first, key, round(PEOPLE * scale))
+            costs = await _undisturbed(partial(measure_costs, first, key, round(PEOPLE * scale)), attempts)
             for case in cases:
                 sized = replace(case, people=round(case.people * scale), over_s=case.over_s * scale)
-                trial = await run_trial(by_processes[case.processes], sized, costs)
+                trial = await run_trial(by_processes[case.processes], sized, costs, attempts)
                 comparison.trials[sized].append(trial)
                 likely_s, real_s = trial.prediction.all_answered_s.likely, trial.measured_s
                 say(f"round {number}, {case.name}: predicted {likely_s:.1f} s, measured {real_s:.1f} s")
@@ -174,7 +184,7 @@ async def compare(
     return comparison
 
 
-async def run_trial(server: servers.Server, case: Case, costs: inputs.Costs) -> Trial:
+async def run_trial(server: servers.Server, case: Case, costs: inputs.Costs, attempts: int = 1) -> Trial:
     """Predict a situation, and then run it."""
     setup = inputs.Setup(
         cores=len(os.sched_getaffinity(0)),
@@ -199,8 +209,26 @@ async def run_trial(server: servers.Server, case: Case, costs: inputs.Costs) -> 
         situation, inputs.Calibration(version="", machine="", measured_ms=0, costs=costs, setup=setup)
     )
     with _half_a_core_taken() if case.is_disturbed else ExitStack():
-        measured_s, used = await _browse(server, case)
+        measured_s, used = await _undisturbed(partial(_browse, server, case), attempts)
     return Trial(prediction, measured_s, load_of(used * (1 / measured_s), setup, 1))
+
+
+async def _undisturbed(measure: Callable[[], Awaitable[T]], attempts: int) -> T:
+    """Measure again while other programs take a noticeable part of a core."""
+    ours = ProcessTree(os.getpid())
+
+    def others_s() -> float:
+        times = psutil.cpu_times()
+        return float(sum(times) - times.idle - times.iowait - ours.cpu_s())
+
+    while True:
+        attempts -= 1
+        began_s, before_s = time.monotonic(), others_s()
+        result = await measure()
+        if (cores := (others_s() - before_s) / (time.monotonic() - began_s)) >= _QUIET_CORES:
+            print(f"other programs took {cores:.1f} cores", file=sys.stderr)
+        if cores < _QUIET_CORES or not attempts:
+            return result
 
 
 async def _browse(server: servers.Server, case: Case) -> tuple[float, inputs.Cost]:

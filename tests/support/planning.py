@@ -10,6 +10,7 @@ COSTS = Costs(
     sold_out_page=Cost(400e-6, 0.0, 300e-6, 20_000),
     reload=Cost(100e-6, 0.0, 50e-6, 300),
     form=Cost(100e-6, 0.0, 100e-6, 4_000),
+    renderings=Cost(),
     seats_poll=Cost(100e-6, 0.0, 50e-6, 400),
     refusal=Cost(500e-6, 100e-6, 200e-6, 600),
     free_order=Cost(600e-6, 300e-6, 200e-6, 1_000),

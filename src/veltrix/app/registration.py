@@ -72,6 +72,7 @@ def registration_of(
         console=ConsolePorts(ports.members, identity_provider_of(config, ports.clock)),
         people=ports.people,
         calibrator=None if config.clustered else _calibrator_of(config),
+        http_processes=None if config.clustered else http_processes_of(config.http),
     )
     return RegistrationService(externals, settings)
 

@@ -31,21 +31,32 @@ _log = get_logger("registration")
 
 
 class Measurements:
-    """Without a `calibrator`, only the operator measures."""
+    """Without a `calibrator`, only the operator measures. `http_processes` are this server's, which
+    `veltrix plan` may not have known; None in a cluster, whose size only the operator knows."""
 
     def __init__(
-        self, documents: Documents, clock: Clock, calibrator: Calibrator | None, is_rush: Callable[[], bool]
+        self,
+        documents: Documents,
+        clock: Clock,
+        calibrator: Calibrator | None,
+        is_rush: Callable[[], bool],
+        http_processes: int | None = None,
     ) -> None:
         self._documents = documents
         self._clock = clock
         self._calibrator = calibrator
         self._is_rush = is_rush
+        self._http_processes = http_processes
         self._claimed: asyncio.Queue[Document] = asyncio.Queue()
 
     async def calibration(self) -> Calibration | None:
         """Return the kept calibration, unless another version of Veltrix made it."""
         calibration = await load_calibration(self._documents)
-        return calibration if calibration and calibration.version == __version__ else None
+        if calibration is None or calibration.version != __version__:
+            return None
+        if self._http_processes is None:
+            return calibration
+        return replace(calibration, setup=replace(calibration.setup, http_processes=self._http_processes))
 
     async def status(self) -> MeasurementStatus:
         return await self._status_after(await self._last_attempt())

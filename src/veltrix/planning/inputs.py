@@ -160,12 +160,14 @@ class Costs:
 
     `page` is the event's page with its files, and `form` the second step of a paid event. An order is
     refused, or accepted as free or paid; each `question` adds to it. `ticket` is the order's own page.
+    `renderings` is for all people: what a process needs to keep the forms of one paid event in its cache.
     """
 
     page: Cost
     sold_out_page: Cost
     reload: Cost
     form: Cost
+    renderings: Cost
     seats_poll: Cost
     refusal: Cost
     free_order: Cost

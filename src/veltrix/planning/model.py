@@ -1,15 +1,15 @@
 """A fluid model of an on-sale, stepped second by second.
 
-Each kind of request has its own queue, in arrival order, as in `commands/intake.py`. The server lets a crowd
-for one page go on slowly, so those who are further on pass it. In each step, every resource has its capacity
-to spend: on payments and mails within their limits, and then on the queues. When one is used up, only
-requests that do not need it go on. The seconds of a short on-sale are divided into ticks.
+Requests are served in arrival order, except that orders pass the others, as in `commands/intake.py`. So a
+crowd that comes at once has its pages before the seats go, and many order in vain. In each step, every
+resource has its capacity to spend: on payments, then on the queue, and the rest on mails. When one is used
+up, only requests that do not need it go on. The seconds of a short on-sale are divided into ticks.
 """
 
 from __future__ import annotations
 
 import math
-from collections import deque
+from collections import defaultdict, deque
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from typing import Final, NamedTuple
@@ -21,7 +21,7 @@ from veltrix.planning.results import Resource
 _POLL_EVERY_S: Final = 25.0  # an open form asks for the free seats: checkout_base.js
 _TICKS: Final = 400
 _TICKS_PER_S_MAX: Final = 20
-_OPENING_SHARE: Final = 0.25  # of what a page costs the load generator
+_PEOPLE_FOR_ALL_FORMS: Final = 250  # so many ask for an event's form in all languages and quantities
 _NOBODY: Final = 1e-6
 
 Load = dict[Resource, float]
@@ -29,21 +29,29 @@ Load = dict[Resource, float]
 
 
 class Request(Enum):
-    """In the order in which their queues are served."""
+    """The impatient `RELOAD` the first page, and later the one that tells them that they came too late."""
 
-    TICKET = auto()
+    PAGE = auto()
+    SOLD_OUT_PAGE = auto()
+    STYLES = auto()
+    SCRIPT = auto()
+    RELOAD = auto()
+    SOLD_OUT_RELOAD = auto()
+    FORM = auto()
+    SOLD_OUT_FORM = auto()
+    POLL = auto()
     ORDER = auto()
     REFUSED_ORDER = auto()
     WAITLIST_ORDER = auto()
-    FORM = auto()
-    SOLD_OUT_FORM = auto()
-    FILES = auto()
-    POLL = auto()
-    PAGE = auto()
-    SOLD_OUT_PAGE = auto()
+    TICKET = auto()
+    LAST_RELOAD = auto()
 
 
-_IF_SOLD_OUT: Final = {Request.PAGE: Request.SOLD_OUT_PAGE, Request.FORM: Request.SOLD_OUT_FORM}
+_IF_SOLD_OUT: Final = {
+    Request.PAGE: Request.SOLD_OUT_PAGE,
+    Request.RELOAD: Request.SOLD_OUT_RELOAD,
+    Request.FORM: Request.SOLD_OUT_FORM,
+}
 
 
 class Group(NamedTuple):
@@ -87,26 +95,34 @@ def simulate(situation: Situation, setup: Setup, costs: Costs, slowdown: float =
 
 
 def request_costs(situation: Situation, setup: Setup, costs: Costs) -> dict[Request, Cost]:
-    """Return what each request costs for one person, with their reloads."""
+    """Return what each request costs for one person."""
 
     def public(cost: Cost) -> Cost:
         # What the decider spent while such a step was measured is its idle work.
         return replace(cost, http_s=0.0 if setup.has_cache else cost.http_s, decider_s=0.0)
 
     handshake = {Tls.NONE: Cost(), Tls.ECDSA: costs.ecdsa_handshake, Tls.RSA: costs.rsa_handshake}[setup.tls]
-    reloads, answers = public(costs.reload) * situation.reloads, costs.question * situation.questions
+    caches = 0 if situation.payment is Payment.FREE else situation.events * max(1, setup.http_processes)
+    arriving = handshake + public(costs.renderings) * min(
+        caches / situation.people, 1 / _PEOPLE_FOR_ALL_FORMS
+    )
+    reload, answers = public(costs.reload), costs.question * situation.questions
     order = (costs.free_order if situation.payment is Payment.FREE else costs.paid_order) + answers
     return {
-        Request.PAGE: handshake + public(costs.page) * 0.5,
-        Request.FILES: public(costs.page) * 0.5 + reloads,
-        Request.SOLD_OUT_PAGE: handshake + public(costs.sold_out_page) + reloads * 2,
+        Request.PAGE: arriving + public(costs.page) * 0.5,
+        Request.SOLD_OUT_PAGE: arriving + public(costs.sold_out_page) + reload * situation.reloads,
+        Request.STYLES: public(costs.page) * 0.25,
+        Request.SCRIPT: public(costs.page) * 0.25,
+        Request.RELOAD: reload,
+        Request.SOLD_OUT_RELOAD: reload,
         Request.FORM: public(costs.form),
-        Request.SOLD_OUT_FORM: public(costs.form) + reloads,
+        Request.SOLD_OUT_FORM: public(costs.form),
+        Request.POLL: public(costs.seats_poll),
         Request.ORDER: order,
-        Request.REFUSED_ORDER: costs.refusal + answers + reloads,
+        Request.REFUSED_ORDER: costs.refusal + answers,
         Request.WAITLIST_ORDER: costs.refusal + answers + order,  # the page asks first
         Request.TICKET: costs.ticket,
-        Request.POLL: public(costs.seats_poll),
+        Request.LAST_RELOAD: reload,
     }
 
 
@@ -126,27 +142,29 @@ def load_of(cost: Cost, setup: Setup, events: int) -> Load:
 
 
 class _Queue:
-    """A lane for each request, with its groups in the order of their arrival."""
+    """Groups in the order of their arrival, with orders first. A lane for each request lets others pass one
+    that is blocked."""
 
     def __init__(self) -> None:
-        self._lanes: dict[Request, deque[Group]] = {request: deque() for request in Request}
+        self._lanes: defaultdict[Request, deque[tuple[int, Group]]] = defaultdict(deque)
+        self._arrived = 0
 
     def __bool__(self) -> bool:
         return any(self._lanes.values())
 
     def append(self, group: Group) -> None:
-        self._lanes[group.request].append(group)
+        self._arrived += 1
+        self._lanes[group.request].append((0 if group.request is Request.ORDER else self._arrived, group))
 
     def first(self, blocked: set[Request]) -> Group | None:
-        return next(
-            (lane[0] for request, lane in self._lanes.items() if lane and request not in blocked), None
-        )
+        heads = [lane[0] for request, lane in self._lanes.items() if lane and request not in blocked]
+        return min(heads)[1] if heads else None
 
     def remove(self, request: Request, people: float) -> None:
         """Take people from the first group with this request."""
-        group = self._lanes[request].popleft()
+        place, group = self._lanes[request].popleft()
         if people < group.people:
-            self._lanes[request].appendleft(group._replace(people=group.people - people))
+            self._lanes[request].appendleft((place, group._replace(people=group.people - people)))
 
 
 class _Backlog:
@@ -206,16 +224,12 @@ class _Run:
         self._outcome = Outcome(step_s=max(1, math.ceil(longest_s / limits.PLAN_STEPS)))
         self._ticks = max(1, min(_TICKS_PER_S_MAX, int(_TICKS / (longest_s + 1))))
         self._tick_s = self._outcome.step_s / self._ticks
-        self._arrival = situation.arrival
-        if setup.has_generator:  # it opens one connection after the other
-            opening_s = situation.people * costs.page.generator_s * slowdown * _OPENING_SHARE
-            self._arrival = replace(self._arrival, within_s=max(self._arrival.within_s, opening_s))
         if not situation.seats:
             self._outcome.sold_out_s = 0.0
 
     def run(self) -> Outcome:
         outcome, people, tick_s = self._outcome, self._situation.people, self._tick_s
-        outcome.peak = people * self._arrival.share_by(0)
+        outcome.peak = people * self._situation.arrival.share_by(0)
         outcome.waiting.append(outcome.peak)
         ticks = queued_ticks = 0
         in_all, in_queue = dict.fromkeys(Resource, 0.0), dict.fromkeys(Resource, 0.0)
@@ -242,7 +256,7 @@ class _Run:
 
     def _enqueue(self, until_s: float) -> None:
         """Add the requests that are sent in this tick."""
-        arrival = self._arrival
+        arrival = self._situation.arrival
         arrived = self._situation.people * arrival.share_by(until_s)
         self._join(Request.PAGE, arrived - self._arrived, min(until_s, arrival.within_s))
         self._arrived = arrived
@@ -258,10 +272,9 @@ class _Run:
             self._queue.append(Group(request, people, due_s))
 
     def _serve(self, start_s: float) -> Load:
-        """Serve the queue for a tick, and return what that took."""
+        """Work for a tick, and return what that took."""
         used = dict.fromkeys(Resource, 0.0)
         self._payments.work(used, self._tick_s)
-        self._mails.work(used, self._tick_s)
         blocked: set[Request] = set()
         while group := self._queue.first(blocked):
             request, most = self._decide(group.request)
@@ -273,6 +286,7 @@ class _Run:
             self._queue.remove(group.request, served)
             _spend(used, self._loads[request], served)
             self._advance(Group(request, served, group.due_s), start_s + max(used.values()))
+        self._mails.work(used, self._tick_s)
         return used
 
     def _decide(self, request: Request) -> tuple[Request, float]:
@@ -290,26 +304,45 @@ class _Run:
     def _advance(self, group: Group, until_s: float) -> None:
         """Let a group that was served by this time take its next step."""
         request, people, due_s = group
-        now_s, typing_s = max(until_s, due_s), self._situation.typing_s
+        now_s, reloads = max(until_s, due_s), self._situation.reloads
         if request is Request.POLL:
             self._polling -= people
         elif request is Request.PAGE:
-            self._join(Request.FILES, people, due_s)
-        elif request is Request.FILES and self._situation.payment is not Payment.FREE:
-            self._join(Request.FORM, people, due_s)
-        elif request in (Request.FILES, Request.FORM):
-            self._in_form += people
-            if typing_s:
-                self._typing.append((now_s + typing_s, Group(Request.ORDER, people, due_s + typing_s)))
-            else:
-                self._join(Request.ORDER, people, due_s)
+            self._join(Request.STYLES, people, due_s)
+        elif request is Request.STYLES:
+            self._join(Request.SCRIPT, people, due_s)
+        elif request is Request.SCRIPT:
+            self._leave_page(people * (1 - reloads), due_s, now_s)
+            self._join(Request.RELOAD, people * reloads, due_s)
+        elif request is Request.RELOAD:
+            self._leave_page(people, due_s, now_s)
+        elif request is Request.FORM:
+            self._fill_in(people, due_s, now_s)
         elif request in (Request.ORDER, Request.WAITLIST_ORDER):
             self._in_form -= people
             self._accept(request, people, now_s)
             self._join(Request.TICKET, people, due_s)
-        else:
+        elif request is Request.TICKET:
+            self._answer(group, now_s)
+        elif request is not Request.LAST_RELOAD:
             self._in_form -= people if request is Request.REFUSED_ORDER else 0
             self._answer(group, now_s)
+            impatient = people if request is Request.SOLD_OUT_RELOAD else people * reloads
+            self._join(Request.LAST_RELOAD, impatient, due_s)
+
+    def _leave_page(self, people: float, due_s: float, now_s: float) -> None:
+        """A free event has its form on the first page."""
+        if self._situation.payment is Payment.FREE:
+            self._fill_in(people, due_s, now_s)
+        else:
+            self._join(Request.FORM, people, due_s)
+
+    def _fill_in(self, people: float, due_s: float, now_s: float) -> None:
+        self._in_form += people
+        if people and (typing_s := self._situation.typing_s):
+            self._typing.append((now_s + typing_s, Group(Request.ORDER, people, due_s + typing_s)))
+        else:
+            self._join(Request.ORDER, people, due_s)
 
     def _accept(self, request: Request, people: float, now_s: float) -> None:
         self._mails.add(people, now_s)

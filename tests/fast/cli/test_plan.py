@@ -30,7 +30,7 @@ def test_the_answer_is_a_sentence_a_table_a_failure_and_changes(here, measuremen
     """With an RSA key, handshakes come first."""
     ended = here(*SALE, "--tls", "rsa", "--payment", "online")
     assert ended.returncode == 0
-    assert ended.stdout.startswith("It holds: everybody has an answer after about 127 s (102 to 152 s).")
+    assert ended.stdout.startswith("It holds: everybody has an answer after about 143 s (114 to 171 s).")
     for words in (
         "seats gone",
         "with TLS handshakes",

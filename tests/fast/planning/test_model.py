@@ -116,14 +116,40 @@ def test_predictions_keep_their_laws(seed):
         assert prediction.memory_bytes.high <= 2**30
 
 
-@pytest.mark.parametrize("within_s", [0, 30, 120])
 @pytest.mark.parametrize("http_processes", [0, 1, 2])
-def test_orders_and_mails_pass_a_crowd_for_the_page(within_s, http_processes):
-    """The crowd takes over half a minute, and the first 1,000 orders a few seconds."""
-    situation = Situation(people=100_000, seats=2_000, arrival=Arrival(within_s))
+def test_orders_and_mails_do_not_wait_for_a_crowd_that_is_served_as_it_comes(http_processes):
+    """The first 1,000 orders take a few seconds."""
+    situation = Situation(people=100_000, seats=2_000, arrival=Arrival(120))
     outcome = simulate(situation, replace(SETUP, http_processes=http_processes), COSTS)
     assert outcome.sold_out_s <= outcome.mailed_s < 6
-    assert outcome.all_answered_s > 30
+
+
+@pytest.mark.parametrize(("reloads", "in_vain"), [(0, 9_900), (0.2, 7_900)])
+def test_a_crowd_that_comes_at_once_has_the_form_before_the_seats_go(reloads, in_vain):
+    """As in load tests, all order but those who reload. Pages take 10 s, and the first are done after 7.5."""
+    situation = Situation(people=10_000, seats=200, reloads=reloads)
+    outcome = simulate(situation, PLAIN, only(page=Cost(0.001), refusal=Cost(0.001)))
+    assert outcome.sold_out_s == pytest.approx(7.7, abs=0.2)
+    assert outcome.all_answered_s == pytest.approx(10 + in_vain * 0.001)
+
+
+def test_orders_pass_those_who_wait_for_the_second_step():
+    """So few order a paid ticket in vain, even if mails would keep the decider busy."""
+    situation = Situation(people=10_000, seats=2_000, payment=Payment.LATER)
+    costs = only(form=Cost(0.001), paid_order=Cost(decider_s=1e-4), refusal=Cost(0.001), mail_s=0.1)
+    outcome = simulate(situation, PLAIN, costs)
+    assert (outcome.sold_out_s, outcome.all_answered_s) == pytest.approx((1, 10), abs=0.3)
+
+
+@pytest.mark.parametrize(
+    ("events", "has_cache", "expected_s"), [(1, False, 0.5), (8, False, 4), (1_000, False, 20), (8, True, 0)]
+)
+def test_each_process_renders_the_forms_of_each_paid_event(events, has_cache, expected_s):
+    """Few people ask for only some of them."""
+    situation = Situation(people=20_000, seats=2_000, events=events, payment=Payment.LATER)
+    setup = replace(PLAIN, http_processes=2, has_cache=has_cache)
+    outcome = simulate(situation, setup, only(renderings=Cost(0.5)))
+    assert outcome.all_answered_s == pytest.approx(expected_s)
 
 
 def test_one_busy_process_is_a_division():

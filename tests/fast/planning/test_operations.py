@@ -153,3 +153,12 @@ async def test_nothing_is_measured_in_a_rush_or_by_a_second_process():
         for worker in workers:
             worker.cancel()
         await asyncio.wait(workers)
+
+
+@pytest.mark.parametrize(("running", "expected"), [(3, 3), (0, 0), (None, CALIBRATION.setup.http_processes)])
+async def test_plans_are_for_the_processes_that_run(running, expected):
+    """The command may have had other settings. A cluster's size stays the kept one."""
+    async with a_house() as house:
+        await save_calibration(house.documents, CALIBRATION)
+        calibration = await Measurements(house.documents, house.clock, None, bool, running).calibration()
+        assert calibration.setup == replace(CALIBRATION.setup, http_processes=expected)

@@ -47,8 +47,10 @@ def test_a_bottleneck_comes_with_its_remedy(setup, bottleneck, change):
 
 def test_another_machine_is_extrapolated_and_has_a_wider_range():
     """What is in front of the machine is no extrapolation."""
+    sold_out = replace(RUSH, seats=0)  # the same requests at any speed
     here, larger = (
-        predict(RUSH, CALIBRATION, setup) for setup in (replace(SETUP, has_cache=True), with_cores(SETUP, 8))
+        predict(sold_out, CALIBRATION, setup)
+        for setup in (replace(SETUP, has_cache=True), with_cores(SETUP, 8))
     )
     assert (here.is_extrapolated, larger.is_extrapolated) == (False, True)
     widths = [(time.high - time.low) / time.likely for time in (here.all_answered_s, larger.all_answered_s)]
@@ -103,9 +105,10 @@ def test_a_limit_inside_the_range_is_close(share):
 
 
 def test_ranges_are_wide_near_saturation():
-    """People come about as fast as they are served."""
-    at_once = predict(RUSH, CALIBRATION)
-    steady = predict(replace(RUSH, arrival=Arrival(at_once.all_answered_s.likely)), CALIBRATION)
+    """People come about as fast as they are served. Without seats, they make the same requests either way."""
+    sold_out = replace(RUSH, seats=0)
+    at_once = predict(sold_out, CALIBRATION)
+    steady = predict(replace(sold_out, arrival=Arrival(at_once.all_answered_s.likely)), CALIBRATION)
     assert (at_once.has_wide_range, steady.has_wide_range) == (False, True)
 
 

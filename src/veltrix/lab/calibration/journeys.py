@@ -1,23 +1,25 @@
 """Measures each step of a browser's journey in each kind of process, on a platform with data of its own.
 
-Small crowds take each step all at once, as in a rush. Only CPU time counts, so other programs hardly matter.
+Small crowds take each step all at once. That gives the proportions, but steps cost more when they are mixed,
+so a few real rushes give the scale. Only CPU time counts, so other programs matter little.
 """
 
 from __future__ import annotations
 
+import math
 import secrets
 import time
 from collections import defaultdict
 from collections.abc import Sequence
-from dataclasses import astuple, dataclass, replace
-from typing import Final
+from dataclasses import astuple, dataclass, fields, replace
+from typing import Any, Final
 
 from veltrix.app.process import raise_file_limit
 from veltrix.lab.browsers.browser import Step
 from veltrix.lab.browsers.costs import Lockstep, Meter, ProcessTree, cpu_s_of_request, mails_due
 from veltrix.lab.browsers.crowd import Crowd
 from veltrix.lab.browsers.options import BrowserOptions
-from veltrix.lab.browsers.pages import Result
+from veltrix.lab.browsers.pages import ORDERS, Result
 from veltrix.lab.browsers.visit import Visit
 from veltrix.lab.calibration.handshakes import handshake_costs
 from veltrix.lab.load.client import ClientError, HttpClient, Target, resolve
@@ -37,6 +39,9 @@ _PAYERS: Final = 8  # more would wait for the provider's limit
 _ENOUGH_SEATS: Final = 100_000
 _PROCESSES: Final = 2
 _SOCKET_BYTES: Final = 5_000  # in the kernel, which no process accounts for
+_SEATS_PER_PERSON: Final = (0.1, 0.4, 1.0, 2.0)
+_EVENTS: Final = 8
+_BUSY_SHARE: Final = 0.95  # even a saturated process waits for the others now and then
 _PAGE: Final = (Step.EVENT_PAGE, Step.FILES)
 _ORDER: Final = (Step.ORDER, Step.LINE, Step.FORM)
 _TICKET: Final = (Step.OWN_PAGE, Step.OWN_FILES, Step.OWN_STREAM)
@@ -115,11 +120,12 @@ async def measure_costs(platform: LocalPlatform, key: str, people: int = PEOPLE)
         usage.processes, f"{platform.url}/seats/{paid.event}", 2 * few, _TIMEOUT_S
     )
     handshakes = handshake_costs(platform.data.parent)
-    return Costs(
+    costs = Costs(
         page=late.of(*_PAGE),
         sold_out_page=sold_out.of(*_PAGE),
         reload=late.reload,
         form=late.of(Step.DETAILS),
+        renderings=Cost(),
         seats_poll=replace(late.reload, http_s=poll_s, decider_s=0.0),
         refusal=late.of(*_ORDER),
         free_order=free.of(*_ORDER),
@@ -134,25 +140,82 @@ async def measure_costs(platform: LocalPlatform, key: str, people: int = PEOPLE)
         connection_bytes=crowd_bytes // people + _SOCKET_BYTES,
         restart_s=platform.started_s,
     )
+    return await _scaled(costs, platform, usage, replace(load, registrants=people))
 
 
-async def _journey(platform: LocalPlatform, usage: Usage, options: BrowserOptions) -> _Journey:
-    target, tag, people = Target.of(platform.url), secrets.token_hex(3), options.load.registrants
+async def _scaled(costs: Costs, platform: LocalPlatform, usage: Usage, load: LoadOptions) -> Costs:
+    """Scale the steps so that they add up to what rushes for a free event take.
+
+    The decider's stay: when it is the bottleneck, its batches are as large as in lockstep. What paid events
+    take beyond their steps are the `renderings`.
+    """
+
+    async def rush(payment: Payment, events: int, seats_per_person: float) -> tuple[Cost, Cost]:
+        sale = replace(load, capacity=math.ceil(seats_per_person * load.registrants / events))
+        meter = Meter(usage.processes, platform.spool, _TIMEOUT_S)
+        options = BrowserOptions(load=sale, payment=payment, events=events, reloads=_RELOADS)
+        crowd = await _crowd(platform, options, None)
+        before = usage.read()
+        await _run(crowd)
+        took = usage.since(before) * (1 / _BUSY_SHARE)
+        await meter.cpu_s(mails_due(crowd.visits))
+        return took, _sum_of_steps(costs, crowd, payment)
+
+    free = [await rush(Payment.FREE, 1, seats) for seats in _SEATS_PER_PERSON]
+    used, expected = (sum(totals, Cost()) for totals in zip(*free, strict=True))
+    http, generator = used.http_s / expected.http_s, used.generator_s / expected.generator_s
+    used, expected = await rush(Payment.DOOR, _EVENTS, _SEATS_PER_PERSON[1])
+    renderings = Cost(max(0.0, used.http_s - expected.http_s * http) / _EVENTS)
+    scaled: dict[str, Any] = {
+        field.name: replace(cost, http_s=cost.http_s * http, generator_s=cost.generator_s * generator)
+        for field in fields(costs)
+        if isinstance(cost := getattr(costs, field.name), Cost)
+    }
+    return replace(costs, **scaled | {"renderings": renderings})
+
+
+def _sum_of_steps(costs: Costs, crowd: Crowd, payment: Payment) -> Cost:
+    accepted = sum(visit.result in ORDERS for visit in crowd.visits)
+    order = costs.free_order if payment is Payment.FREE else costs.paid_order
+    return (
+        costs.page * len(crowd.visits)
+        + costs.reload * crowd.traffic[Step.RELOAD].requests
+        + costs.form * crowd.traffic[Step.DETAILS].requests
+        + costs.refusal * (crowd.traffic[Step.ORDER].requests - accepted)
+        + (order + costs.ticket) * accepted
+    )
+
+
+async def _crowd(platform: LocalPlatform, options: BrowserOptions, steps: _Steps | None) -> Crowd:
+    """Publish the events, and return the people who will come for them."""
+    target, tag = Target.of(platform.url), secrets.token_hex(3)
     http = HttpClient(target, options.load.api_key, _TIMEOUT_S)
     try:
-        event = await publish_event(http, options.load, tag, options.payment)
+        events = [
+            await publish_event(http, options.load, f"{tag}-{number}", options.payment)
+            for number in range(options.events)
+        ]
     finally:
         await http.close()
-    steps = _Steps(usage, Meter(usage.processes, platform.spool, _TIMEOUT_S), people)
-    crowd = Crowd(options, [event], [await resolve(target)], tag, steps)
+    return Crowd(options, events, [await resolve(target)], tag, steps)
+
+
+async def _run(crowd: Crowd) -> None:
     with quiet_collector():
         await crowd.run(NoProgress())
     for visit in crowd.visits:
         if visit.result in (Result.ERROR, Result.UNANSWERED):
             raise ClientError(f"a simulated visit failed: {visit.detail}")
+
+
+async def _journey(platform: LocalPlatform, usage: Usage, options: BrowserOptions) -> _Journey:
+    people = options.load.registrants
+    steps = _Steps(usage, Meter(usage.processes, platform.spool, _TIMEOUT_S), people)
+    crowd = await _crowd(platform, options, steps)
+    await _run(crowd)
     totals = {step: replace(cost, sent_bytes=crowd.traffic[step].bytes) for step, cost in steps.costs.items()}
     return _Journey(
-        event.rules.event,
+        crowd.visits[0].event.rules.event,
         {step: total * (1 / people) for step, total in totals.items()},
         totals.get(Step.RELOAD, Cost()) * (1 / max(1, crowd.traffic[Step.RELOAD].requests)),
         steps.mails_s / people,

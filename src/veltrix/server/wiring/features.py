@@ -464,7 +464,11 @@ class InvoiceHandlers:
 def _measurements(base: Foundation) -> Measurements:
     gateway = base.submitter.gateway
     return Measurements(
-        base.ports.documents, base.ports.clock, base.calibrator, lambda: gateway.held >= limits.CROWD_HELD
+        base.ports.documents,
+        base.ports.clock,
+        base.calibrator,
+        lambda: gateway.held >= limits.CROWD_HELD,
+        base.http_processes,
     )
 
 

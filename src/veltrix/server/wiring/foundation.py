@@ -98,6 +98,8 @@ class Externals:
     """None: people are searched in this process's memory."""
     calibrator: Calibrator | None = None
     beacon: Beacon | None = None
+    http_processes: int | None = None
+    """Those of this machine. None in a cluster."""
 
 
 class Stores:
@@ -176,6 +178,7 @@ class Foundation:
         self.isolation, self.notification = externals.isolation, externals.notification
         self.meters, self.tracer, self.calibrator = externals.meters, externals.tracer, externals.calibrator
         self.beacon = externals.beacon
+        self.http_processes = externals.http_processes
         self.settings = LiveSettings(settings)
         self.state = ServiceState()
         self.router = InProcessRouter()
