@@ -49,7 +49,7 @@ def backup(
     if config.clustered:
         raise Failure(
             "this is a cluster, whose engines have backups of their own",
-            "see “Back up a cluster” in the operations manual",
+            "see docs/operators/backup.md#back-up-a-cluster",
             ExitCode.USAGE,
         )
     if not (config.data.directory / "log.db").is_file():

@@ -503,7 +503,7 @@ class Secrets:
 
 @dataclass(frozen=True, slots=True)
 class Wallet:
-    """[Tickets for Apple Wallet and Google Wallet](../organizers/tickets.md#what-buyers-get)."""
+    """[Tickets for Apple Wallet and Google Wallet](server.md#offer-wallet-passes)."""
 
     apple_certificate_file: Path | None = setting(
         FilePath(),

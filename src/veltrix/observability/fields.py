@@ -9,9 +9,9 @@ from typing import Final
 
 ALWAYS: Final = {
     "time": "time in UTC, with milliseconds",
-    "level": "debug, info, warning or error: see docs/operators/operations.md",
+    "level": "debug, info, warning or error: see docs/operators/logs.md",
     "service": "the service that logs",
-    "message": "what happened: a name in docs/operators/operations.md",
+    "message": "what happened: a name in docs/operators/logs.md",
 }
 FIELDS: Final = {
     "after": "the message of the error that is resolved",

@@ -243,7 +243,7 @@ def _ledger(path: Path) -> list[CheckResult]:
 
 def _unusable(error: PortError) -> CheckResult:
     """That the data directory cannot be used, with the remedy that the error names."""
-    found = of_error("data", "cannot be used", str(error), "see “Restore” in the operations manual")
+    found = of_error("data", "cannot be used", str(error), "see docs/operators/backup.md#restore")
     return failed("data", found.problem, found.remedy)
 
 

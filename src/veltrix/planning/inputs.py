@@ -187,7 +187,7 @@ class Costs:
 class Recovery:
     """The longest pause of a cluster after losing a process or a node, as `make rehearse` measures it.
 
-    The defaults are the published times of docs/operators/operations.md.
+    The defaults are the published times of docs/operators/cluster.md.
     """
 
     process_s: float = 3.8

@@ -1,4 +1,4 @@
-"""The settings in docs/operators/operations.md are those that a cluster on this machine is started with."""
+"""The settings in docs/operators/cluster.md are those that a cluster on this machine is started with."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from tests.support.docs import pages
 from veltrix.lab.cluster import etcd, kafka, postgres
 from veltrix.lab.cluster.tools import Tools
 
-OPERATIONS = pages.DOCS / "operators/operations.md"
+CLUSTER = pages.DOCS / "operators/cluster.md"
 
 
 @pytest.fixture
@@ -41,7 +41,7 @@ def started(tools: Tools) -> dict[str, dict[str, str]]:
 
 def test_the_settings_are_those_that_run(tools):
     """Each setting of the table has the value that the cluster's own files give it."""
-    rows = list(pages.rows(pages.section(pages.read(OPERATIONS), "Engine settings")))
+    rows = list(pages.rows(pages.section(pages.read(CLUSTER), "Engine settings")))
     known = started(tools)
     said = {(row[0], pages.code(row[1])): pages.code(row[2]) for row in rows}
     assert said == {(engine, name): known[engine].get(name) for engine, name in said}

@@ -16,6 +16,7 @@ from veltrix import __version__
 _LINK = re.compile(r"(?<!!)\[(?:[^\]\[]|\[[^\]]*\])*\]\(([^)\s]+)\)")
 # A path in backticks that begins with one of the repository's own folders.
 _PATH = re.compile(r"`((?:src|docs|tests|scripts|benchmarks|\.ci)/[\w./-]*\w/?)(?:::?[\w:\[\]-]*)?`")
+_PAGE = re.compile(r"\b(docs/[\w/-]+\.md)(?:#([\w-]+))?")
 _PACKAGES = sorted(
     {"registration", *(path.parent.name for path in pages.ROOT.glob("src/veltrix/*/__init__.py"))}
 )  # also the former package `registration`, so that outdated paths are found
@@ -61,6 +62,22 @@ def test_named_files_exist(page):
 def test_no_package_registry_is_named(page):
     """Where packages come from is the reader's business: no document names a registry's host."""
     assert list(rules.registry_findings(pages.read(page))) == []
+
+
+def test_pages_that_the_code_names_exist():
+    """Each page and heading that a message, alert, dashboard or comment names is in the manual."""
+    named = {
+        (path.relative_to(ROOT).as_posix(), name, anchor)
+        for folder in ("src", "deploy", "scripts", "benchmarks")
+        for path in (ROOT / folder).rglob("*")
+        if path.is_file() and "__pycache__" not in path.parts
+        for name, anchor in _PAGE.findall(path.read_text(encoding="utf-8", errors="replace"))
+    }
+    anchors = {
+        page.relative_to(ROOT).as_posix(): {"", *pages.headings(pages.read(page))} for page in pages.pages()
+    }
+    assert ("deploy/prometheus/veltrix.rules.yml", "docs/runbooks.md", "veltrixlag") in named
+    assert [(path, name, anchor) for path, name, anchor in named if anchor not in anchors.get(name, ())] == []
 
 
 def test_updating_has_a_section_for_every_earlier_release():

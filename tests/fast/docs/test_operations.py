@@ -1,4 +1,4 @@
-"""docs/operators/operations.md says what the code says: exit codes, log messages, metrics."""
+"""The operators' manual says what the code says: exit codes, log messages, metrics."""
 
 from __future__ import annotations
 
@@ -9,14 +9,14 @@ from tests.support.docs.log_messages import logged
 from veltrix.cli.common.exit_codes import MEANINGS
 from veltrix.observability.catalogue import CATALOGUE
 
-OPERATIONS = pages.DOCS / "operators/operations.md"
+OPERATORS = pages.DOCS / "operators"
 
 
 def test_every_warning_and_error_is_explained():
     """The table of log messages has every warning and error of the source, and each message's level."""
     table = {
         pages.code(row[0]): row[1]
-        for row in pages.rows(pages.section(pages.read(OPERATIONS), "Log messages"))
+        for row in pages.rows(pages.section(pages.read(OPERATORS / "logs.md"), "Log messages"))
     }
     source = logged()
     loud = {message for message, level in source.items() if level != "info"}
@@ -29,14 +29,16 @@ def test_every_warning_and_error_is_explained():
 
 def test_exit_codes_are_those_of_the_command_line():
     """The table of exit codes has each code."""
-    section = pages.section(pages.read(OPERATIONS), "Exit codes")
+    section = pages.section(pages.read(OPERATORS / "troubleshooting.md"), "Exit codes")
     assert [int(row[0]) for row in pages.rows(section)] == [int(code) for code in MEANINGS]
 
 
 def test_named_metrics_exist():
-    """Each metric that the page names is exposed by that name, with the label that it is asked for."""
+    """Each metric that a page names is exposed by that name, with the label that it is asked for."""
     known = {metric.exposed: metric for metric in CATALOGUE}
-    named = re.findall(r"`(veltrix_[a-z_]+|process_[a-z_]+)(?:\{(\w+)=)?", pages.read(OPERATIONS))
+    generated = {"configuration.md", "metrics.md"}
+    text = "\n".join(pages.read(page) for page in OPERATORS.glob("*.md") if page.name not in generated)
+    named = re.findall(r"`(veltrix_[a-z_]+|process_[a-z_]+)(?:\{(\w+)=|`)", text)
     assert named
     for name, label in named:
         assert name in known, name

@@ -1,4 +1,4 @@
-"""The table of failures in docs/operators/operations.md: each tool says the words that stand there.
+"""The table of failures in docs/operators/troubleshooting.md: each tool says the words that stand there.
 
 A failure is what the tools would read of it: errors of engines, results of inspections, metrics. Code that
 turns them into words is the real one. A new row of the table needs a case here.
@@ -67,7 +67,7 @@ SHORT = "partition 0: the ledger is at offset 9, but the log ends at 4; restore 
 
 def rows() -> dict[str, list[str]]:
     """The table by failure."""
-    text = pages.section(pages.read(pages.DOCS / "operators/operations.md"), HEADING)
+    text = pages.section(pages.read(pages.DOCS / "operators/troubleshooting.md"), HEADING)
     return {row[0]: row[1:] for row in pages.rows(text)}
 
 

@@ -3,7 +3,7 @@ set -eux
 ip link set lo up
 answers() { curl --silent --insecure --fail --retry 120 --retry-all-errors --retry-delay 1 --output /dev/null "$1"; }
 
-# docs/operators/operations.md, "Container image"
+# docs/operators/containers.md, "Run the image"
 $1 run --detach --name alone --read-only --tmpfs /tmp --volume alone:/var/lib/veltrix --publish 127.0.0.1:8080:8080 veltrix
 answers http://127.0.0.1:8080/readyz
 $1 exec alone veltrix doctor

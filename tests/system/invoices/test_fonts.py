@@ -30,7 +30,7 @@ def test_a_name_in_any_script_can_be_read(script):
     """With the fonts that docs/operators/index.md and the image install."""
     families = " ".join(typst.Fonts().families())
     if "Noto Sans Thai" not in families or not re.search("Noto Sans CJK|WenQuanYi Micro Hei", families):
-        unavailable("the fonts in docs/operators/operations.md#fonts")
+        unavailable("the fonts in docs/operators/server.md#install-fonts")
     assert NAMES[script] in words(drawn(NAMES[script]))
 
 

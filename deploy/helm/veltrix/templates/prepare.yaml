@@ -1,7 +1,7 @@
 {{- if .Values.cluster.enabled }}
 {{- $name := printf "%s-prepare" (include "veltrix.name" .) }}
 # Creates and upgrades topics, roles and schemas before the new version starts. Processes of the version that
-# runs go on working: see docs/operators/operations.md.
+# runs go on working: see docs/operators/updating.md#update-a-cluster.
 apiVersion: v1
 kind: ConfigMap
 metadata:

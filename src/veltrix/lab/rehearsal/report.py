@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import textwrap
 from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime
@@ -159,15 +160,18 @@ def print_table(results: Sequence[Result], console: Console) -> None:
 
 
 def markdown(results: Sequence[Result], remark: str) -> str:
-    """Return the table for docs/operators/operations.md."""
+    """Return the table for docs/operators/cluster.md."""
     days = sorted({datetime.fromtimestamp(each.at_unix_s, UTC).strftime("%Y-%m-%d") for each in results})
     when = days[0] if len(days) == 1 else f"{days[0]} to {days[-1]}" if days else ""
     commands = sum(each.commands for each in results)
     columns = ("fault", "goal", "n", "deciding again (s)", "intake paused (s)", *CHECKS, "audit")
+    caption = (
+        f"Measured {when}, {remark}. Seconds from the fault, seen by clients: minimum / median / maximum. "
+        f"{len(results)} rehearsals, {commands:,} commands."
+    )
     lines = [
         BEGIN,
-        f"Measured {when}, {remark}. Seconds from the fault, seen by clients: minimum / median / maximum. "
-        f"{len(results)} rehearsals, {commands:,} commands.",
+        textwrap.fill(caption, 120, break_on_hyphens=False),
         "",
         f"| {' | '.join(columns)} |",
         "|---" * len(columns) + "|",

@@ -23,7 +23,7 @@ from veltrix.ops.findings import Finding, advice, danger
 CLIENTS_WAIT_S: Final = 30.0
 """How long most clients and proxies wait for a response."""
 LEADER_ELECTION_S: Final = 6.0
-"""Time until Kafka has a new leader that clients use, with the settings of docs/operators/operations.md."""
+"""Time until Kafka has a new leader that clients use, with the settings of docs/operators/cluster.md."""
 FAILOVER_S: Final = 20.0
 """Time until Patroni promotes a new primary."""
 SPARE_FILES: Final = 1_000
