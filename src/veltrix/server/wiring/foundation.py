@@ -177,11 +177,9 @@ class Foundation:
         self.signer = signer = externals.signer
         self.isolation, self.notification = externals.isolation, externals.notification
         self.meters, self.tracer, self.calibrator = externals.meters, externals.tracer, externals.calibrator
-        self.beacon = externals.beacon
-        self.http_processes = externals.http_processes
+        self.beacon, self.http_processes = externals.beacon, externals.http_processes
         self.settings = LiveSettings(settings)
-        self.state = ServiceState()
-        self.router = InProcessRouter()
+        self.state, self.router = ServiceState(), InProcessRouter()
         self.links = Links(signer, settings.base_url)
         self.stores = stores = Stores(externals, settings.base_url)
 
