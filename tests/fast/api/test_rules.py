@@ -1,4 +1,4 @@
-"""Every operation follows the rules that docs/api/index.md lists under "Basics"."""
+"""Every operation follows the rules that docs/api/basics.md describes."""
 
 import asyncio
 from collections import Counter

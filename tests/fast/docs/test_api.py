@@ -1,4 +1,4 @@
-"""docs/api/index.md says who may call an operation, as the operation does."""
+"""The API manual names every operation, and says correctly who may call it."""
 
 from __future__ import annotations
 
@@ -8,6 +8,13 @@ from tests.support.console.browsing import a_console
 from tests.support.docs import pages
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import Operation
+
+METHODS = frozenset({"get", "post", "patch", "put", "delete"})
+
+
+def manual() -> str:
+    """The prose of all its pages."""
+    return "\n".join(pages.prose(pages.read(page)) for page in pages.api_pages())
 
 
 def who(operation: Operation) -> str:
@@ -31,10 +38,25 @@ async def test_the_tables_say_who_may_call_an_operation():
         }
     found = {}
     for methods, path, scopes in re.findall(
-        r"^\| `([A-Z, ]+) (/v1/[^`]+)` \| ([^|]+) \|", pages.read(pages.DOCS / "api/index.md"), re.MULTILINE
+        r"^\| `([A-Z, ]+) (/v1/[^`]+)` \| ([^|]+) \|", manual(), re.MULTILINE
     ):
         names, words = methods.split(", "), scopes.strip().split("; ")
         words += words[-1:] * (len(names) - len(words))
         found |= {(method, path): word for method, word in zip(names, words, strict=True)}
     assert found
     assert found == {each: declared.get(each) for each in found}
+
+
+async def test_every_operation_is_named_and_no_other():
+    """The manual writes an operation as `GET /path` or `GET, POST /path`."""
+    async with a_console() as (house, _, _browser):
+        paths = (await house.client().get("/openapi.json")).json()["paths"]
+    operations = {
+        f"{method.upper()} {path}" for path, item in paths.items() for method in METHODS & item.keys()
+    }
+    named = {
+        f"{method} {path}"
+        for methods, path in re.findall(r"`([A-Z]+(?:, [A-Z]+)*) (/[^`\s]+)`", manual())
+        for method in methods.split(", ")
+    }
+    assert named == operations

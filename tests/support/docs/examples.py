@@ -6,6 +6,7 @@ import asyncio
 import json
 import os
 import shlex
+import shutil
 import sys
 from itertools import pairwise
 from pathlib import Path
@@ -20,6 +21,7 @@ SAME = frozenset(
 )
 ANSWERS = (("json", "answer"), ("json", "lines"))
 TIMEOUT_S = 60.0
+QUICK_START = pages.DOCS / "api/index.md"
 
 
 def examples(page: Path) -> list[pages.Block]:
@@ -42,11 +44,25 @@ def script(page: Path, platform: Platform, outputs: Path) -> str:
     return "\n".join(parts) + "\n"
 
 
-async def run(page: Path, platform: Platform, work: Path, variables: dict[str, str]) -> Path:
-    """Run the examples of a page; returns where their outputs are."""
-    outputs = work / "outputs"
+async def follow(page: Path, platform: Platform, work: Path, **variables: str) -> None:
+    """Follow a page of the API manual as a reader does, and check that it responds as documented."""
+    variables |= {"URL": platform.url, "KEY": await platform.key()}
+    if shutil.which("curl") is None:
+        variables |= with_stand_in(work)
+    outputs = await run(page, platform, work, variables, None if page == QUICK_START else QUICK_START)
+    assert unexpected(page, outputs) == []
+    compare(page, outputs)
+
+
+async def run(
+    page: Path, platform: Platform, work: Path, variables: dict[str, str], after: Path | None = None
+) -> Path:
+    """Run a page's examples, `after` those of another page in one shell; returns the folder of outputs."""
+    outputs, earlier_outputs = work / "outputs", work / "earlier-outputs"
     outputs.mkdir()
-    (work / "examples.sh").write_text(script(page, platform, outputs), encoding="utf-8")
+    earlier_outputs.mkdir()
+    earlier = "" if after is None else script(after, platform, earlier_outputs)
+    (work / "examples.sh").write_text(earlier + script(page, platform, outputs), encoding="utf-8")
     process = await asyncio.create_subprocess_exec(
         "sh", str(work / "examples.sh"),
         cwd=work,

@@ -27,6 +27,11 @@ def pages() -> list[Path]:
     return [*sorted(ROOT.glob("*.md")), *sorted(DOCS.rglob("*.md")), ROOT / "deploy" / "README.md"]
 
 
+def api_pages() -> list[Path]:
+    """Every page of the API manual."""
+    return sorted((DOCS / "api").glob("*.md"))
+
+
 def read(path: Path) -> str:
     """A document's text."""
     return path.read_text(encoding="utf-8")

@@ -7,26 +7,23 @@ every name in it must be there with the same type, and the words in `SAME` must 
 
 from __future__ import annotations
 
-import json
 import re
-import shutil
+
+import pytest
 
 from tests.support.docs import pages
-from tests.support.docs.examples import compare, printed_by, run, unexpected, with_stand_in
+from tests.support.docs.examples import examples, follow, printed_by, run, unexpected, with_stand_in
 from tests.support.invoices.business import words
 from tests.support.paths import ROOT
 
-METHODS = frozenset({"get", "post", "patch", "put", "delete"})
-README, API = ROOT / "README.md", pages.DOCS / "api/index.md"
-TICKETING, PAYMENTS, INVOICES = [
-    pages.DOCS / "organizers" / f"{name}.md" for name in ("ticketing", "payments", "invoices")
-]
+README, MONEY = ROOT / "README.md", pages.DOCS / "api/money.md"
+WITH_OWN_TEST = {MONEY.name, "templates.md", "webhooks.md"}
+PAGES = [page for page in pages.api_pages() if examples(page) and page.name not in WITH_OWN_TEST]
 
 
-async def test_the_readme_and_then_the_tour_of_the_api_do_what_they_say(platform, tmp_path):
-    """The minute in the README works from the start to the mail, with a curl of our own. From there,
-    every example of docs/api/index.md works and answers as documented. Together with the pages about tickets,
-    payments and invoices it leaves no operation out."""
+async def test_the_readme_and_then_the_quick_start_do_what_they_say(platform, tmp_path):
+    """The README works from the start to the mail, with a curl of our own, and the API's quick start
+    continues with the same organizer."""
     first = tmp_path / "readme"
     first.mkdir()
     outputs = await run(README, platform, first, with_stand_in(first))
@@ -35,36 +32,18 @@ async def test_the_readme_and_then_the_tour_of_the_api_do_what_they_say(platform
     assert '"confirmed"' in printed
     assert re.search(r"^To: .*ada@example\.org", printed, re.MULTILINE)
     assert "PASS" in printed
+    await follow(pages.DOCS / "api/index.md", platform, tmp_path)
 
-    variables = {"URL": platform.url, "KEY": await platform.key("acme")}
-    if shutil.which("curl") is None:
-        variables |= with_stand_in(tmp_path)
-    outputs = await run(API, platform, tmp_path, variables)
-    assert unexpected(API, outputs) == []
-    compare(API, outputs)
+
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+async def test_a_page_of_the_api_does_what_it_says(page, shared_platform, tmp_path):
+    """After the quick start, every example works in order and responds as documented."""
+    await follow(page, shared_platform, tmp_path)
+
+
+async def test_the_page_about_money_does_what_it_says(shared_platform, tmp_path):
+    """Its invoice is a sample, for the price after the refund."""
+    await follow(MONEY, shared_platform, tmp_path)
     invoice = words((tmp_path / "invoice.pdf").read_bytes())
     assert "Only for practice" in invoice
     assert "€15.00" in invoice
-    described = json.loads((tmp_path / "openapi.json").read_text(encoding="utf-8"))["paths"]
-    operations = {
-        f"{method.upper()} {path}" for path, each in described.items() for method in METHODS & each.keys()
-    }
-    named = [named_operations(pages.prose(pages.read(page))) for page in (API, TICKETING, PAYMENTS, INVOICES)]
-    about_mail = named_operations(pages.prose(pages.read(pages.DOCS / "operators/mail.md"))) & operations
-    assert about_mail.union(*named) == operations
-
-
-async def test_the_tour_of_ticketing_does_what_it_says(shared_platform, tmp_path):
-    """Every example of docs/organizers/ticketing.md works in order and answers as documented."""
-    variables = {"URL": shared_platform.url, "KEY": await shared_platform.key()}
-    if shutil.which("curl") is None:
-        variables |= with_stand_in(tmp_path)
-    outputs = await run(TICKETING, shared_platform, tmp_path, variables)
-    assert unexpected(TICKETING, outputs) == []
-    compare(TICKETING, outputs)
-
-
-def named_operations(text: str) -> set[str]:
-    """The operations that a text names, written as `GET /path` or `GET, POST /path`."""
-    found = re.findall(r"`([A-Z]+(?:, [A-Z]+)*) (/[^`\s]+)`", text)
-    return {f"{method} {path}" for methods, path in found for method in methods.split(", ")}

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import json
 import re
-import shutil
 
 from tests.support.docs import pages
-from tests.support.docs.examples import compare, run, unexpected, with_stand_in
+from tests.support.docs.examples import follow
 from tests.support.e2e.running import Platform, until
 
 PAGE = pages.DOCS / "api/templates.md"
@@ -15,12 +14,7 @@ PAGE = pages.DOCS / "api/templates.md"
 
 async def test_the_page_does_what_it_says(shared_platform: Platform, tmp_path):
     """Every example works in order and answers as documented; the test mail goes out in these words."""
-    variables = {"URL": shared_platform.url, "KEY": await shared_platform.key()}
-    if shutil.which("curl") is None:
-        variables |= with_stand_in(tmp_path)
-    outputs = await run(PAGE, shared_platform, tmp_path, variables)
-    assert unexpected(PAGE, outputs) == []
-    compare(PAGE, outputs)
+    await follow(PAGE, shared_platform, tmp_path)
     preview = json.loads((tmp_path / "preview.json").read_text(encoding="utf-8"))
     assert preview["subject"] == "Tomorrow: Sample event"
     await until(lambda: shared_platform.mails("me@example.org"), "the test mail")

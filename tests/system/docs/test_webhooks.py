@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-import shutil
 import socket
 import sys
 
 import pytest
 
-from tests.support.docs.examples import compare, run, unexpected, with_stand_in
+from tests.support.docs.examples import follow
 from tests.support.docs.webhooks import PAGE, code
 from tests.support.e2e.running import Platform
 
@@ -53,12 +52,7 @@ async def hook(tmp_path):
 async def test_the_page_does_what_it_says(platform, hook, tmp_path):
     """Every example works in order on a real platform, and its receiver verifies both pings."""
     url, printed = hook
-    variables = {"URL": platform.url, "KEY": await platform.key(), "HOOK": url}
-    if shutil.which("curl") is None:
-        variables |= with_stand_in(tmp_path)
-    outputs = await run(PAGE, platform, tmp_path, variables)
-    assert unexpected(PAGE, outputs) == []
-    compare(PAGE, outputs)
+    await follow(PAGE, platform, tmp_path, HOOK=url)
     async with asyncio.timeout(30):
         for _ in range(2):
             assert (await printed.readline()).decode().strip() == "veltrix.endpoint.ping.v1"
