@@ -1,7 +1,7 @@
 """The list of notification channels, each with its sender.
 
-Other code asks here, or `Notice.to_endpoint`, instead of comparing names of channels. CONTRIBUTING.md says
-how to add a channel.
+Other code asks here, or `Notice.to_endpoint`, instead of comparing names of channels. The steps for
+adding a channel are in docs/contributors/recipes.md.
 """
 
 from __future__ import annotations

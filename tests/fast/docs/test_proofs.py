@@ -13,9 +13,9 @@ from tests.support.paths import ROOT
 
 _PROOF = re.compile(r"`(tests/[\w./-]+\.py)::([\w:]+)`")
 PROMISES = [
-    ("docs/contributors/simulation.md", "On one machine"),
-    ("docs/contributors/simulation.md", "In a cluster"),
-    ("docs/contributors/simulation.md", "Notices"),
+    ("docs/contributors/guarantees.md", "On one machine"),
+    ("docs/contributors/guarantees.md", "In a cluster"),
+    ("docs/contributors/guarantees.md", "Notices"),
 ]
 # Through these fixtures and tables a test reaches real engines.
 _ENGINES = re.compile(
@@ -60,7 +60,7 @@ def test_every_promise_names_its_proof(page, heading):
 
 def test_promises_of_the_cluster_are_proved_on_real_engines():
     """Each row of the cluster's table names a test of a suite that runs on a real engine."""
-    rows = pages.rows(pages.section(pages.read(ROOT / "docs/contributors/simulation.md"), "In a cluster"))
+    rows = pages.rows(pages.section(pages.read(ROOT / "docs/contributors/guarantees.md"), "In a cluster"))
     suites = {row[0]: {file for file, _ in _PROOF.findall(row[-1])} for row in rows}
     assert len(suites) > 15
     without = [what for what, files in suites.items() if not any(reaches_engines(file) for file in files)]

@@ -1,4 +1,4 @@
-"""The recipe "Add a notification channel" in CONTRIBUTING.md, tried with text messages."""
+"""The recipe "Add a notification channel" in docs/contributors/recipes.md, tried with text messages."""
 
 from __future__ import annotations
 

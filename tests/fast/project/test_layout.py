@@ -57,9 +57,9 @@ def test_tests_mirror_the_source(suite):
     assert folders - CROSS_CUTTING - packages() == set()
 
 
-def test_the_architecture_page_lists_every_package():
+def test_the_manual_lists_every_package():
     """Each package is in the first column of a table."""
-    page = (ROOT / "docs" / "contributors/architecture.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs" / "contributors/packages.md").read_text(encoding="utf-8")
     first_cells = " ".join(re.findall(r"^\| ([^|]+) \|", page, re.MULTILINE))
     assert packages() - set(re.findall(r"`(\w+)`", first_cells)) == set()
 
