@@ -4,14 +4,14 @@
 SHELL := /bin/sh
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help setup engines clients release-tools tools package release demo run test check bench bench-cluster bench-notify bench-simulate rehearse simulate mutants stories released released-rules pictures provisioning format format-pages lock clean \
+.PHONY: help setup engines clients release-tools tools package release demo run test check bench bench-cluster bench-notify bench-simulate rehearse simulate mutants stories released released-rules docs pictures provisioning format format-pages lock clean \
 	lint lint-format lint-code lint-pages lint-types lint-imports \
 	test-fast test-system test-full test-rules test-unit test-conformance test-api test-clients test-cluster test-monitoring test-outages test-e2e
 
 BIN := .venv/bin
 RUNTIME := .venv/.installed-runtime
 DEV := .venv/.installed-dev
-SOURCES := $(wildcard src benchmarks tests)
+SOURCES := $(wildcard src benchmarks tests docs/conf.py)
 # Tests need no annotations.
 TYPED := $(wildcard src benchmarks)
 page_files = $(wildcard $(foreach folder,kit site/* console/*,src/veltrix/$(folder)/$(1)))
@@ -165,6 +165,12 @@ released: engines ## write tests/released/NAME: what this version offers and sto
 
 released-rules: $(DEV) ## record the decisions of rules versions that tests/released/rules lacks (NAME=0.7.0)
 	@$(BIN)/python -m tests.support.released.write_rules $(or $(NAME),$(error NAME is missing: make released-rules NAME=0.7.0))
+
+MANUAL = docs
+SITE = build/docs
+docs: $(DEV) ## build the manual into a static site in build/docs; fails on a broken link or anchor
+	@$(BIN)/sphinx-build --quiet --fresh-env --nitpicky --fail-on-warning --doctree-dir "$(SITE).cache" "$(MANUAL)" "$(SITE)"
+	@echo "Open $(SITE)/index.html"
 
 pictures: $(DEV) ## take the pictures in the README again, with Chromium (after changes of the pages)
 	@$(BIN)/python -m tests.support.filling.pictures
