@@ -1,0 +1,96 @@
+"""The manual has short lines, describes only the current product, and spares organizers the internals."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+import pytest
+
+from tests.support.docs import pages
+from tests.support.paths import ROOT
+from veltrix import __version__
+
+LINE_MAX = 120
+NAMES = [page.relative_to(ROOT).as_posix() for page in pages.pages()]
+ABOUT_RELEASES = {"docs/operators/updating.md", "docs/operators/new.md"}
+
+_ONE_LINK = re.compile(r"(?:[-*] |\d+\. )?\(?(?:!?\[[^\]]*\]\([^)\s]+\)|<img [^>]*>|<?https?://\S+)[).,;:]*")
+# Ids in examples are longer or have a prefix; numbers have no letter, and words have no digit.
+_COMMIT = re.compile(r"(?<![\w#.-])(?=[a-f]*\d)(?=\d*[a-f])(?:[\da-f]{7,12}|[\da-f]{40})(?![\w…-])")
+# Two parts are a version only after a word that says so, and four parts are an IP address.
+_VERSION = re.compile(
+    r"(?<![\w.])v?(\d+\.\d+\.\d+)(?!\.?\d)|(?:Veltrix|[Rr]elease|[Vv]ersion) (\d+\.\d+)(?!\.?\d)"
+)
+_JSON = re.compile(r'```json|"\w+"\s*:\s*["\[{\dtfn]')
+_RULES_VERSION = re.compile(r"\brules[ _]version|\brules \d", re.IGNORECASE)
+
+
+def long_lines(text: str) -> list[int]:
+    """The numbers of prose lines that are too long. Tables, code blocks and single links cannot wrap."""
+    lines = text.splitlines()
+    unindented = pages.prose("\n".join(line.strip() for line in lines))
+    return [
+        number
+        for number, prose in enumerate(unindented.splitlines(), start=1)
+        if len(lines[number - 1]) > LINE_MAX
+        and prose
+        and not prose.startswith("|")
+        and not _ONE_LINK.fullmatch(prose)
+    ]
+
+
+def history(text: str, current: str) -> Iterator[str]:
+    """The commit hashes in a text, and the versions before the current one."""
+    yield from _COMMIT.findall(text)
+    for match in _VERSION.finditer(text):
+        version = match[1] or match[2]
+        if (0, 1, 0) <= numbers_of(version) < numbers_of(current):
+            yield version
+
+
+def numbers_of(version: str) -> tuple[int, ...]:
+    return tuple(int(part) for part in [*re.findall(r"\d+", version), "0"][:3])
+
+
+def internals(text: str) -> list[str]:
+    return [*_JSON.findall(text), *_RULES_VERSION.findall(text)]
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_prose_lines_are_short(name):
+    """A line of prose has at most 120 characters, also in generated pages."""
+    assert long_lines(pages.read(ROOT / name)) == []
+
+
+@pytest.mark.parametrize("name", [name for name in NAMES if name not in ABOUT_RELEASES])
+def test_pages_describe_the_present(name):
+    """Only the update page and the release notes name a commit or an earlier version."""
+    assert list(history(pages.read(ROOT / name), __version__)) == []
+
+
+@pytest.mark.parametrize("name", [name for name in NAMES if name.startswith("docs/organizers/")])
+def test_organizers_pages_have_no_internals(name):
+    """Organizers' pages have no JSON and no rules versions."""
+    assert internals(pages.read(ROOT / name)) == []
+
+
+def test_long_lines_are_found():
+    """Prose is found, also beside a link and with its indentation; what cannot wrap is accepted."""
+    word, link = "x" * LINE_MAX, f"[text](page.md#{'x' * LINE_MAX})"
+    accepted = [word, f"| {word} |", f"- {link}.", "    ```sh", f"    {word}", "    ```"]
+    assert long_lines("\n".join([f"{word}.", f"  {word}", f"See {link}", *accepted])) == [1, 2, 3]
+
+
+def test_history_is_found():
+    """Hashes and earlier versions are found; the current version, addresses, ids and numbers are not."""
+    text = "Since 29177fe, in 0.7.0. Tag v0.3.0, release 0.6, `af5e7c82`."
+    assert list(history(text, "0.8.0.dev0")) == ["29177fe", "af5e7c82", "0.7.0", "0.3.0", "0.6"]
+    text = "0.8.0 on 0.0.0.0 and 10.0.1.2 takes 0.3 s for evt_01a2b3c4, defaced 1000000 with Python 3.11.2."
+    assert list(history(text, "0.8.0.dev0")) == []
+
+
+@pytest.mark.parametrize("text", ["```json\n[]\n```", 'Send `{"open": true}`.', "From rules version 10 on"])
+def test_internals_are_found(text):
+    """JSON is found in a block and within a sentence, and so is a rules version."""
+    assert internals(text)
