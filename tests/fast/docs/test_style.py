@@ -17,7 +17,9 @@ ABOUT_RELEASES = {"docs/operators/updating.md", "docs/operators/new.md"}
 
 _ONE_LINK = re.compile(r"(?:[-*] |\d+\. )?\(?(?:!?\[[^\]]*\]\([^)\s]+\)|<img [^>]*>|<?https?://\S+)[).,;:]*")
 # Ids in examples are longer or have a prefix; numbers have no letter, and words have no digit.
-_COMMIT = re.compile(r"(?<![\w#.-])(?=[a-f]*\d)(?=\d*[a-f])(?:[\da-f]{7,12}|[\da-f]{40})(?![\w…-])")
+_COMMIT = re.compile(
+    r"(?<![\w#.-])(?!ed25519)(?=[a-f]*\d)(?=\d*[a-f])(?:[\da-f]{7,12}|[\da-f]{40})(?![\w…-])"
+)
 # Two parts are a version only after a word that says so, and four parts are an IP address.
 _VERSION = re.compile(
     r"(?<![\w.])v?(\d+\.\d+\.\d+)(?!\.?\d)|(?:Veltrix|[Rr]elease|[Vv]ersion) (\d+\.\d+)(?!\.?\d)"
@@ -86,7 +88,7 @@ def test_history_is_found():
     """Hashes and earlier versions are found; the current version, addresses, ids and numbers are not."""
     text = "Since 29177fe, in 0.7.0. Tag v0.3.0, release 0.6, `af5e7c82`."
     assert list(history(text, "0.8.0.dev0")) == ["29177fe", "af5e7c82", "0.7.0", "0.3.0", "0.6"]
-    text = "0.8.0 on 0.0.0.0 and 10.0.1.2 takes 0.3 s for evt_01a2b3c4, defaced 1000000 with Python 3.11.2."
+    text = "0.8.0 on 0.0.0.0 and 10.0.1.2: 0.3 s, evt_01a2b3c4, defaced, ed25519, 1000000, Python 3.11.2."
     assert list(history(text, "0.8.0.dev0")) == []
 
 
