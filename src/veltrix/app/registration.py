@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from veltrix.adapters.calibrator import CommandCalibrator
+from veltrix.adapters.drand.relays import DrandRelays
 from veltrix.adapters.isolation import Processes
 from veltrix.app.notification_ports import NoticeReads, notification_ports_of
 from veltrix.app.process import child_environment, http_processes_of
@@ -73,6 +74,7 @@ def registration_of(
         people=ports.people,
         calibrator=None if config.clustered else _calibrator_of(config),
         http_processes=None if config.clustered else http_processes_of(config.http),
+        beacon=DrandRelays(config.draws.beacon_urls, settings.beacon_public_key),
     )
     return RegistrationService(externals, settings)
 

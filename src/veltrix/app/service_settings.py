@@ -20,6 +20,7 @@ from veltrix.commands.settings import Settings
 from veltrix.config import Config, Smtp
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.domain.draw_protocol import QUICKNET
 from veltrix.formatting.email_addresses import mailable_email
 from veltrix.notification.config import NotificationConfig
 from veltrix.observability.diagnosis import Diagnosis
@@ -77,6 +78,7 @@ def registration_settings(
         google_passes=google,
         pass_pushes=pushes,
         pass_objects=objects,
+        beacon_public_key=config.draws.test_beacon_key or QUICKNET.public_key,
         invoice_years=config.payments.invoice_years,
         halted=halted,
         ready_checks=ready_checks or {},

@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
 from veltrix.domain import limits
+from veltrix.domain.draw_protocol import QUICKNET
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.ports.wallets import PassObjects, PassPushes
 from veltrix.wallets.pass_content import WalletPassFiles, WalletPassLinks
@@ -56,6 +57,8 @@ class Settings:
     pass_pushes: PassPushes | None = None
     """Updates issued Apple Wallet passes; `pass_objects` updates those in Google Wallet."""
     pass_objects: PassObjects | None = None
+    beacon_public_key: str = QUICKNET.public_key
+    """The key that the beacon's signatures are verified with. Proofs of draws name it."""
     invoice_years: int = limits.INVOICE_YEARS
     """How long invoices are kept, from the end of their year."""
     halted: Mapping[int, str] = field(default_factory=dict)

@@ -418,6 +418,35 @@ class Endpoints(_Listed):
 
 
 @dataclass(frozen=True)
+class PublicUrls(_Listed):
+    """A short list of URLs, which may have paths."""
+
+    max_items: int
+    description: str = "list of URLs"
+
+    def parse(self, value: Any, base: Path) -> tuple[str, ...]:
+        if not isinstance(value, list):
+            raise refuse_type(value, "a list", 'a list such as ["https://www.example.org"]')
+        if len(value) > self.max_items:
+            raise Wrong(f"has {len(value):,} items", f"list at most {self.max_items}")
+        return tuple(PublicUrl().parse(item, base) for item in value)
+
+
+@dataclass(frozen=True)
+class HexDigits(Plain):
+    """Bytes of a fixed length, such as a public key."""
+
+    digits: int
+    description: str = "hex digits"
+
+    def parse(self, value: Any, base: Path) -> str:
+        text = Text().parse(value, base).lower()
+        if not re.fullmatch(f"[0-9a-f]{{{self.digits}}}", text):
+            raise Wrong(f"is not {self.digits} hex digits", "copy the whole value")
+        return text
+
+
+@dataclass(frozen=True)
 class Origins(_Listed):
     """A list of web origins (RFC 6454): scheme, host, and the port unless it is the default."""
 

@@ -16,6 +16,7 @@ from veltrix.config.kinds import (
     Endpoints,
     FilePath,
     Flag,
+    HexDigits,
     Integer,
     Kind,
     Mailbox,
@@ -24,6 +25,7 @@ from veltrix.config.kinds import (
     Networks,
     Origins,
     PublicUrl,
+    PublicUrls,
     Secret,
     SecretText,
     Size,
@@ -535,6 +537,24 @@ class Wallet:
 
 
 @dataclass(frozen=True, slots=True)
+class Draws:
+    """The public beacon drand, whose random numbers decide [draws](../api/draw-protocol.md)."""
+
+    beacon_urls: tuple[str, ...] = setting(
+        PublicUrls(limits.BEACON_RELAYS_MAX),
+        (),
+        'Relays of drand, tried in order, such as `["https://api.drand.sh", "https://drand.cloudflare.com"]`.'
+        " Without one, a draw that uses the beacon waits.",
+    )
+    test_beacon_key: str | None = setting(
+        HexDigits(192),
+        None,
+        "Public key of a local beacon, for tests. Proofs then say that they are not from drand.",
+        derived="the key of drand's quicknet",
+    )
+
+
+@dataclass(frozen=True, slots=True)
 class OpenId:
     """Sign-in to the console with accounts of an OpenID Connect provider. Register `/console/sign-in/openid`
     below the public URL there as redirect URI."""
@@ -649,6 +669,7 @@ class Config:
     openid: OpenId
     payments: Payments
     wallet: Wallet
+    draws: Draws
 
     @property
     def clustered(self) -> bool:
@@ -697,6 +718,7 @@ SECTIONS: Final[dict[str, type]] = {
     "openid": OpenId,
     "payments": Payments,
     "wallet": Wallet,
+    "draws": Draws,
 }
 
 

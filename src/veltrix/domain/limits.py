@@ -99,6 +99,15 @@ READ_WAIT_S: Final = 1.0
 RULES_ADOPTION_WAIT_S: Final = 5.0  # enough for a new partition, but not for an upgrade
 PARTITIONS_MAX: Final = 4_096
 
+# -- proving a draw ------------------------------------------------------------------------------
+BEACON_TIMEOUT_S: Final = 5.0  # for each relay
+BEACON_RELAYS_MAX: Final = 8
+BEACON_RESPONSE_MAX_BYTES: Final = 4_096
+DRAW_PROOF_MAX_BYTES: Final = 64 * 1024
+DRAW_LIST_MAX_BYTES: Final = 32 * 1024 * 1024  # the longest list, saved as UTF-16
+DRAW_LISTS_CACHED_BYTES: Final = 64 * 1024 * 1024  # 100,000 entries take 14 MB with their compressed copies
+DRAW_LIST_SHARED_S: Final = 24 * 3600
+
 # -- the disk ------------------------------------------------------------------------------------
 START_FREE_BYTES: Final = 1024 * 1024
 DATABASE_FREE_BYTES: Final = 64 * 1024  # SQLite's shared memory has 32 KiB for each database
@@ -727,6 +736,7 @@ def check_relations() -> None:
     assert WEBHOOKS_PER_ENDPOINT_MAX <= WEBHOOKS_CLAIM_MAX <= WEBHOOKS_IN_FLIGHT_MAX
     assert NOTICE_CHUNK <= NOTICE_CLAIM_MAX <= NOTICE_IN_FLIGHT_MAX
     assert KEY_BLOCK <= KEYS_RESERVED_LOW, "a block must not exceed the reserve it refills"
+    assert 2 * 66 * DRAW_ENTRIES_MAX < DRAW_LIST_MAX_BYTES, "every list can be verified"
     assert WAIT_DEFAULT_S <= WAIT_MAX_S
     assert JOB_RENEW_S + CROWD_FIRST_S < JOB_LEASE_S, "a job is renewed before its lease ends"
     assert UNDECIDED_SHARE_ONE_EVENT < UNDECIDED_SHARE_REGISTRATIONS < 1.0

@@ -668,6 +668,10 @@ class Registration:
             for seat in self.seats
         )
 
+    def is_listed(self) -> bool:
+        """Whether it is on the list of its event's draw."""
+        return self.entry is not UNSET and self.entry.listed
+
     def has_price(self) -> bool:
         """Whether any of its seats costs something, or did."""
         for seat in self.seats:  # noqa: SIM110 - `any` takes three times as long, and every fact asks

@@ -117,6 +117,11 @@ class Queries(Protocol):
         """Registrations with an arrival number greater than `after` (-1 from the start), by arrival."""
         ...
 
+    async def listed_entries(self, event: str) -> list[str]:
+        """The ids of all registrations on the list of the event's draw, deleted ones too, in any order. Other
+        tasks run meanwhile. It has no pages, because a running draw changes the arrival numbers."""
+        ...
+
     async def waiting_ahead(self, registration: Registration) -> int:
         """How many registrations on its event's waitlist arrived before it."""
         ...

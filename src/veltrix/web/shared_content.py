@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import gzip
 import hashlib
 import re
+import zlib
 from functools import lru_cache
 from typing import Final
 
@@ -16,6 +18,8 @@ from veltrix.web.requests import Headers, HttpRequest, HttpResponse
 _CODINGS: Final = (b"br", b"gzip")
 """In the order of preference."""
 _WEIGHT: Final = re.compile(rb";q=([01](?:\.[0-9]{0,3})?)$")
+_STEP_BYTES: Final = 128 * 1024
+BROTLI_FASTEST: Final = 1
 BROTLI_QUICK: Final = 5
 BROTLI_SMALLEST: Final = 11
 
@@ -53,6 +57,20 @@ class SharedContent:
             body = self._bodies.get(coding) or self._compress(coding)
             headers.append((b"content-encoding", coding))
         return SharedResponse(200, body, headers, self._content_type, private=False)
+
+    async def compress_in_steps(self) -> None:
+        """Prepare all codings of a body that is too large to compress in one step of the event loop. For
+        text without repetitions, such as hashes."""
+        as_gzip = zlib.compressobj(wbits=16 + zlib.MAX_WBITS, strategy=zlib.Z_HUFFMAN_ONLY)
+        as_brotli = brotli.Compressor(quality=self._quality)
+        gzip_parts, brotli_parts = [], []
+        for start in range(0, len(self.body), _STEP_BYTES):
+            part = self.body[start : start + _STEP_BYTES]
+            gzip_parts.append(as_gzip.compress(part))
+            brotli_parts.append(as_brotli.process(part))
+            await asyncio.sleep(0)
+        self._bodies[b"gzip"] = b"".join([*gzip_parts, as_gzip.flush()])
+        self._bodies[b"br"] = b"".join([*brotli_parts, as_brotli.finish()])
 
     def _compress(self, coding: bytes) -> bytes:
         self._bodies[coding] = (

@@ -96,6 +96,7 @@ async def draws(walk):
     draw = await open_draw(walk.house)
     await draw.make_beacon_overdue()
     await walk("giveUpBeacon", event=draw.event)
+    await walk.read("getDrawProof", "getDrawEntries")
 
 
 async def holders(walk):

@@ -7,6 +7,7 @@ import httpx
 
 from tests.support.browser import browser
 from tests.support.deploy.nginx import nginx
+from tests.support.draws import open_draw
 from tests.support.engines import free_port, running
 from tests.support.house import EVENT, a_house, quick, until
 from tests.support.serving import served_app
@@ -56,6 +57,20 @@ async def test_a_crowd_costs_one_request_for_each_page(tmp_path, monkeypatch):
             for path in paths
             for number in range(1, 9)
         ]
+        assert {answer.status_code for answer in await asyncio.gather(*visits)} == {200}
+        assert len(reached) == len(paths), reached
+
+
+async def test_the_files_of_a_draw_are_fetched_once(tmp_path, monkeypatch):
+    """That there is no list before closing is not remembered."""
+    async with behind_nginx(tmp_path, monkeypatch) as (house, client, reached):
+        draw = await open_draw(house)
+        await draw.enter()
+        paths = [f"/v1/events/{draw.event}/draw", f"/v1/events/{draw.event}/draw/entries"]
+        assert (await client.get(paths[1])).status_code == 404
+        await draw.close()
+        reached.clear()
+        visits = [client.get(path, headers={"accept-language": tag}) for path in paths for tag in LANGUAGES]
         assert {answer.status_code for answer in await asyncio.gather(*visits)} == {200}
         assert len(reached) == len(paths), reached
 

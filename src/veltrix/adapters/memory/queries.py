@@ -94,6 +94,11 @@ class MemoryQueries:
                 found[registration.id] = min(before, key=lambda each: each.arrival).id
         return found
 
+    async def listed_entries(self, event: str) -> list[str]:
+        self._check_open()
+        registrations = (self._tables.registrations[id_] for _, id_ in self._tables.arrivals.get(event, ()))
+        return [registration.id for registration in registrations if registration.is_listed()]
+
     async def waiting_ahead(self, registration: Registration) -> int:
         self._check_open()
         line = self._tables.waiting.get(registration.event, [])

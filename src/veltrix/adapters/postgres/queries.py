@@ -114,6 +114,7 @@ CROSS JOIN LATERAL (
     ORDER BY r.arrival LIMIT 1
 ) e
 """
+_ENTRIES: Final = "SELECT id, snapshot FROM ledger.registrations WHERE event = $1 AND status <> 'unverified'"
 _AHEAD: Final = """
 SELECT count(*) FROM ledger.registrations WHERE event = $1 AND status = 'waitlisted' AND arrival < $2
 """
@@ -202,6 +203,15 @@ class PostgresQueries:
         else:
             rows = await self._rows(_PAGE, wanted.event, after, limit)
         return [decode_registration(snapshot) for (snapshot,) in rows]
+
+    async def listed_entries(self, event: str) -> list[str]:
+        listed: list[str] = []
+        self._check_open()
+        async with self._postgres.snapshot() as link:
+            cursor = await self._postgres.within(link, link.connection.cursor(_ENTRIES, event))
+            while page := await self._postgres.within(link, cursor.fetch(SCAN_ROWS)):
+                listed += [id_ for id_, snapshot in page if decode_registration(snapshot).is_listed()]
+        return listed
 
     async def waiting_ahead(self, registration: Registration) -> int:
         ahead: int = await self._value(_AHEAD, registration.event, registration.arrival)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import sqlite3
 from collections.abc import AsyncGenerator, Sequence
+from contextlib import closing
 from typing import Any, Final, TypeVar
 
 from veltrix.adapters.sqlite.blocks import Blocks
@@ -46,6 +47,7 @@ _PENDING_DRAWS: Final = f"""
 SELECT {EVENT_COLUMNS} FROM events e INDEXED BY events_by_end CROSS JOIN counters c ON c.event = e.id
 WHERE e.status IN ('open', 'closed') AND instr(e.spec, CAST('{PENDING_DRAW}' AS BLOB)) ORDER BY e.id
 """
+_ENTRIES: Final = "SELECT id, snapshot FROM registrations WHERE event = ? AND status <> 'unverified'"
 _DECISION: Final = (
     f"SELECT {DECISION_COLUMNS} FROM decisions WHERE id IN ({of_commands('SELECT ?1 AS it', '?2', '?3')})"
 )
@@ -202,6 +204,15 @@ class SqliteQueries:
                     place, full = arrival, number == SCAN_ROWS
                 await asyncio.sleep(0)
         return found
+
+    async def listed_entries(self, event: str) -> list[str]:
+        listed: list[str] = []
+        async with self._snapshots.scan() as connection:
+            with closing(connection.execute(_ENTRIES, (event,))) as rows:
+                while page := rows.fetchmany(SCAN_ROWS):
+                    listed += [id_ for id_, snapshot in page if registration_of(snapshot).is_listed()]
+                    await asyncio.sleep(0)
+        return listed
 
     async def waiting_ahead(self, registration: Registration) -> int:
         with self._snapshots.now() as connection:

@@ -251,6 +251,9 @@ class SimLedger:
         """Return a page of registrations."""
         return await self._read(lambda ledger: ledger.registrations(wanted, after, limit))
 
+    async def listed_entries(self, event: str) -> Any:
+        return await self._read(lambda ledger: ledger.listed_entries(event))
+
     async def waiting_ahead(self, registration: Any) -> int:
         """Return how many wait before this registration."""
         return await self._read(lambda ledger: ledger.waiting_ahead(registration))

@@ -7,6 +7,7 @@ from veltrix.door.checkin import CheckInOperations
 from veltrix.door.walk_ins import WalkInOperations
 from veltrix.encoding.encryption import AddressHashes
 from veltrix.events.code_batches import AccessCodeOperations
+from veltrix.events.draw_files import DrawFileOperations
 from veltrix.events.operations import EventOperations
 from veltrix.events.plans import PlanOperations
 from veltrix.imports.operations import ImportOperations
@@ -129,6 +130,7 @@ def _events(base: Foundation, features: Features, pages: Pages) -> list[object]:
             series.generator,
             features.invitations.removal,
         ),
+        DrawFileOperations(base.ports.queries, base.ports.clock, base.settings),
         PlanOperations(base.ports.queries, base.event_cache, base.isolation, features.measurements),
         SeriesOperations(
             base.ports.queries,

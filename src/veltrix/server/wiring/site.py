@@ -7,6 +7,7 @@ from veltrix.server.wiring.features import Features
 from veltrix.server.wiring.foundation import Foundation
 from veltrix.site.common.pages import Pages
 from veltrix.site.common.transferred_tickets import TransferredTickets
+from veltrix.site.event.draw_page import DrawPages
 from veltrix.site.event.embedding import EmbeddedPages
 from veltrix.site.event.event_list import PublicEventListPages
 from veltrix.site.event.event_page import EventPages
@@ -146,6 +147,7 @@ def _event_pages(base: Foundation, features: Features, pages: Pages) -> list[obj
         events,
         EmbeddedPages(pages, events),
         InvitationPages(pages, features.invitations.answers, events),
+        DrawPages(ports.queries, pages, views, registrations.actions, base.settings),
         LegalPages(pages, base.stores.legal_texts),
         EventPreviewOperations(
             base.ports,

@@ -64,6 +64,7 @@ _BUNDLES: Final[dict[str, Bundle]] = {
         ScriptPart("#order", ("line.js", "typed_details.js", "order_form.js", "address.js")),
     ),
     "registration.js": (_KIT_SCRIPT, "registration.js"),
+    "draw.js": ("draw_protocol.js", "draw_check.js"),
     "address.js": ("address.js",),
     "form.js": ("checkout_base.js", "typed_details.js", "plain_form.js"),
 }

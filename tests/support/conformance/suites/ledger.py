@@ -447,6 +447,7 @@ async def test_a_draw_goes_on_from_the_ledger(ledger: Subject[WholeLedger], monk
         assert [pending.id for pending in await ledger.it.pending_draws()] == [event]
         await at.take_over()
         await at.decide(at.ask(step, event))
+        assert sorted(await ledger.it.listed_entries(event)) == sorted(entry.id for entry in entries)
     assert await ledger.it.pending_draws() == []
     view = await ledger.it.event(event)
     assert view is not None

@@ -1,0 +1,30 @@
+"""The published proof of a draw, as `docs/api/draw-protocol.md` defines it."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from msgspec import Meta, Struct
+
+Hash = Annotated[str, Meta(pattern="^[0-9a-f]{64}$", max_length=64)]
+PublicKey = Annotated[str, Meta(pattern="^[0-9a-f]{192}$", max_length=192)]
+Signature = Annotated[str, Meta(pattern="^[0-9a-f]{96}$", max_length=96)]
+
+
+class DrawProof(Struct, kw_only=True):
+    """What anybody needs, besides the list of entries, to repeat a draw. What is not known yet is null."""
+
+    protocol: str
+    event: str
+    phase: str
+    closes_at: str
+    commitment: Hash
+    chain_hash: Hash | None
+    public_key: PublicKey | None
+    closed_at: str | None = None
+    entries: int | None = None
+    list_hash: Hash | None = None
+    round: int | None = None
+    given_up_at: str | None = None
+    signature: Signature | None = None
+    secret: Hash | None = None

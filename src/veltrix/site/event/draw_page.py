@@ -1,0 +1,191 @@
+"""The pages that explain a draw and let a browser repeat it: a public one, and one for each entry."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from hashlib import sha256
+from typing import Any, Final, NamedTuple
+
+import msgspec
+
+from veltrix.commands.settings import LiveSettings
+from veltrix.domain import draw_protocol, limits
+from veltrix.domain.event import Event
+from veltrix.domain.registration import Registration
+from veltrix.events.draw_files import draw_proof
+from veltrix.formatting.formatter import Formatter
+from veltrix.ports.queries import Queries
+from veltrix.registrations.actions import RegistrationOperations
+from veltrix.schemas.draw_proof import DrawProof
+from veltrix.site.common.page_cache import RenderedPage
+from veltrix.site.common.pages import Pages
+from veltrix.site.event.event_views import EventViews
+from veltrix.texts import texts
+from veltrix.web.authorization import Audience
+from veltrix.web.operations import BY_LINK, html_page
+from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpRequest, HttpResponse
+
+_ROUND_URL: Final = "https://api.drand.sh/{chain}/public/{round}"
+"""Only a link. It is not a configured relay, because readers should not have to trust the operator's."""
+
+_Words = Mapping[str, Any]
+
+
+class Step(NamedTuple):
+    """One thing that the script checks, with what the page says if that succeeds and if it fails."""
+
+    name: str
+    claim: str
+    detail: str
+    failure: str
+
+
+@dataclass(frozen=True, slots=True)
+class DrawView:
+    """`entry`: the reader's entry id if it is on the list, and `place` the one that they were told."""
+
+    event_title: str
+    back: str
+    proof_path: str
+    list_path: str
+    proof_json: str
+    round_url: str
+    is_revealed: bool
+    is_unlisted: bool
+    entry: str
+    place: int | None
+    explanation: list[str]
+    steps: list[Step]
+    caveats: list[str]
+    numbers: list[tuple[str, str]]
+
+
+class DrawPages:
+    def __init__(
+        self,
+        queries: Queries,
+        pages: Pages,
+        views: EventViews,
+        registrations: RegistrationOperations,
+        settings: LiveSettings,
+    ) -> None:
+        self._queries = queries
+        self._pages = pages
+        self._views = views
+        self._registrations = registrations
+        self._settings = settings
+
+    @html_page("GET", "/e/{organizer}/{slug}/draw", "drawPage", Audience.EVERYBODY)
+    async def public_page(self, request: HttpRequest) -> HttpResponse:
+        event = (await self._views.public_event(request)).event
+
+        async def render() -> RenderedPage:
+            request.use_event_languages(event.spec)
+            return RenderedPage(await self._render(request, event, f"/e/{event.id}", None))
+
+        return await self._pages.cache.respond(
+            request, render, fresh_s=limits.EVENT_PAGE_FRESH_S, sources=event
+        )
+
+    @html_page("GET", "/r/{link}/draw", "drawCheckPage", Audience.HOLDER, *BY_LINK)
+    async def entry_page(self, request: HttpRequest) -> HttpResponse:
+        subject = await self._registrations.resolve_for_page(request)
+        view = await self._queries.event(subject.registration.event)  # the cache may lack the secret yet
+        if view is None:
+            raise Problem("unknown_event")
+        return await self._render(request, view.event, f"/r/{subject.link}", subject.registration)
+
+    async def _render(
+        self, request: HttpRequest, event: Event, back: str, registration: Registration | None
+    ) -> HttpResponse:
+        await self._pages.load_branding(request, event.organizer, event.id)
+        fmt = self._pages.formatter(request)
+        proof = draw_proof(event, fmt.now_ms, self._settings.current.beacon_public_key)
+        words = texts(fmt.language, "draw_check")
+        draw = _view(event, proof, registration, back, words, fmt)
+        return self._pages.page(request, "draw_check.html", draw=draw, words=words)
+
+
+def _view(
+    event: Event,
+    proof: DrawProof,
+    registration: Registration | None,
+    back: str,
+    words: _Words,
+    fmt: Formatter,
+) -> DrawView:
+    own = (registration.entry or None) if registration else None
+    entry = draw_protocol.entry_id(registration.id) if registration and own and own.listed else ""
+    proof_path = f"/v1/events/{event.id}/draw"
+    weaknesses = _weaknesses(event, proof)
+    caveats = [words["weaknesses"][weakness] for weakness in weaknesses]
+    is_from_drand = proof.signature is not None and "test_beacon" not in weaknesses
+    if proof.secret is not None and not caveats:
+        caveats = [words["limit"]]
+    sentences = ("sealed", "listed", *(("beacon", "both") if proof.chain_hash else ("no_beacon", "alone")))
+    return DrawView(
+        event_title=event.spec.title.best(fmt.language),
+        back=back,
+        proof_path=proof_path,
+        list_path="" if proof.list_hash is None else f"{proof_path}/entries",
+        proof_json=msgspec.json.encode(proof).decode(),
+        round_url=_ROUND_URL.format(chain=proof.chain_hash, round=proof.round) if is_from_drand else "",
+        is_revealed=proof.secret is not None,
+        is_unlisted=own is not None and not own.listed,
+        entry=entry,
+        place=own.place if own and entry else None,
+        explanation=[words["explanation"][sentence] for sentence in (*sentences, "limit")],
+        steps=_steps(event, proof, weaknesses, words, fmt, has_entry=bool(entry)),
+        caveats=caveats,
+        numbers=_numbers(proof, entry, words["labels"]),
+    )
+
+
+def _weaknesses(event: Event, proof: DrawProof) -> list[str]:
+    """Said by the server, so that readers without scripts learn of them too. The explanation of a draw
+    without a beacon says so itself."""
+    announced, progress = event.spec.draw, event.draw
+    late_ms = progress.closed_ms - announced.closes_ms if announced and progress else 0
+    applies = {
+        "no_beacon": proof.chain_hash is None and proof.secret is not None,
+        "given_up": proof.given_up_at is not None,
+        "test_beacon": proof.public_key not in (None, draw_protocol.QUICKNET.public_key),
+        "late": late_ms >= draw_protocol.ROUND_DELAY_MS,
+    }
+    return [weakness for weakness, holds in applies.items() if holds]
+
+
+def _steps(
+    event: Event, proof: DrawProof, weaknesses: list[str], words: _Words, fmt: Formatter, *, has_entry: bool
+) -> list[Step]:
+    if proof.closed_at is None or proof.entries is None:
+        return []
+    steps, zone = words["steps"], event.spec.time_zone
+    closed = f"{fmt.day(proof.closed_at, zone)}, {fmt.time(proof.closed_at, zone)}"
+    size = steps["entries"].format(count=fmt.count(proof.entries))
+    if proof.round is None or proof.signature is None:
+        beacon = steps["given_up" if proof.given_up_at else "no_beacon"], steps["alone"]
+    else:
+        source = steps["from_test" if "test_beacon" in weaknesses else "from_drand"]
+        beacon = steps["beacon"], source.format(time=fmt.time(draw_protocol.round_time_ms(proof.round), zone))
+    listed = "own_entry" if has_entry else "list"
+    return [
+        Step("secret", steps["secret"], steps["sealed"], steps["secret_failed"]),
+        Step("list", steps[listed], f"{closed} · {size}", steps[f"{listed}_failed"]),
+        Step("beacon", *beacon, steps["beacon_failed"]),
+    ]
+
+
+def _numbers(proof: DrawProof, entry: str, labels: _Words) -> list[tuple[str, str]]:
+    """Whole values: whoever forges one can make its beginning match."""
+    numbers = {
+        "entry": entry and f"{draw_protocol.short_entry(entry)} ({entry})",
+        "commitment": proof.commitment,
+        "list_hash": proof.list_hash,
+        "round": proof.round,
+        "randomness": proof.signature and sha256(bytes.fromhex(proof.signature)).hexdigest(),
+        "secret": proof.secret,
+    }
+    return [(labels[name], str(value)) for name, value in numbers.items() if value]

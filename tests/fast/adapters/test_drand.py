@@ -1,0 +1,100 @@
+"""Only the beacon's signature of the requested round is accepted, whatever relays do."""
+
+import threading
+
+import pytest
+
+from tests.support.drand import PUBLIC_KEY, REAL_ROUNDS, Fault, drand_double, sign
+from veltrix.adapters.drand import signatures
+from veltrix.adapters.drand.relays import DrandRelays
+from veltrix.adapters.drand.signatures import is_valid_signature
+from veltrix.domain.draw_protocol import QUICKNET
+from veltrix.ports.errors import Unavailable
+
+FIELD_PRIME = int(
+    "1a0111ea397fe69a4b1ba7b6434bacd764774b84f38512bf6730d2a0f6b0f6241eabfffeb153ffffb9feffffffffaaab", 16
+)
+HANGING = (Fault.SILENT, Fault.DRIPS)
+
+
+@pytest.mark.parametrize(("round_number", "signature"), REAL_ROUNDS.items())
+def test_real_rounds_are_valid_only_under_their_number_and_key(round_number, signature):
+    """As drand published them."""
+    assert is_valid_signature(QUICKNET.public_key, round_number, signature)
+    assert not is_valid_signature(QUICKNET.public_key, round_number + 1, signature)
+    assert not is_valid_signature(QUICKNET.public_key, round_number - 1, signature)
+    assert not is_valid_signature(PUBLIC_KEY, round_number, signature)
+    assert not is_valid_signature(QUICKNET.public_key, round_number, sign(round_number))
+
+
+def test_a_round_has_one_spelling():
+    """Another would give another seed: with the prime added to x, other flags, or more bytes."""
+    round_number = next(n for n in range(1, 99) if int(sign(n), 16) % 2**381 + FIELD_PRIME < 2**381)
+    signature = sign(round_number)
+    value = int(signature, 16)
+    others = [f"{value + FIELD_PRIME:096x}", *(f"{value ^ (1 << bit):096x}" for bit in (381, 382, 383))]
+    others += [signature + "00", signature[:-2], signature.upper(), f" {signature}", "", "zz" * 48]
+    assert is_valid_signature(PUBLIC_KEY, round_number, signature)
+    assert [other for other in others if is_valid_signature(PUBLIC_KEY, round_number, other)] == []
+
+
+def test_the_identity_and_impossible_rounds_are_refused():
+    """The identity as key and signature would satisfy the equation for every round."""
+    assert not is_valid_signature("c0" + "00" * 95, 1, "c0" + "00" * 47)
+    assert not is_valid_signature(PUBLIC_KEY, -1, sign(1))
+    assert not is_valid_signature(PUBLIC_KEY, 2**64 + 1, sign(1))
+
+
+async def test_quicknets_key_is_the_default():
+    """So the double's own signatures are refused, and a real round that it relays is accepted."""
+    with drand_double() as double:
+        double.recorded = {1000: REAL_ROUNDS[1000]}
+        beacon = DrandRelays([double.url], timeout_s=60)
+        assert await beacon.signature(1000) == REAL_ROUNDS[1000]
+        with pytest.raises(Unavailable, match="wrong signature"):
+            await beacon.signature(1001)
+
+
+@pytest.mark.parametrize("fault", [fault for fault in Fault if fault not in HANGING])
+async def test_the_next_relay_replaces_a_faulty_one(fault):
+    """Alone, the faulty one is named in the error. No redirect is followed."""
+    with drand_double() as faulty, drand_double() as sound:
+        faulty.fault = fault
+        with pytest.raises(Unavailable, match=faulty.url):
+            await DrandRelays([faulty.url], PUBLIC_KEY, 60).signature(5)
+        assert await DrandRelays([faulty.url, sound.url], PUBLIC_KEY, 60).signature(5) == sign(5)
+        assert faulty.requested == 2 * sound.requested == 2 * [f"/{QUICKNET.chain_hash}/public/5"]
+
+
+@pytest.mark.parametrize("fault", HANGING)
+async def test_a_relay_that_never_finishes_is_left(fault):
+    """Also one that keeps sending a little. Each relay gets its own time."""
+    with drand_double() as double:
+        double.fault = fault
+        with pytest.raises(Unavailable, match=r"Timeout.*; .*Timeout"):
+            await DrandRelays([double.url, double.url], PUBLIC_KEY, 0.2).signature(5)
+
+
+async def test_a_late_relay_is_passed_over():
+    """It does not have the round yet."""
+    with drand_double() as late, drand_double() as punctual:
+        late.late_ms = 10**13
+        assert await DrandRelays([late.url, punctual.url], PUBLIC_KEY, 60).signature(5) == sign(5)
+
+
+async def test_without_relays_the_error_names_the_setting():
+    """There are none by default."""
+    with pytest.raises(Unavailable, match=r"draws\.beacon_urls"):
+        await DrandRelays([]).signature(5)
+
+
+async def test_signatures_are_verified_off_the_event_loop(monkeypatch):
+    """A pairing takes milliseconds."""
+    threads = []
+    monkeypatch.setattr(
+        signatures, "is_valid_signature", lambda *_: not threads.append(threading.get_ident())
+    )
+    with drand_double() as double:
+        await DrandRelays([double.url], PUBLIC_KEY, 60).signature(5)
+    assert len(threads) == 1
+    assert threads != [threading.get_ident()]

@@ -1,0 +1,125 @@
+"""`veltrix draw verify` repeats a draw offline."""
+
+import gzip
+import json
+
+import pytest
+
+from tests.support.drand import PUBLIC_KEY, REAL_ROUNDS, sign
+from tests.support.draw_vectors import CASES, ENTRIES, LINES, PROOF, VALUES, file_of
+from veltrix.domain import limits
+
+PROOF_TEXT, LIST_TEXT = json.dumps(PROOF, indent=2), file_of(LINES)
+
+
+@pytest.fixture
+def verify(here, tmp_path):
+    """Runs the command on a proof (a dict or the file's bytes) and a list file."""
+
+    def run(*options, proof=PROOF, entries=LIST_TEXT):
+        (tmp_path / "proof").write_bytes(json.dumps(proof).encode() if isinstance(proof, dict) else proof)
+        (tmp_path / "list").write_bytes(entries.encode() if isinstance(entries, str) else entries)
+        return here("draw", "verify", "proof", "list", *options)
+
+    return run
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_each_variation_gets_its_verdict(verify, name):
+    """In JSON and in words. A weaker proof passes, and says so."""
+    case = CASES[name]
+    report = json.loads(verify("--json", proof=case.proof, entries=file_of(case.lines)).stdout)
+    assert (list(report["failures"]), report["weaknesses"]) == (case.failures, case.weaknesses)
+    ended = verify(proof=case.proof, entries=file_of(case.lines))
+    verdict = "FAIL:" if case.failures else "PASS, BUT WEAKER:" if case.weaknesses else "PASS:"
+    assert f"VERDICT {verdict}" in ended.stdout
+    assert ended.stdout.count("\nWEAKER ") == len(case.weaknesses)
+    assert ended.returncode == (1 if case.failures else 0)
+    assert (report["seed"] is None) == bool(case.failures)
+
+
+def test_an_entry_is_found_by_any_of_its_names(verify):
+    """Its id, its registration, and its short form however it is typed."""
+    for vector in ENTRIES:
+        typed = vector.short.lower().replace("-", "").replace("0", "o").replace("1", "l")
+        for name in (vector.entry, vector.entry.upper(), vector.registration, vector.short, f" {typed} "):
+            report = json.loads(verify("--entry", name, "--json").stdout)
+            assert (report["places"], report["seed"]) == ({vector.entry: vector.place}, VALUES["seed"])
+    assert f"has place {ENTRIES[0].place} of 5" in verify("--entry", ENTRIES[0].short).stdout
+    missing = verify("--entry", "ZZZZ-ZZZZ")
+    assert (missing.returncode, "not on the list" in missing.stdout) == (1, True)
+    assert verify("--entry", "Ada").returncode == 2
+
+
+def test_a_real_signature_of_another_round_fails(verify):
+    """The operator cannot pick a round."""
+    ended = verify(proof=PROOF | {"signature": REAL_ROUNDS[123]})
+    assert (ended.returncode, "did not sign round 1000" in ended.stdout) == (1, True)
+    ended = verify(proof=PROOF | {"signature": REAL_ROUNDS[123], "round": 123})
+    assert (ended.returncode, "round 1000 had to decide" in ended.stdout) == (1, True)
+
+
+def test_a_test_beacon_never_passes_as_drand(verify):
+    """Whichever key the proof names. With the key given, the proof is only a weaker one."""
+    proof = PROOF | {"signature": sign(1000), "public_key": PUBLIC_KEY}
+    assert verify(proof=proof).returncode == 1
+    assert verify(proof=proof | {"public_key": PROOF["public_key"]}).returncode == 1
+    ended = verify("--test-beacon-key", PUBLIC_KEY, proof=proof)
+    assert (ended.returncode, "WEAKER  the beacon was not drand" in ended.stdout) == (0, True)
+
+
+def test_before_the_draw_only_the_list_is_checked(verify):
+    """That is no pass."""
+    ended = verify("--entry", ENTRIES[0].short, proof=PROOF | {"secret": None, "signature": None})
+    assert ended.returncode == 1
+    assert all(words in ended.stdout for words in ("ok      list", "is in the file", "VERDICT INCOMPLETE"))
+
+
+@pytest.mark.parametrize(
+    "saved",
+    [
+        lambda text: text.replace("\n", "\r\n").encode("utf-8-sig"),
+        lambda text: text.replace("\n", "\r\n").encode("utf-16"),
+        lambda text: text.rstrip().encode(),
+        lambda text: f"\n{text}\n\n".encode(),
+        lambda text: gzip.compress(text.encode()),
+    ],
+    ids=["notepad", "powershell", "no last line feed", "blank lines", "still compressed"],
+)
+def test_files_are_read_as_people_save_them(verify, saved):
+    """The list's hash is that of its entries as they were published."""
+    assert verify(proof=saved(PROOF_TEXT), entries=saved(LIST_TEXT)).returncode == 0
+
+
+UNUSABLE = {
+    "swapped": ({"proof": LIST_TEXT.encode(), "entries": PROOF_TEXT}, "it is not JSON"),
+    "empty": ({"proof": b""}, "it is not JSON"),
+    "deep": ({"proof": b"[" * 50_000}, "it is not JSON"),
+    "saved error": ({"proof": {"title": "Not found"}}, "names no protocol"),
+    "newer": ({"proof": PROOF | {"protocol": "veltrix-draw-2"}}, "another protocol"),
+    "short secret": ({"proof": PROOF | {"secret": "00"}}, "$.secret"),
+    "line feed": ({"proof": PROOF | {"secret": PROOF["secret"] + "\n"}}, "$.secret"),
+    "no time": ({"proof": PROOF | {"closed_at": "soon"}}, "closed_at is not a time"),
+    "open": ({"proof": PROOF | {"list_hash": None}}, "before the list was fixed"),
+    "saved page": ({"entries": "<!DOCTYPE html>"}, "line 1 is not"),
+    "cut off": ({"entries": LIST_TEXT[:-9]}, "line 5 is not"),
+    "binary": ({"entries": b"\x80\x81"}, "not a text file"),
+    "cut off gzip": ({"entries": gzip.compress(LIST_TEXT.encode())[:40]}, "is damaged"),
+    "large": ({"proof": b" " * (limits.DRAW_PROOF_MAX_BYTES + 1)}, "too much"),
+    "large inside": ({"proof": gzip.compress(b" " * (limits.DRAW_PROOF_MAX_BYTES + 1))}, "too much"),
+}
+
+
+@pytest.mark.parametrize("name", UNUSABLE)
+def test_unusable_files_are_explained(verify, name):
+    """With exit code 2, and no verdict about the draw."""
+    files, message = UNUSABLE[name]
+    ended = verify(**files)
+    assert (ended.returncode, ended.stdout) == (2, "")
+    assert message in " ".join(ended.stderr.split())
+
+
+def test_a_missing_file_is_named(here):
+    """Nothing is created."""
+    ended = here("draw", "verify", "nothing.json", "list")
+    assert (ended.returncode, "nothing.json cannot be read" in ended.stderr) == (2, True)

@@ -1,0 +1,59 @@
+"""The suite of the port `Beacon`, in memory and over HTTP. No adapter needs an engine."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from tests.support.conformance.adapters import HandClock
+from tests.support.drand import PUBLIC_KEY, Fault, drand_double
+from veltrix.adapters.drand.relays import DrandRelays
+from veltrix.adapters.memory import MemoryBeacon
+from veltrix.domain.draw_protocol import round_time_ms
+from veltrix.ports.errors import Unavailable
+
+ROUND = 40_000_000
+
+
+@pytest.fixture(params=["memory", "drand"])
+def source(request):
+    """A `beacon`, its `clock` at the time of `ROUND`, and `set_down`."""
+    clock = HandClock(round_time_ms(ROUND))
+    if request.param == "memory":
+        beacon = MemoryBeacon(clock)
+        yield SimpleNamespace(
+            beacon=beacon, clock=clock, set_down=lambda down: setattr(beacon, "is_down", down)
+        )
+        return
+    with drand_double(clock.now_ms) as double:
+        yield SimpleNamespace(
+            beacon=DrandRelays([double.url], PUBLIC_KEY, timeout_s=60),
+            clock=clock,
+            set_down=lambda down: setattr(double, "fault", Fault.DOWN if down else None),
+        )
+
+
+async def test_each_round_has_one_signature_of_its_own(source):
+    """48 bytes in lower-case hex, and the same however much later it is requested."""
+    signature = await source.beacon.signature(ROUND)
+    assert (len(signature), bytes.fromhex(signature).hex()) == (96, signature)
+    source.clock.ms += 10**10
+    assert await source.beacon.signature(ROUND) == signature
+    assert await source.beacon.signature(ROUND + 1) != signature
+
+
+async def test_a_round_is_unavailable_before_its_time(source):
+    """The newest round is never returned in its place."""
+    source.clock.ms = round_time_ms(ROUND + 1) - 1
+    with pytest.raises(Unavailable):
+        await source.beacon.signature(ROUND + 1)
+    source.clock.ms += 1
+    assert await source.beacon.signature(ROUND + 1)
+
+
+async def test_an_outage_ends(source):
+    """It is reported as `Unavailable`, and leaves nothing behind."""
+    source.set_down(True)
+    with pytest.raises(Unavailable):
+        await source.beacon.signature(ROUND)
+    source.set_down(False)
+    assert await source.beacon.signature(ROUND)

@@ -1,0 +1,184 @@
+"""The published proof and list of a draw."""
+
+import asyncio
+import json
+
+import pytest
+
+from tests.support.drand import PUBLIC_KEY, drand_double
+from tests.support.draws import draw_body, open_draw
+from tests.support.house import EVENT, a_house, quick
+from veltrix.adapters.drand.relays import DrandRelays
+from veltrix.domain import draw_protocol, limits
+from veltrix.ops import draw_verification
+from veltrix.ops.draw_verification import Check, Weakness
+from veltrix.ports.errors import Unavailable
+
+NAMES = ("Ada", "Bob", "Cyd", "Dan", "Eve")
+
+
+def known(proof):
+    return {name for name, value in proof.items() if value is not None}
+
+
+async def verified(house, event, directory, public_key=draw_protocol.QUICKNET.public_key):
+    """What `veltrix draw verify` finds in the downloaded files."""
+    proof, entries = directory / "proof", directory / "entries"
+    proof.write_bytes((await house.public.get(f"/v1/events/{event}/draw")).content)
+    entries.write_bytes((await house.public.get(f"/v1/events/{event}/draw/entries")).content)
+    return draw_verification.verify(
+        draw_verification.read_proof(proof), draw_verification.read_list(entries), public_key
+    )
+
+
+def count_reads(house):
+    reads, listed_entries = [], house.ledger.listed_entries
+
+    async def counted(event):
+        reads.append(event)
+        await asyncio.sleep(0)
+        return await listed_entries(event)
+
+    house.ledger.listed_entries = counted
+    return reads
+
+
+async def test_each_phase_shows_only_what_is_known():
+    """The secret comes last, and the list exists from closing on. Nothing names a registration."""
+    async with a_house() as house:
+        draw = await open_draw(house)
+        path = f"/v1/events/{draw.event}/draw"
+        ada = await draw.enter()
+        response, early = await house.public.get(path), await house.public.get(f"{path}/entries")
+        opened = response.json()
+        assert response.headers["cache-control"] == "public, max-age=0, s-maxage=3"
+        assert (early.status_code, early.headers["cache-control"]) == (404, "no-store")
+        await draw.close()
+        closed, entries = (await house.public.get(path)).json(), await house.public.get(f"{path}/entries")
+        await draw.finish()
+        done = (await house.public.get(path)).json()
+
+    assert [proof["phase"] for proof in (opened, closed, done)] == ["open", "closed", "done"]
+    assert known(opened) == {
+        "protocol",
+        "event",
+        "phase",
+        "closes_at",
+        "commitment",
+        "chain_hash",
+        "public_key",
+    }
+    assert known(closed) - known(opened) == {"closed_at", "entries", "list_hash", "round"}
+    assert known(done) - known(closed) == {"secret", "signature"}
+    assert all(done[name] == closed[name] for name in known(closed) - {"phase"})
+    assert entries.text == ada["registration"]["entry"]["id"] + "\n"
+    assert "reg_" not in json.dumps(done)
+
+
+async def test_the_files_give_everybody_their_place(tmp_path):
+    """With the real adapter and a relay. Unconfirmed, withdrawn and late people are not listed, and erasing
+    one who is changes nothing."""
+    with drand_double(lambda: house.clock.now_ms()) as double:  # noqa: PLW0108 - the house comes later
+        beacon = DrandRelays([double.url], PUBLIC_KEY, 60)
+        async with a_house(quick(beacon_public_key=PUBLIC_KEY), beacon=beacon) as house:
+            draw = await open_draw(house)
+            entries = [await draw.enter(name) for name in NAMES]
+            await draw.request("Unconfirmed")
+            withdrawn = await draw.enter("Withdrawn")
+            (await house.public.post(f"/v1/registrations/{withdrawn['link']}/cancel")).raise_for_status()
+            await draw.close()
+            await draw.request("Late")
+            await draw.finish()
+            stored = sorted([await draw.stored(entry) for entry in entries], key=lambda one: one.entry.place)
+            erased = await house.organizer.post(
+                f"/v1/events/{draw.event}/erasures", json={"email": "ada@example.org"}
+            )
+            assert erased.is_success, erased.text
+            result = await verified(house, draw.event, tmp_path, PUBLIC_KEY)
+            as_quicknet = await verified(house, draw.event, tmp_path)
+
+    assert (result.passed, result.weaknesses) == (list(Check), [Weakness.TEST_BEACON])
+    assert result.order == [draw_protocol.entry_id(registration.id) for registration in stored]
+    assert list(as_quicknet.failures) == [Check.SIGNATURE]
+
+
+async def test_the_proof_shows_that_the_beacon_was_given_up_or_never_used(tmp_path):
+    """Both pass as weaker proofs, also with an empty list."""
+    async with a_house() as house:
+        alone = await open_draw(house, beacon=False)
+        await alone.finish()
+        given_up = await open_draw(house)
+        await given_up.enter()
+        await given_up.make_beacon_overdue()
+        (await house.organizer.post(f"/v1/events/{given_up.event}/draw/give-up-beacon")).raise_for_status()
+        await given_up.finish()
+        results = [await verified(house, draw.event, tmp_path) for draw in (alone, given_up)]
+    assert [(result.failures, result.weaknesses, len(result.order)) for result in results] == [
+        ({}, [Weakness.NO_BEACON], 0),
+        ({}, [Weakness.GIVEN_UP], 1),
+    ]
+
+
+@pytest.mark.parametrize("file", ["draw", "draw/entries"])
+async def test_only_public_draws_have_files(file):
+    """A draft has none even for its organizer, whose response a proxy would share."""
+    async with a_house() as house:
+        await house.adopted()
+        draft = (await house.organizer.post("/v1/events", json=EVENT | {"draw": draw_body(house)})).json()[
+            "id"
+        ]
+        for event in (draft, await house.open_event(), "evt_" + "0" * 32, "nothing"):
+            assert (await house.organizer.get(f"/v1/events/{event}/{file}")).status_code == 404
+
+
+async def test_a_crowd_shares_one_build_of_the_list():
+    """Every coding has the same content, and the list can be revalidated."""
+    async with a_house() as house:
+        draw = await open_draw(house)
+        for name in NAMES:
+            await draw.enter(name)
+        event, reads = await draw.close(), count_reads(house)
+        path, codings = f"/v1/events/{draw.event}/draw/entries", 3 * ["br", "gzip", "identity"]
+        responses = await asyncio.gather(
+            *(house.public.get(path, headers={"accept-encoding": coding}) for coding in codings)
+        )
+        again = await house.public.get(path, headers={"if-none-match": responses[0].headers["etag"]})
+    assert (len(reads), again.status_code) == (1, 304)
+    assert [response.headers.get("content-encoding", "identity") for response in responses] == codings
+    assert {draw_protocol.list_hash(response.content) for response in responses} == {event.draw.list_hash}
+    assert responses[0].headers["cache-control"] == "public, max-age=86400, immutable"
+
+
+async def test_a_list_that_cannot_be_rebuilt_is_not_served_or_remembered():
+    """Neither when the ledger fails, nor when it has other entries than were fixed."""
+
+    async def failing(_):
+        raise Unavailable("the ledger is down")
+
+    async def incomplete(_):
+        return []
+
+    async with a_house() as house:
+        draw = await open_draw(house)
+        await draw.enter()
+        await draw.close()
+        statuses = []
+        for read in (failing, incomplete, house.ledger.listed_entries):
+            house.ledger.listed_entries = read
+            statuses.append((await house.public.get(f"/v1/events/{draw.event}/draw/entries")).status_code)
+    assert statuses == [503, 503, 200]
+
+
+async def test_old_lists_make_room(monkeypatch):
+    """The newest is kept however large it is."""
+    monkeypatch.setattr(limits, "DRAW_LISTS_CACHED_BYTES", 1)
+    async with a_house() as house:
+        first, second = await open_draw(house), await open_draw(house)
+        for draw in (first, second):
+            await draw.enter()
+        for draw in (first, second):
+            await draw.close()
+        reads = count_reads(house)
+        for draw in (first, first, second, first):
+            (await house.public.get(f"/v1/events/{draw.event}/draw/entries")).raise_for_status()
+    assert reads == [first.event, second.event, first.event]

@@ -1,0 +1,83 @@
+"""The test vectors of docs/api/draw-protocol.md, and variations with what a verifier must say about each.
+
+The Python and the JavaScript implementation are both tested against them.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from hashlib import sha256
+from typing import NamedTuple
+
+from tests.support.paths import ROOT
+
+_TEXT = (ROOT / "docs/api/draw-protocol.md").read_text(encoding="utf-8").partition("## Test vectors")[2]
+_ROWS = [
+    [cell.strip(" `") for cell in line.strip("|").split("|")]
+    for line in _TEXT.splitlines()
+    if line.startswith("|") and "`" in line
+]
+
+
+class Vector(NamedTuple):
+    registration: str
+    entry: str
+    short: str
+    place: int
+    place_without_signature: int
+
+
+PROOF = json.loads(re.search(r"```json\n(.*?)```", _TEXT, re.DOTALL)[1])
+ENTRIES = [Vector(*row[:3], int(row[3]), int(row[4])) for row in _ROWS if len(row) == 5]
+VALUES = {row[0]: row[1] for row in _ROWS if len(row) == 2 and not row[1].isdecimal()}
+ROUNDS = {row[0]: int(row[1]) for row in _ROWS if len(row) == 2 and row[1].isdecimal()}
+LINES = sorted(vector.entry for vector in ENTRIES)
+assert (len(ENTRIES), len(VALUES), len(ROUNDS)) == (5, 4, 4), "the document's tables were not understood"
+
+
+def file_of(lines: list[str]) -> str:
+    return "".join(f"{line}\n" for line in lines)
+
+
+class Case(NamedTuple):
+    proof: dict
+    lines: list[str]
+    failures: list[str]
+    weaknesses: list[str]
+
+
+def _case(failure: str = "", weakness: str = "", lines: list[str] = LINES, **changes: object) -> Case:
+    return Case(PROOF | changes, lines, failure.split(), weakness.split())
+
+
+def _fitted(lines: list[str]) -> dict:
+    """A list that the proof does name, as a dishonest operator would publish it."""
+    return {"lines": lines, "entries": len(lines), "list_hash": sha256(file_of(lines).encode()).hexdigest()}
+
+
+_GIVEN_UP = {"given_up_at": "2023-08-23T16:30:00.000Z", "signature": None}
+_NO_BEACON = dict.fromkeys(("chain_hash", "public_key", "round", "signature"))
+_ALONE = _NO_BEACON | {"commitment": VALUES["commitment without a beacon"]}
+CASES = {
+    "valid": _case(),
+    "no entries": _case(**_fitted([])),
+    "no beacon": _case(weakness="no_beacon", **_ALONE),
+    "given up": _case(weakness="given_up", **_GIVEN_UP),
+    "almost late": _case(closes_at="2023-08-23T15:58:23.251Z"),
+    "late": _case(weakness="late", closes_at="2023-08-23T15:58:23.250Z"),
+    "early": _case("round", closes_at="2023-08-23T15:58:53.251Z"),
+    "other secret": _case("commitment", secret="ff" * 32),
+    "beacon denied afterwards": _case("commitment", "no_beacon", **_NO_BEACON),
+    "beacon dropped silently": _case("signature", signature=None),
+    "given up but signed": _case("signature", "given_up", given_up_at=_GIVEN_UP["given_up_at"]),
+    "signed without a beacon": _case("signature", "no_beacon", **_ALONE | {"signature": PROOF["signature"]}),
+    "round without a beacon": _case("round", "no_beacon", **_ALONE | {"round": 1000}),
+    "round too soon": _case("round", closed_at="2023-08-23T15:58:54.001Z"),
+    "other chain": _case("commitment round", chain_hash="ab" * 32),
+    "entry dropped": _case("list", lines=LINES[1:]),
+    "entry replaced": _case("list", lines=[*LINES[:-1], "f" * 64]),
+    "wrong count": _case("list", entries=6),
+    "entry twice": _case("list", **_fitted([LINES[0], *LINES])),
+    "unsorted": _case("list", **_fitted(LINES[::-1])),
+}

@@ -1,0 +1,77 @@
+"""A browser repeats a draw."""
+
+from tests.support.browser import browser
+from tests.support.draws import open_draw
+from tests.support.house import a_house
+from tests.support.serving import served_app
+from veltrix.site.common.draw_paths import draw_page_path
+
+TEXT = "document.querySelector('main').innerText"
+
+
+async def shown(tab, state):
+    await tab.until(f"document.getElementById('check').dataset.state === '{state}'")
+    return await tab.run(TEXT)
+
+
+async def test_an_entrant_checks_the_draw(tmp_path):
+    """It passes, fails with a changed list or place, recovers from a lost download, and is weaker without
+    the beacon. Without scripts there are the downloads, and no verdict."""
+    swap = {}
+
+    async def app(scope, receive, send):
+        async def tampered(message):
+            if message.get("status") == 200 and swap.get("down") and scope["path"].endswith("/entries"):
+                message["status"] = 502
+            if "headers" in message:
+                kept = [header for header in message["headers"] if header[0] != b"cache-control"]
+                message["headers"] = [*kept, (b"cache-control", b"no-store")]
+            if swap.get("old") and "body" in message:
+                message["body"] = message["body"].replace(swap["old"], swap["new"])
+            await send(message)
+
+        plain = [header for header in scope["headers"] if header[0] != b"accept-encoding"]
+        await house.service.app(scope | {"headers": plain}, receive, tampered)
+
+    async with a_house() as house, served_app(app) as url:
+        draw = await open_draw(house)
+        ada, bob, *_ = [await draw.enter(name) for name in ("Ada", "Bob", "Cyd", "Dan", "Eve")]
+        event = await draw.finish()
+        alone = await open_draw(house, beacon=False)
+        only = await alone.enter()
+        await alone.finish()
+        place, page = (await draw.stored(ada)).entry.place, f"{url}/r/{ada['link']}/draw"
+        with browser(tmp_path) as tab:
+            await tab.look(width=320, dark=False, language="en")
+            await tab.open(page)
+            text = await shown(tab, "passed")
+            for words in ("The draw checks out", f"gives place {place}", "5 entries", "can’t check drand’s"):
+                assert words in text
+            assert (await tab.violations(), await tab.off_screen()) == ([], [])
+
+            swap.update(old=b'data-place="%d"' % place, new=b'data-place="9"')
+            await tab.open(page)
+            assert "But we told you" in await shown(tab, "failed")
+            swap.update(old=bob["registration"]["entry"]["id"].encode(), new=b"f" * 64)
+            await tab.open(page)
+            text = await shown(tab, "failed")
+            assert ("The list was changed" in text, "gives place" in text) == (True, False)
+
+            swap.update(old=b"", down=True)
+            await tab.open(url + draw_page_path(event))
+            await shown(tab, "ready")
+            await tab.click("Check the draw")
+            assert "didn’t load" in await shown(tab, "unreachable")
+            swap.clear()
+            await tab.click("Check the draw")
+            assert "The closed list is unchanged" in await shown(tab, "passed")
+
+            await tab.open(f"{url}/r/{only['link']}/draw")
+            assert "Only partly checked" in await shown(tab, "weaker")
+
+            await tab.allow_scripts(False)
+            await tab.open(page)
+            text = await tab.run(TEXT)
+            assert all(words in text for words in ("can’t repeat the draw", "Download the list"))
+            assert "checks out" not in text
+            assert await tab.run("!document.querySelector('#steps').checkVisibility()")
