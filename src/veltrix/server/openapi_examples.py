@@ -21,6 +21,7 @@ _FILE_EXAMPLES: Final = {
     "application/xml": '<?xml version="1.0" encoding="UTF-8"?>\n<Document/>\n',
     "image/svg+xml": '<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 29 29"/>',
     "text/csv": "id,name,email\nreg_c0ffee5f0c4f7a1b2d4e6f8a9b0c1d2e,Ada Lovelace,ada@example.org\n",
+    "text/plain": "322722fe27153eca047a0433c9cdc672f30879dea45d7fc9e9fa0ef373085c02\n",
     "text/html": "<!doctype html>\n<title>Autumn evening</title>\n",
 }
 """Example content by media type. Binary types have no example."""

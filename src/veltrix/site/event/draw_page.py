@@ -133,7 +133,7 @@ def _view(
         proof_json=msgspec.json.encode(proof).decode(),
         round_url=_ROUND_URL.format(chain=proof.chain_hash, round=proof.round) if is_from_drand else "",
         is_revealed=proof.secret is not None,
-        is_unlisted=own is not None and not own.listed,
+        is_unlisted=own is not None and not own.listed and proof.list_hash is not None,
         entry=entry,
         place=own.place if own and entry else None,
         explanation=[words["explanation"][sentence] for sentence in (*sentences, "limit")],
