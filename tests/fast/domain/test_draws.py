@@ -49,7 +49,7 @@ def drawn(facts):
     return [fact.registration for fact in facts if fact.reason == DRAWN]
 
 
-def change(draw, **changes):
+def change(draw, /, **changes):
     event = draw.partition.event(draw.event)
     return draw.ask(ask.ChangeEvent(replace(event.spec, **changes), event.version), Actor.ORGANIZER)
 
@@ -303,7 +303,8 @@ def play(seed):
         made = partition.register(
             draw.event, *party, person=name, actor=actor, addons=addons, origin=Origin("network", name)
         )
-        known.append(made.decision.subject)
+        if made.decision.refusal is None:
+            known.append(made.decision.subject)
         if random.random() < 0.8:
             draw.verify(known[-1])
 
