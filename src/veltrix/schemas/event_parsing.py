@@ -64,11 +64,9 @@ def parse_event_spec(
     current_codes = current.access_codes if current else ()
     codes = tuple(parse_access_codes(body.access_codes, hashes, current_codes, faults))
     payment, batches = body.payment or None, body.code_batches or []
-    title = _parse_text("/title", body.title, faults)
-    description = None if body.description is None else _parse_text("/description", body.description, faults)
     spec = EventSpec(
         slug=body.slug,
-        title=title,
+        title=_parse_text("/title", body.title, faults),
         time_zone=resolve_time_zone(body.time_zone),
         starts_local=body.starts_at or "",
         ends_local=body.ends_at or "",
@@ -77,8 +75,8 @@ def parse_event_spec(
             _parse_category(f"/categories/{index}", category, body, faults)
             for index, category in enumerate(body.categories)
         ),
-        description=description,
-        venue=None if body.venue is None else _parse_text("/venue", body.venue, faults),
+        description=_parse_optional_text("/description", body.description, faults),
+        venue=_parse_optional_text("/venue", body.venue, faults),
         join_url=body.join_url or None,
         windows=_parse_windows(body, faults),
         seats_per_registration=body.seats_per_registration,
@@ -231,6 +229,10 @@ def _parse_text(pointer: str, text: TextOrString, faults: list[FieldFault]) -> T
         return Text(default if default in values else best_tag((default,), values) or default, values)
     faults.extend(FieldFault(pointer, fault.code) for fault in check_texts(pointer, {DEFAULT_LANGUAGE: text}))
     return Text(DEFAULT_LANGUAGE, {DEFAULT_LANGUAGE: text})
+
+
+def _parse_optional_text(pointer: str, text: TextOrString | None, faults: list[FieldFault]) -> Text | None:
+    return None if text is None else _parse_text(pointer, text, faults)
 
 
 def _parse_category(pointer: str, body: CategoryIn, event: EventIn, faults: list[FieldFault]) -> Category:

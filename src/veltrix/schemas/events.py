@@ -503,20 +503,19 @@ def event_out(
         changed_at=format_timestamp(event.changed_ms),
         url=url,
     )
-    if full:
-        _add_private_fields(body, spec, codes, hashes)
-    return body
+    return _with_private_fields(body, spec, codes, hashes) if full else body
 
 
-def _add_private_fields(
+def _with_private_fields(
     body: EventOut, spec: EventSpec, codes: dict[str, int] | None, hashes: KeyedHashes | None
-) -> None:
+) -> EventOut:
     body.access_codes = access_codes_out(spec, codes, hashes)
     body.code_batches = code_batches_out(spec, codes)
     body.metadata = dict(spec.metadata)
     body.join_url = spec.join_url
     limit = spec.unpaid_limit
     body.unpaid_limit = None if limit is None else UnpaidLimitOut(limit.network_percent, limit.mailbox_seats)
+    return body
 
 
 def _category_out(category: Category) -> CategoryOut:

@@ -150,7 +150,7 @@ UNSOUND: list[tuple[dict[str, Any], str, str]] = [
     ({"reminders": (24, 0)}, "reminders", "has 0"),
     ({"reminders": (2161,)}, "reminders", "has 2161"),
     ({"waitlist": Waitlist(0)}, "waitlist.size", "is 0"),
-    ({"waitlist": Waitlist(50_001)}, "waitlist.size", "is 50001"),
+    ({"waitlist": Waitlist(200_001)}, "waitlist.size", "is 200001"),
     ({"holds": Holds(9)}, "holds.ttl_s", "is 9"),
     ({"holds": Holds(90 * 24 * 3600 + 1)}, "holds.ttl_s", "is 7776001"),
     ({"access_codes": tuple(AccessCode(str(n)) for n in range(1_001))}, "access_codes", "has 1001"),

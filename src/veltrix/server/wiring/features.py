@@ -511,23 +511,9 @@ class Features:
         self.door_lists = DoorListOperations(
             base.ports.queries, base.ports.clock, base.signer, base.event_cache, door_tickets
         )
-        self.wallet_updates = WalletUpdates(
-            base.ports,
-            base.settings,
-            base.links,
-            base.event_cache,
-            base.stores.brandings,
-            base.stores.retries,
-        )
+        self.wallet_updates = _wallet_updates(base)
         self.measurements = _measurements(base)
-        self.draw_worker = DrawWorker(
-            base.ports.queries,
-            base.ports.clock,
-            base.event_cache,
-            base.submitter.gateway,
-            base.beacon,
-            base.meters,
-        )
+        self.draw_worker = _draw_worker(base)
         self.exports = RegistrationExports(
             base.ports.queries, base.event_cache, base.rows, base.isolation, base.people
         )
@@ -663,6 +649,18 @@ def _registration_operations(base: Foundation) -> RegistrationOperations:
         base.stores.series,
         base.booked_occurrences,
         base.billing.bills,
+    )
+
+
+def _draw_worker(base: Foundation) -> DrawWorker:
+    ports, gateway = base.ports, base.submitter.gateway
+    return DrawWorker(ports.queries, ports.clock, base.event_cache, gateway, base.beacon, base.meters)
+
+
+def _wallet_updates(base: Foundation) -> WalletUpdates:
+    stores = base.stores
+    return WalletUpdates(
+        base.ports, base.settings, base.links, base.event_cache, stores.brandings, stores.retries
     )
 
 
