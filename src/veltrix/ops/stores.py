@@ -32,9 +32,13 @@ if TYPE_CHECKING:
 
 
 async def audit(config: Config, step: Step) -> AuditReport:
-    """Audit the ledger and the journal of the data directory or the cluster of `config`."""
+    """Audit the ledger, the draws and the journal of the data directory or the cluster of `config`."""
+    from veltrix.adapters.drand.signatures import is_valid_signature
+    from veltrix.domain.draw_protocol import QUICKNET
     from veltrix.ops.audit import audit as run_audit  # needs a ledger in memory, and other commands do not
+    from veltrix.ops.draw_audit import DrawAudit
 
+    draws = DrawAudit(partial(is_valid_signature, config.draws.test_beacon_key or QUICKNET.public_key))
     queries: Queries
     async with AsyncExitStack() as stack:
         if config.clustered:
@@ -42,7 +46,7 @@ async def audit(config: Config, step: Step) -> AuditReport:
             from veltrix.app.engines import opened_for_audit
 
             log, postgres = await opened_for_audit(config, stack)
-            report, queries = await run_audit(log, postgres, step), postgres
+            report, queries = await run_audit(log, postgres, step, draws.read), postgres
         else:
             DataDirectory.of(config).refuse_half_copied()
             directory = config.data.directory
@@ -50,7 +54,8 @@ async def audit(config: Config, step: Step) -> AuditReport:
             stack.push_async_callback(own.close)
             queries = ledger = await sqlite.SqliteLedger.open(directory / "ledger.db", read_only=True)
             stack.push_async_callback(ledger.close)
-            report = await run_audit(renumbered(log), ledger, step)
+            report = await run_audit(renumbered(log), ledger, step, draws.read)
+        report.add_draws(draws)
         if report.passed:
             report.add_journal(await audit_journal(config, queries, log.identity.partitions, step))
         return report

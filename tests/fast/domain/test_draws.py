@@ -17,7 +17,6 @@ from veltrix.domain.commands import Actor
 from veltrix.domain.event import (
     AccessCode,
     DrawPhase,
-    OfSeries,
     OnlinePayment,
     PaymentTerms,
     PoolSpec,
@@ -25,7 +24,6 @@ from veltrix.domain.event import (
     Waitlist,
     WaitlistMode,
 )
-from veltrix.domain.event_validation import check_spec
 from veltrix.domain.facts import DRAWN, FactKind
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import Origin
@@ -255,25 +253,8 @@ def test_entries_are_bounded(monkeypatch):
     assert draw.verify(waiting).decision.refusal is Refusal.FULL
 
 
-@pytest.mark.parametrize(
-    ("changes", "code"),
-    [
-        ({"needs_approval": True}, "draw_with_approval"),
-        ({"invited_only": True}, "draw_invited_only"),
-        ({"series": OfSeries("srs_1")}, "draw_in_series"),
-        ({"starts_local": "2027-01-01T10:00"}, "draw_after_start"),
-        (
-            {
-                "pools": (PoolSpec("main", 9), PoolSpec("early", 2)),
-                "categories": (category("early", "main", "early"), category("std", after="early")),
-            },
-            "draw_price_steps",
-        ),
-    ],
-)
-def test_what_does_not_go_with_a_draw(changes, code):
-    """Each has a fault of its own. Older rules get no draw at all."""
-    assert [fault.code for fault in check_spec(draw_spec(**changes))] == [code]
+def test_older_rules_get_no_draw():
+    """They would sell the seats in order of arrival."""
     assert oldest_rules_for(ask.CreateEvent(draw_spec(), "key")) == 11
 
 

@@ -24,6 +24,8 @@ from veltrix.domain.event import (
     Day,
     Discount,
     DiscountKind,
+    Draw,
+    Event,
     EventSpec,
     Form,
     Holds,
@@ -42,7 +44,13 @@ from veltrix.domain.event import (
     Waitlist,
     Window,
 )
-from veltrix.domain.event_validation import Fault, check_change, check_sold_days, check_spec
+from veltrix.domain.event_validation import (
+    Fault,
+    check_change,
+    check_entered_draw,
+    check_sold_days,
+    check_spec,
+)
 from veltrix.domain.recorded_faults import recorded
 
 SOUND = event_spec(form=Form(2, 1, (Question("meal", text("Meal")),)))
@@ -173,7 +181,18 @@ def of_payment(**changes: Any) -> dict[str, Any]:
     return {"payment": PaymentTerms(transfer=replace(TRANSFER, **changes))}
 
 
+DRAW = Draw(SOUND.starts_ms() - 1)
+EARLY = {
+    "pools": (POOL, PoolSpec("early", 2)),
+    "categories": (category("early", "main", "early"), category("std", after="early")),
+}
 UNSOUND += [
+    ({"draw": replace(DRAW, payment_days=0)}, "draw.payment_days", "0"),
+    ({"draw": Draw(SOUND.starts_ms())}, "draw.closes_ms", "draw_after_start"),
+    ({"draw": DRAW, "needs_approval": True}, "draw", "draw_with_approval"),
+    ({"draw": DRAW, "invited_only": True}, "draw", "draw_invited_only"),
+    ({"draw": DRAW, "series": OfSeries("srs_1")}, "draw", "draw_in_series"),
+    ({"draw": DRAW, **EARLY}, "draw", "draw_price_steps"),
     (of_category(addon_to=()), "categories", "are all add-ons"),
     ({"approval_days": 0}, "approval_days", "0"),
     ({"needs_approval": True, "series": OfSeries("srs_1")}, "needs_approval", "series"),
@@ -439,11 +458,16 @@ def test_every_fault_can_be_reached(monkeypatch: pytest.MonkeyPatch):
         return Fault(*parts)
 
     monkeypatch.setattr(event_validation, "Fault", reach)
+    entered = Event("evt_1", "org_1", replace(SOUND, draw=DRAW), "key", 0, 0)
     checks: list[Callable[[], object]] = [
         *(lambda changes=row[0]: check_spec(replace(SOUND, **changes)) for row in UNSOUND),
         *(
             lambda changes=row[0]: check_change(SOUND, replace(SOUND, **changes), published=True)
             for row in CHANGES
+        ),
+        *(
+            lambda draw=draw: check_entered_draw(entered, replace(SOUND, draw=draw), DRAW.closes_ms)
+            for draw in (None, replace(DRAW, beacon=False), Draw(0))
         ),
         lambda: check_sold_days(replace(SOUND, days=(FIRST,)), SOUND),
     ]
