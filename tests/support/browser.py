@@ -155,6 +155,12 @@ class Browser:
         """Give the reader's clock this time zone."""
         await asyncio.to_thread(self._ask, "Emulation.setTimezoneOverride", {"timezoneId": time_zone})
 
+    async def shift_clock(self, by_ms: int) -> None:
+        """Make `Date.now` wrong by so much more, on this page and the following ones."""
+        source = f"Date.now = ((now) => () => now() + {by_ms})(Date.now); 0"
+        await asyncio.to_thread(self._ask, "Page.addScriptToEvaluateOnNewDocument", {"source": source})
+        await self.run(source)
+
     async def plug_in_authenticator(self) -> None:
         """Give this tab an authenticator for passkeys, whose owner confirms everything."""
         kind = {"protocol": "ctap2", "transport": "internal", "hasResidentKey": True}

@@ -132,6 +132,8 @@ PAGE_RETRY_MAX_S: Final = 60
 EVENT_PAGE_FRESH_S: Final = 10.0
 """After how long the page of an unchanged event is rendered again, for its deadlines."""
 SERIES_PAGE_FRESH_S: Final = 1.0
+TICKET_COUNTDOWN_MS: Final = 24 * 3_600_000
+"""While other tickets are on sale, an event's page counts down to a later one only for so long."""
 CHECKOUT_VIEW_FRESH_S: Final = 1.0
 """How old the free seats may be that the second step of the checkout is rendered with."""
 FEW_TICKETS_LEFT: Final = 20

@@ -16,7 +16,7 @@ from veltrix.web.requests import JSON, HttpResponse
 
 URL_ATTRIBUTES: Final = (
     "href", "src", "action", "formaction",
-    "data-frame", "data-keep", "data-live", "data-page", "data-path",
+    "data-countdown", "data-frame", "data-keep", "data-live", "data-page", "data-path",
     "data-root", "data-stream", "data-worker",
 )  # fmt: skip
 """The attributes of our pages that hold URLs."""

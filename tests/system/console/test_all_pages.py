@@ -80,6 +80,7 @@ NOT_LINKED = {
     "/readyz": "for operators",
     "/r/{link}/apple-wallet/{seat}": "needs a certificate of Apple's",
     "/seats/{event}": "the script of the event's page loads it",
+    "/time": "the countdown of the event's page loads it",
     "/reserved/{event}": "the script of the event's page loads it",
     "/r/{link}/checkout": "the order form leads there",
     "/r/{link}/paid": "the payment provider leads there",

@@ -209,7 +209,8 @@ class Visitor:
         self._seats_address = f"{form.data['data-root']}seats/{form.settings['event']}"
         self._watch_seats(_SEATS_RARELY_S)
         if opens_ms := int(form.data["data-opens"]):
-            await self._browser.fetch(Step.SEATS, self._seats_address, "Cache-Control: no-cache\r\n")
+            await self._browser.load_files(Step.FILES, [form.data["data-countdown"]])  # countdown.js
+            await self._browser.fetch(Step.SEATS, f"{form.data['data-root']}time", "")
             await asyncio.sleep(opens_ms / 1000 - time.time())
         if self._habits.typing_s and not visit.ordered_ns:
             await asyncio.sleep(self._habits.typing_s)

@@ -79,6 +79,7 @@ from veltrix.site.common.ticket_types import (
     would_be_waitlisted,
 )
 from veltrix.site.event.checkout_view import Checkout, has_too_low_price, quote_form
+from veltrix.site.event.countdown import countdown_of
 from veltrix.site.event.event_list import PublicEventListPages
 from veltrix.site.event.event_views import EventViews
 from veltrix.site.event.page_metadata import event_head
@@ -225,6 +226,14 @@ class EventPages:
         return await self._pages.cache.respond(
             request, render, fresh_s=limits.EVENT_PAGE_FRESH_S, sources=view.next_offset
         )
+
+    @Operation(
+        "GET", "/time", "serverTime", "The time, for countdowns", documented=False,
+        open_to=Audience.EVERYBODY, always=True,
+    )  # fmt: skip
+    async def time(self, request: HttpRequest) -> HttpResponse:
+        """Never cached. Refusing it would cost as much as answering."""
+        return json_response({"now_ms": self._ports.clock.now_ms()})
 
     def preview(self, request: HttpRequest, view: EventView) -> HttpResponse:
         """Render the page of an event that is not public, with registration disabled."""
@@ -527,6 +536,9 @@ class EventPages:
         if has_form and not any(seat.asks for seat in checkout.seats[1:]):
             is_details = False
         counted = None if _shows_seats_only(request) else counted_seats(view.event.spec)
+        countdown = None
+        if not (notice == _PREVIEW_NOTICE or request.course or event.spec.invited_only):
+            countdown = countdown_of(page_view, event.spec, fmt, has_form=has_form or is_details)
         may_refresh = request.method != "POST" and not errors  # asking again must not repeat an attempt
         response = self._pages.page(
             request,
@@ -538,7 +550,7 @@ class EventPages:
             terms=terms_fingerprint(view.event.spec),
             locale=self._pages.mail_locale(request, view.event),
             key="" if everybody else self._idempotency_key(values),
-            opens=page_view.opens_in_ms and fmt.now_ms + page_view.opens_in_ms,
+            countdown=countdown,
             reservation=self._reservations.notice(request.last_order, event, values.get("code", "")),
             shows=shown_state(view, fmt.now_ms, counted, with_seats=not is_details) if may_refresh else None,
             counted=counted,

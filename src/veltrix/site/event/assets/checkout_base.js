@@ -66,14 +66,7 @@ export function isOutdated({ edition, waiting, pools }) {
   return !`${[edition, waiting, ...free]},`.startsWith(form.dataset.shows ?? "");
 }
 
-// Waits until registration opens by the server's clock. The page cannot say the time, as it may come from a
-// cache. `Date` has whole seconds: a clock that agrees with it is taken to be right.
-export async function opening() {
-  const askedAt = Date.now();
-  const answer = await fetch(`${root}seats/${settings.event}`, { cache: "no-store" }).catch(() => null);
-  const serverAt = Date.parse(answer?.headers.get("Date"));
-  const offset = Date.now() < serverAt || askedAt >= serverAt + 1000 ? serverAt - Date.now() : 0;
-  for (let left; (left = form.dataset.opens - offset - Date.now()) > 0;) {
-    await new Promise((resolve) => setTimeout(resolve, Math.min(left, 1000)));
-  }
-}
+// Only pages before an opening name this script.
+export const loadCountdown = () => import(form.dataset.countdown);
+// Without it the form stays usable: the server refuses what comes too early.
+export const opening = () => loadCountdown().then(({ countDown }) => countDown(form), () => {});

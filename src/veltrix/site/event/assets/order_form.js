@@ -295,16 +295,14 @@ addEventListener("pageshow", ({ persisted }) => {
 // Whoever is early fills in the form, and sends it once registration is open.
 if (form.dataset.opens !== "0") {
   orderButton.disabled = true;
-  opening().then(() => {
-    orderButton.disabled = false;
-    byId("opens")?.remove();
-  });
+  opening().then(() => (orderButton.disabled = false));
 }
 // A form that was begun stays: the server says what has changed before it takes the order.
 const lookEvery = watchSeats((latest) => {
   const isBegun = field("name")?.value || form.contains(document.activeElement) || orderButton.ariaBusy;
-  if (isOutdated(latest) && !isBegun && !hasReservation()) location.reload();
-  else takeSeats(latest);
+  if (isOutdated(latest) && !isBegun && !hasReservation()) return location.reload();
+  if (isOutdated(latest) && orderButton.disabled) loadCountdown().then(({ readOpening }) => readOpening(form));
+  takeSeats(latest);
 });
 if (navigationType === "reload" && stored("sent")) {
   setSending(true);

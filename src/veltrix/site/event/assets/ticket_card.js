@@ -62,14 +62,20 @@ function start() {
   if (form.method === "get") {
     form.append(Object.assign(document.createElement("input"), { type: "hidden", name: "js", value: "1" }));
   }
-  if (isEarly || !form.dataset.shows || form.dataset.opens === "0") return;
+  if (!isEarly && form.dataset.opens !== "0") showOpening();
+}
+
+// Tickets that can be chosen already need no request. For the others, a cache may have the old page for a moment.
+async function showOpening() {
   isEarly = true;
-  opening().then(() =>
-    setTimeout(() => {
-      isEarly = false;
-      showCurrentPage();
-    }, 200 + 2000 * Math.random())
-  );
+  await opening();
+  const { opens } = form.dataset;
+  for (let ms = 100; ms < 9_000 && form.dataset.opens === opens && "fetches" in form.dataset; ms *= 1.5) {
+    await showCurrentPage();
+    await new Promise((resolve) => setTimeout(resolve, ms));
+  }
+  isEarly = false;
+  if (![opens, "0"].includes(form.dataset.opens)) showOpening();
 }
 
 // Keeps the choice, a typed code and the focus. If a cache has an old page, the next look asks again.
@@ -81,6 +87,7 @@ async function showCurrentPage() {
   if (!current.matches(".tickets")) return location.reload();
   const focused = [...form.elements].indexOf(document.activeElement);
   if (byId("code-field")) page.getElementById("code-field")?.replaceWith(byId("code-field"));
+  delete form.dataset.fetches;
   Object.assign(form.dataset, current.dataset);
   Object.assign(settings, JSON.parse(form.dataset.settings));
   form.replaceChildren(...current.childNodes);

@@ -1,0 +1,50 @@
+"""What a page needs to count down to the opening of a sale. `countdown.js` does that."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from veltrix.domain import limits
+from veltrix.domain.event import EventSpec
+from veltrix.formatting.formatter import Formatter
+from veltrix.site.common.event_view import EventPageView
+from veltrix.site.common.ticket_types import CategoryAvailability, moment_text
+from veltrix.texts import texts
+
+_OLDEST_PAGE_S: Final = int(limits.EVENT_PAGE_FRESH_S) + limits.PAGE_SHARED_S + 1
+
+
+class Countdown(NamedTuple):
+    """`adds_tickets`: the page lacks tickets that go on sale then, so it must be loaded again. Without
+    JavaScript it reloads after `refresh_s`, which is early enough even for a page from the caches."""
+
+    opens_ms: int
+    title: str
+    adds_tickets: bool
+    refresh_s: int
+
+
+def countdown_of(
+    page_view: EventPageView, spec: EventSpec, fmt: Formatter, *, has_form: bool
+) -> Countdown | None:
+    """To the opening of registration; else, while tickets are chosen, to the next one that goes on sale."""
+    later = {
+        category.key: category.window.opens_ms
+        for category in spec.categories
+        if category.window is not None and category.window.opens_ms
+    }
+    waiting = sorted(
+        (later[ticket.key], ticket.title)
+        for ticket in page_view.tickets
+        if ticket.offer is CategoryAvailability.LATER and ticket.note
+    )
+    if page_view.opens:
+        opens_ms, title = fmt.now_ms + page_view.opens_in_ms, page_view.opens
+    elif waiting and not has_form and waiting[0][0] - fmt.now_ms <= limits.TICKET_COUNTDOWN_MS:
+        opens_ms, ticket_title = waiting[0]
+        template = texts(fmt.language, "pages")["ticket_opens"]
+        title = template.format(ticket=ticket_title, time=moment_text(spec, opens_ms, fmt))
+    else:
+        return None
+    adds_tickets = bool(page_view.closed) or any(at_ms <= opens_ms for at_ms, _ in waiting)
+    return Countdown(opens_ms, title, adds_tickets, max(1, (opens_ms - fmt.now_ms) // 1000 - _OLDEST_PAGE_S))

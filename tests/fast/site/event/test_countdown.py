@@ -1,0 +1,60 @@
+"""What the page before a sale tells its script, and visitors without one."""
+
+from __future__ import annotations
+
+import re
+from datetime import UTC, datetime
+
+import pytest
+
+from tests.support.house import a_house
+from veltrix.domain import limits
+
+
+def after(house, seconds):
+    return f"{datetime.fromtimestamp(house.clock.now_ms() // 1000 + seconds, UTC):%FT%TZ}"
+
+
+def refresh_s(page):
+    refresh = re.search(r'<noscript><meta http-equiv="refresh" content="(\d+)"', page)
+    return refresh and int(refresh[1])
+
+
+async def test_the_time_is_exact_and_never_cached():
+    """Whole seconds would put some visitors a second behind others."""
+    async with a_house() as house:
+        house.freeze_clock()
+        answer = await house.public.get("/time")
+        assert answer.json() == {"now_ms": house.clock.now_ms()}
+        assert answer.headers["cache-control"] == "no-store"
+
+
+@pytest.mark.parametrize("left_s", [3600, 20, 5])
+async def test_a_page_without_tickets_reloads_in_time_without_javascript(left_s):
+    """Even if it has been in both caches as long as it can."""
+    async with a_house() as house:
+        event = await house.open_event(categories=[{"key": "std", "opens_at": after(house, left_s)}])
+        house.freeze_clock()
+        page = (await house.public.get(f"/e/{event}")).text
+        assert "data-fetches" in page
+        assert 1 <= refresh_s(page) <= max(1, left_s - limits.EVENT_PAGE_FRESH_S - limits.PAGE_SHARED_S)
+
+
+async def test_a_form_that_can_be_prepared_is_not_loaded_again():
+    """Neither by its script nor without one. Once the sale is open, the countdown is not loaded at all."""
+    async with a_house() as house:
+        event = await house.open_event(windows=[{"opens_at": after(house, 3600)}])
+        page = (await house.public.get(f"/e/{event}")).text
+        assert ("countdown.js" in page, "data-fetches" in page, refresh_s(page)) == (True, False, None)
+        assert "countdown" not in (await house.public.get(f"/e/{await house.open_event()}")).text
+
+
+@pytest.mark.parametrize(("left_s", "counts"), [(3600, True), (30 * 86_400, False)])
+async def test_a_later_ticket_has_a_countdown_on_its_last_day(left_s, counts):
+    """Such as the general sale after a presale."""
+    async with a_house() as house:
+        later = {"key": "general", "title": "General", "opens_at": after(house, left_s)}
+        event = await house.open_event(categories=[{"key": "std"}, later])
+        page = (await house.public.get(f"/e/{event}?lang=en")).text
+        assert ("General: on sale from" in page, "data-fetches" in page) == (counts, counts)
+        assert refresh_s(page) is None

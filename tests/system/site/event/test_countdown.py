@@ -1,0 +1,114 @@
+"""The page before a sale counts down by the server's clock, and opens without a reload."""
+
+from __future__ import annotations
+
+from collections import Counter
+from datetime import UTC, datetime
+
+import pytest
+
+from tests.support.browser import browser
+from tests.support.house import a_house
+from tests.support.serving import served_app
+
+HOUR_MS = 3_600_000
+FREE = [{"key": "std", "title": "Admission"}]
+TIMER = "document.querySelector('[role=timer]').textContent"
+IS_LOCKED = "document.getElementById('order').disabled"
+COMES_BACK = "document.dispatchEvent(new Event('visibilitychange'))"
+
+
+class Proxy:
+    """Counts requests, and answers the next `stale` ones for a page with the first answer that it saw."""
+
+    def __init__(self, house):
+        self.app, self.asked, self.stale, self.kept = house.service.app, Counter(), 0, []
+
+    async def __call__(self, scope, receive, send):
+        """Answer one request."""
+        self.asked[scope["path"]] += 1
+        is_page = scope["path"].startswith("/e/")
+        if is_page and self.stale:
+            self.stale -= 1
+            for message in self.kept:
+                await send(message)
+            return
+
+        async def keep(message):
+            if is_page and self.asked[scope["path"]] == 1:
+                self.kept.append(message)
+            await send(message)
+
+        await self.app(scope, receive, keep)
+
+
+def in_two_hours(house):
+    return f"{datetime.fromtimestamp(house.clock.now_ms() // 1000 + 7200, UTC):%FT%TZ}"
+
+
+async def sleep_through(house, tab, duration_ms):
+    """Time passes for the server and the phone, but not for the phone's timers."""
+    now_ms = house.clock.now_ms
+    house.clock.now_ms = lambda: now_ms() + duration_ms
+    await tab.shift_clock(duration_ms)
+    await tab.run(COMES_BACK)
+
+
+@pytest.mark.parametrize("error_ms", [24 * HOUR_MS, -24 * HOUR_MS], ids=["fast", "slow"])
+async def test_the_form_opens_by_the_servers_clock(tmp_path, error_ms):
+    """Whatever the phone's clock says, also after it was set or the phone slept. Ticking asks nobody."""
+    async with a_house() as house:
+        event = await house.open_event(categories=FREE, windows=[{"opens_at": in_two_hours(house)}])
+        proxy = Proxy(house)
+        async with served_app(proxy) as url:
+            with browser(tmp_path) as tab:
+                await tab.look(width=320, dark=False, language="en")
+                await tab.shift_clock(error_ms)
+                await tab.open(f"{url}/e/{event}")
+                await tab.until(f"{TIMER}.startsWith('1:59:')")
+                await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
+                assert (await tab.violations(), await tab.off_screen()) == ([], [])
+
+                await tab.shift_clock(3 * HOUR_MS)
+                await tab.until(f"{TIMER} !== {await tab.run(TIMER)!r}")
+                await tab.until(f"{TIMER} !== {await tab.run(TIMER)!r}")
+                assert (await tab.run(TIMER))[:3] == "1:5" and await tab.run(IS_LOCKED)
+
+                await sleep_through(house, tab, HOUR_MS)
+                await tab.until(f"/^5\\d:/.test({TIMER})")
+                opens_ms = int(await tab.run("document.getElementById('form').dataset.opens"))
+                await sleep_through(house, tab, opens_ms - house.clock.now_ms() - 1_500)
+                await tab.until(f"!{IS_LOCKED}")
+                assert house.clock.now_ms() >= opens_ms
+                assert proxy.asked[f"/e/{event}"] == 1
+                await tab.leave("document.getElementById('order').click()")
+                assert "You’re going" in await tab.run("document.body.innerText")
+
+
+async def test_tickets_appear_although_a_cache_has_the_old_page(tmp_path):
+    """Tickets with their own opening cannot be chosen before it, so the page asks until it has them."""
+    async with a_house() as house:
+        tickets = [{"key": "std", "price": {"amount_minor": 900}, "opens_at": in_two_hours(house)}]
+        event, proxy = await house.open_event(categories=tickets), Proxy(house)
+        async with served_app(proxy) as url:
+            with browser(tmp_path) as tab:
+                await tab.open(f"{url}/e/{event}?lang=en")
+                await tab.until(f"{TIMER}.startsWith('1:59:')")
+                assert not await tab.run("!!document.querySelector('[name=step]')")
+                proxy.stale = 2
+                await sleep_through(house, tab, 2 * HOUR_MS)
+                await tab.until("document.querySelector('[name=step]')")
+                assert proxy.stale == 0
+
+
+async def test_a_begun_form_follows_an_earlier_opening(tmp_path):
+    """It is not reloaded, and keeps what was typed."""
+    async with a_house() as house, served_app(house.service.app) as url:
+        event = await house.open_event(categories=FREE, windows=[{"opens_at": in_two_hours(house)}])
+        with browser(tmp_path) as tab:
+            await tab.open(f"{url}/e/{event}?lang=en")
+            await tab.fill({"Name": "Ada"})
+            assert await tab.run(IS_LOCKED)
+            assert (await house.organizer.patch(f"/v1/events/{event}", json={"windows": []})).is_success
+            await tab.until(f"({COMES_BACK}, !{IS_LOCKED})")
+            assert await tab.run("document.getElementById('name').value") == "Ada"
