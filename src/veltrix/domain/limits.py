@@ -574,6 +574,7 @@ FAN_OUT_JOBS: Final = 16
 NOTICE_CHUNK: Final = 4
 NOTICE_IN_FLIGHT_MAX: Final = 2 * NOTICE_CLAIM_MAX
 NOTICE_POLL_S: Final = 2.0
+DRAW_RESULT_GAP_MS: Final = 10  # between the mails to two places on the waitlist: 17 minutes for 100,000
 NOTICE_CLOCK_FRESH_S: Final = 5.0
 NOTICE_CLOCK_ANSWER_S: Final = 2.0  # a slower answer makes the store's clock too inexact
 NOTICE_APART_MAX_S: Final = 30.0  # longer than others take to claim, shorter than people wait for a mail

@@ -37,6 +37,9 @@ from veltrix.domain.facts import (
     CLOCK,
     DATE_CHANGED,
     DAY_REFUND,
+    DRAW_TIME,
+    DRAWN,
+    ENTRY_WITHDRAWN,
     ERASURE,
     FORMER_HOLDER_CORRECTED,
     INVOICE_ISSUED,
@@ -69,6 +72,7 @@ from veltrix.domain.money.unpaid import needs_mail_code
 from veltrix.domain.registration import (
     ACTIVE,
     SEATED,
+    UNDECIDED,
     AddOnStatus,
     PaymentMethod,
     PaymentState,
@@ -90,6 +94,13 @@ class NoticeKind(StrEnum):
     DECLINED = "declined"
     APPLICATION_WITHDRAWN = "application_withdrawn"
     APPLICATION_LAPSED = "application_lapsed"
+    UNVERIFIED = "unverified"
+    ENTERED = "entered"
+    ENTRY_WITHDRAWN = "entry_withdrawn"
+    DRAW_MOVED = "draw_moved"
+    DRAW_WON = "draw_won"
+    DRAW_WON_HELD = "draw_won_held"
+    DRAW_WAITLISTED = "draw_waitlisted"
     PROMOTED = "promoted"
     PROMOTED_HELD = "promoted_held"
     CANCELLED = "cancelled"
@@ -161,6 +172,7 @@ _CONTACT: Final = {
     FactKind.REGISTRATION_WAITLISTED: NoticeKind.WAITLISTED,
     FactKind.REGISTRATION_APPLIED: NoticeKind.APPLIED,
     FactKind.REGISTRATION_DECLINED: NoticeKind.DECLINED,
+    FactKind.REGISTRATION_ENTERED: NoticeKind.ENTERED,
     FactKind.REGISTRATION_PROMOTED: NoticeKind.PROMOTED,
     FactKind.REGISTRATION_CANCELLED: NoticeKind.CANCELLED,
     FactKind.REGISTRATION_SEAT_CANCELLED: NoticeKind.SEAT_CANCELLED,
@@ -174,6 +186,13 @@ _CONTACT: Final = {
     FactKind.ADDON_CHOSEN: NoticeKind.ADDON_CHOSEN,
     FactKind.ADDON_PROMOTED: NoticeKind.ADDON_PROMOTED,
     FactKind.ADDON_EXPIRED: NoticeKind.ADDON_EXPIRED,
+}
+
+# For an entry with a place in the drawn order. Late entries get the usual notices.
+_DRAW_RESULTS: Final = {
+    NoticeKind.CONFIRMED: NoticeKind.DRAW_WON,
+    NoticeKind.HELD: NoticeKind.DRAW_WON_HELD,
+    NoticeKind.WAITLISTED: NoticeKind.DRAW_WAITLISTED,
 }
 
 # For attendees with their own data: what happens to their ticket. Payments concern only the contact.
@@ -196,6 +215,7 @@ _STANDING: Final = {
     RegistrationStatus.HELD: NoticeKind.HELD,
     RegistrationStatus.WAITLISTED: NoticeKind.WAITLISTED,
     RegistrationStatus.APPLIED: NoticeKind.APPLIED,
+    RegistrationStatus.ENTERED: NoticeKind.ENTERED,
 }
 
 _SILENT: Final = frozenset(
@@ -224,6 +244,7 @@ _BY_REASON: Final = {
     MONEY_KEPT: NoticeKind.MONEY_KEPT,
     WITHDRAWN: NoticeKind.WITHDRAWN,
     APPLICATION_WITHDRAWN: NoticeKind.APPLICATION_WITHDRAWN,
+    ENTRY_WITHDRAWN: NoticeKind.ENTRY_WITHDRAWN,
     INVOICE_ISSUED: NoticeKind.INVOICE,
     CALLED_OFF: NoticeKind.PAYMENT_RECORDED,  # only in facts of rules 10 and earlier
     MISTAKEN: NoticeKind.PAYMENT_TAKEN_BACK,
@@ -240,6 +261,7 @@ _RECEIPTS: Final = frozenset(
         NoticeKind.SEAT_CANCELLED,
         NoticeKind.RELEASED,
         NoticeKind.APPLICATION_WITHDRAWN,
+        NoticeKind.ENTRY_WITHDRAWN,
         NoticeKind.SEAT_HANDED_OVER,
     }
 )
@@ -256,6 +278,7 @@ _ADDON: Final = {
 
 _COMING: Final = frozenset({RegistrationStatus.CONFIRMED})
 _APPLYING: Final = frozenset({RegistrationStatus.APPLIED})
+_ENTERED: Final = frozenset({RegistrationStatus.ENTERED})
 _EXPECTING: Final = ACTIVE | {RegistrationStatus.EXPIRED}
 _CATEGORIES: Final[Mapping[str, str]] = {
     NoticeKind.REMINDER: "reminder",
@@ -282,6 +305,9 @@ def addressees(fact: Fact) -> list[Addressee]:
     registration = fact.registration
     if registration is None:
         return []
+    if registration.status is RegistrationStatus.UNVERIFIED:  # the address may be a stranger's
+        is_request = fact.kind is FactKind.REGISTRATION_UNVERIFIED
+        return [_contact(NoticeKind.UNVERIFIED, registration)] if is_request else []
     told = _concerned(fact, registration)
     if _wrote_invoice(registration) and all(each.key_id != registration.box.key_id for each in told):
         return _once([*told, _contact(NoticeKind.INVOICE, registration)])  # whatever else nobody hears of
@@ -408,8 +434,10 @@ def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
         if registration.status is not RegistrationStatus.HELD:
             return []  # only an add-on is held
         kind = NoticeKind.HELD  # it says until when, and not that there is more time
+    if fact.reason == DRAWN and drawn_place(registration):
+        kind = _DRAW_RESULTS.get(kind, kind)
     told = [_contact(kind, registration)]
-    if any(seat.box is not None for seat in registration.seats) and registration.status not in _APPLYING:
+    if any(seat.box is not None for seat in registration.seats) and registration.status not in UNDECIDED:
         told.extend(_attendees(fact, registration))
         return _once(told)
     return told
@@ -452,12 +480,14 @@ def fan_out(fact: Fact) -> NoticeKind | None:
     if fact.event_after.status is EventStatus.DRAFT:
         return None
     changed = set((fact.reason or "").split(","))
-    return NoticeKind.EVENT_CHANGED if changed & TOLD_CHANGES else None
+    if changed & TOLD_CHANGES:
+        return NoticeKind.EVENT_CHANGED  # to entrants, it says the time of the draw too
+    return NoticeKind.DRAW_MOVED if DRAW_TIME in changed else None
 
 
 def changes_only_join_url(fact: Fact) -> bool:
     """Whether a change of an event is news only to holders of a valid ticket."""
-    return TOLD_CHANGES.intersection((fact.reason or "").split(",")) == {"join_url"}
+    return (TOLD_CHANGES | {DRAW_TIME}).intersection((fact.reason or "").split(",")) == {"join_url"}
 
 
 def day_of(fact: Fact, spec: EventSpec) -> Day | None:
@@ -492,13 +522,16 @@ def concerned(kind: NoticeKind) -> frozenset[RegistrationStatus]:
         return _COMING
     if kind is NoticeKind.APPLICATION_LAPSED:
         return _APPLYING
+    if kind is NoticeKind.DRAW_MOVED:
+        return _ENTERED
     return _EXPECTING if kind is NoticeKind.EVENT_CANCELLED else ACTIVE
 
 
 def had_part(registration: Registration, changed: NumberedFact) -> bool:
     """Whether a registration existed when this fact changed the event. People who registered later already
-    saw the changed event and need no notice. An approval may have renewed the arrival of an application."""
-    _, offset = split_arrival(registration.arrival)  # log time may have gone back in between
+    saw the changed event and need no notice. An approval or a draw may have changed its arrival."""
+    arrival = registration.entry.arrival if registration.entry else registration.arrival
+    _, offset = split_arrival(arrival)  # log time may have gone back in between
     had_applied = registration.approved and registration.decided_ms <= changed.log_time_ms
     if offset > changed.offset and not had_applied:
         return False
@@ -522,9 +555,22 @@ def delays_payment_request(fact: Fact) -> bool:
     return (
         registration is not None
         and awaits_payment(registration)
-        and not registration.approved
+        and not (registration.approved or registration.entry)
         and (fact.kind is FactKind.REGISTRATION_HELD or fact.reason == TICKET_ADDED)
     )
+
+
+def drawn_place(registration: Registration) -> int:
+    """0 unless a draw has given it one."""
+    return (registration.entry.place or 0) if registration.entry else 0
+
+
+def result_delay_ms(fact: Fact) -> int:
+    """How long the notices of an entry that the draw has waitlisted wait. Mail is sent in the order in which
+    it is due, so spreading them leaves room for the mail of other events."""
+    if fact.kind is not FactKind.REGISTRATION_WAITLISTED or fact.reason != DRAWN or fact.registration is None:
+        return 0
+    return drawn_place(fact.registration) * limits.DRAW_RESULT_GAP_MS
 
 
 def payment_request_ms(registration: Registration, held_ms: int) -> int:
@@ -546,10 +592,11 @@ def payment_reminder_ms(registration: Registration, spec: EventSpec) -> int | No
 
 
 def has_days_to_pay(registration: Registration) -> bool:
-    """Whether seats are held for a bank transfer, or for the online payment of an approved applicant."""
+    """Whether seats are held for a bank transfer, or for the online payment of an applicant or entrant."""
     if needs_mail_code(registration):
         return False
-    return awaits_transfer(registration) or (registration.approved is True and awaits_payment(registration))
+    was_undecided = bool(registration.approved or registration.entry)
+    return awaits_transfer(registration) or (was_undecided and awaits_payment(registration))
 
 
 def awaits_transfer(registration: Registration) -> bool:
@@ -591,9 +638,9 @@ def choice_in(kind: str) -> str:
 
 def everyone(registration: Registration, kind: NoticeKind) -> list[Addressee]:
     """Everyone who belongs to a registration: its contact, and the attendees with their own data. The
-    attendees of an application do not know of it."""
+    attendees of an application or an entry do not know of it."""
     told = [_contact(kind, registration)]
-    if registration.status in _APPLYING:
+    if registration.status in UNDECIDED:
         return told
     told.extend(_attendee(kind, registration, seat) for seat in registration.seats if seat.active)
     return _once(each for each in told if each.key_id)

@@ -108,6 +108,10 @@ def event_deadline(
     return _with_zone(fmt.deadline(at_ms, spec.time_zone, word), spec, fmt, at_ms)
 
 
+def event_moment(at_ms: int, spec: EventSpec, fmt: Formatter) -> str:
+    return _with_zone(fmt.when(at_ms, spec.time_zone), spec, fmt, at_ms)
+
+
 def _with_zone(time: str, spec: EventSpec, fmt: Formatter, at_ms: int) -> str:
     return f"{time} {fmt.zone(at_ms, spec.time_zone)}" if may_attend_remotely(spec) else time
 

@@ -60,6 +60,7 @@ PRESENT: Final = (
     NoticeKind.EVENT_CANCELLED,
     NoticeKind.TRANSFERRED_EVENT_CANCELLED,
     NoticeKind.APPLICATION_LAPSED,
+    NoticeKind.DRAW_MOVED,
     NoticeKind.REMINDER,
     NoticeKind.DAY_MOVED,
     NoticeKind.PAYMENT_DUE,
@@ -333,7 +334,8 @@ class NoticeDataLoader:
         if kind is NoticeKind.TRANSFERRED_EVENT_CANCELLED:
             return await self._for_payer_of_cancelled_event(notice, numbered)
         if registration is None:
-            if kind in PRESENT or notice.is_delayed_request or numbered.fact.registration is None:
+            is_delayed = notice.is_delayed_request or notice.is_delayed_result
+            if kind in PRESENT or is_delayed or numbered.fact.registration is None:
                 registration = await self.queries.registration(notice.registration)
             else:
                 registration = registration_for(numbered.fact, kind)
@@ -349,11 +351,7 @@ class NoticeDataLoader:
             return _later(f"event {notice.event} cannot be read")
         # If another process planned the notice, the cache may be behind its fact.
         event = max(event, numbered.fact.event_after or event, key=lambda known: known.version)
-        if notice.is_delayed_request:
-            outdated = _why_not_requested(numbered.fact, registration, event, self.events.clock.now_ms())
-        else:
-            outdated = _why_outdated(kind, numbered, registration, event)
-        if outdated:
+        if outdated := _why_not_sent(notice, numbered, registration, event, self.events.clock.now_ms()):
             return NoMessage(NoticeStatus.SUPPRESSED, outdated)
         return await self._with_related(_Encrypted(numbered, registration, payload, event), kind)
 
@@ -559,8 +557,27 @@ def _cancelled_before(event: Event, numbered: NumberedFact) -> bool:
     return event.status is EventStatus.CANCELLED and event.changed_ms <= numbered.log_time_ms
 
 
+def _why_not_sent(
+    notice: Notice, numbered: NumberedFact, registration: Registration, event: Event, now_ms: int
+) -> str:
+    if notice.is_delayed_request:
+        return _why_not_requested(numbered.fact, registration, event, now_ms)
+    if notice.is_delayed_result:
+        is_waiting = registration.status is RegistrationStatus.WAITLISTED
+        return (
+            ""
+            if is_waiting and event.status is not EventStatus.CANCELLED
+            else "they are not waiting any more"
+        )
+    return _why_outdated(NoticeKind(notice.kind), numbered, registration, event)
+
+
 def _why_outdated(kind: NoticeKind, numbered: NumberedFact, registration: Registration, event: Event) -> str:
     """Why this notice is not needed any more; empty if it is."""
+    if registration.status is RegistrationStatus.UNVERIFIED and kind is not NoticeKind.UNVERIFIED:
+        return "they have not confirmed their address"
+    if kind is NoticeKind.DRAW_MOVED and registration.status is not RegistrationStatus.ENTERED:
+        return f"the registration is {registration.status}"
     repeats_status = numbered.fact.reason == ADDRESS_CORRECTED and kind is not NoticeKind.INVOICE
     if (kind is NoticeKind.EXPIRED or repeats_status) and _cancelled_before(event, numbered):
         return "the event was cancelled, which they were told"
@@ -590,7 +607,7 @@ def _is_unannounced(released: Registration) -> bool:
     """Whether an online order ended before its request to pay was due, as when the buyer corrects it."""
     is_online = released.payment is not UNSET and released.payment.method is PaymentMethod.ONLINE
     is_early = released.changed_ms - released.decided_ms < limits.PAYMENT_REQUEST_DELAY_MS
-    return is_online and is_early and not (released.invoices or released.approved)
+    return is_online and is_early and not (released.invoices or released.approved or released.entry)
 
 
 def _why_not_reminded(numbered: NumberedFact, registration: Registration, event: Event) -> str:

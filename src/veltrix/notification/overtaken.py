@@ -8,7 +8,13 @@ from veltrix.domain.notices import NoticeKind
 from veltrix.ports.notification.notices import HELD, HELD_UNKNOWN, Claimed, Notice, Notices, NoticeStatus
 
 _OWN_TOPICS: Final = frozenset(
-    {NoticeKind.INVOICE, NoticeKind.EVENT_CHANGED, NoticeKind.REMINDER, NoticeKind.MESSAGE}
+    {
+        NoticeKind.INVOICE,
+        NoticeKind.EVENT_CHANGED,
+        NoticeKind.DRAW_MOVED,
+        NoticeKind.REMINDER,
+        NoticeKind.MESSAGE,
+    }
 )
 """These neither replace a mail about the state of a registration, nor are they replaced by one."""
 _ABOUT_ONE_DAY: Final = frozenset({NoticeKind.DAY_MOVED, NoticeKind.DAY_CANCELLED})

@@ -30,6 +30,7 @@ from veltrix.domain.notices import (
     has_days_to_pay,
     payment_reminder_ms,
     payment_request_ms,
+    result_delay_ms,
     thread_of,
 )
 from veltrix.domain.registration import Registration
@@ -103,11 +104,11 @@ class NoticeMaker:
         self.recent.put(notice.id, numbered, registration)
         return notice
 
-    def delay_payment_request(self, notice: Notice, registration: Registration) -> None:
+    def delay(self, notice: Notice, due_ms: int) -> None:
         """Make it a follow-up, whose due time outlasts a restart."""
         self.recent.take(notice.id)
         notice.partition = follow_up_partition(notice.partition)
-        notice.created_ms = payment_request_ms(registration, notice.created_ms)
+        notice.created_ms = due_ms
 
     def payment_reminders(self, numbered: NumberedFact, due_ms: int) -> Iterator[Notice]:
         """A reminder for the contact by each channel, at this time. There is one for each hold: a later fact
@@ -406,7 +407,12 @@ class Planner:
             if delays_payment_request(fact) and await self._is_upgraded(numbered.partition):
                 for notice in made:
                     if notice.kind == NoticeKind.HELD:
-                        self.maker.delay_payment_request(notice, people[0].registration)
+                        self.maker.delay(
+                            notice, payment_request_ms(people[0].registration, notice.created_ms)
+                        )
+            elif delay_ms := result_delay_ms(fact):
+                for notice in made:
+                    self.maker.delay(notice, notice.created_ms + delay_ms)
             planned.notices += made
             if fact.registration is not None and has_days_to_pay(fact.registration):
                 await self._plan_payment_reminder(numbered, fact.registration, planned)

@@ -65,7 +65,8 @@ def test_every_kind_in_every_language(kind, person):
     assert "http" not in parsed.seen
     if LAYOUTS[kind].link and kind is not NoticeKind.TICKET:  # it went to somebody without a link
         assert LINK in parsed.text
-        assert parsed.links[0] == LINK
+        code = f"?code={SIGNER.mail_code(REGISTRATION, 1, 'a' * 32)}" if kind is NoticeKind.UNVERIFIED else ""
+        assert parsed.links[0] == LINK + code
         assert "https://tickets.example/tickets" in parsed.text
         if kind is not NoticeKind.TICKETS:
             assert parsed.links[1:] == ([unsubscribing(parsed)] if category_of(kind) else [])

@@ -63,6 +63,7 @@ SAID = {
     FactKind.REGISTRATION_HELD: "held",
     FactKind.REGISTRATION_WAITLISTED: "waitlisted",
     FactKind.REGISTRATION_APPLIED: "applied",
+    FactKind.REGISTRATION_ENTERED: "entered",
     FactKind.REGISTRATION_DECLINED: "declined",
     FactKind.REGISTRATION_PROMOTED: "promoted",
     FactKind.REGISTRATION_CANCELLED: "cancelled",

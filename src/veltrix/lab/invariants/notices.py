@@ -47,6 +47,8 @@ def wrong_notice_counts(
         if notice.is_delayed_request:
             partition = FOLLOW_UPS - partition
             delayed.add((partition, notice.seq))
+        elif notice.is_delayed_result:
+            partition = FOLLOW_UPS - partition
         elif partition < 0:  # a reminder to pay, or from an admin action
             continue
         found[partition, notice.seq][notice.recipient, notice.channel] += 1  # type: ignore[index]  # a pair
@@ -88,7 +90,8 @@ def _recipient_count(fact: Fact, holders: Mapping[tuple[str, str], str]) -> int:
 def unfinished_notices(states: Iterable[NoticeState]) -> Iterator[str]:
     """Find notices that have not ended, or were given up, when nothing is left to do."""
     for state in states:
-        is_reminder = state.notice.partition <= FOLLOW_UPS and not state.notice.is_delayed_request
+        is_delayed = state.notice.is_delayed_request or state.notice.is_delayed_result
+        is_reminder = state.notice.partition <= FOLLOW_UPS and not is_delayed
         if is_reminder and state.status is NoticeStatus.PENDING:
             continue  # it is due later
         if state.status not in OVER:

@@ -31,6 +31,9 @@ _PERSONAL: Final = (
     "giver",
     "earlier",
     "decline_note",
+    "entry_id",
+    "entry_code",
+    "place",
 )
 SHARED_TEMPLATES: Final = {
     NoticeKind.PROMOTED: NoticeKind.CONFIRMED,
@@ -47,6 +50,7 @@ _EVENT_VALUES: Final = frozenset(
         *("venue_url", "join_url", "month", "day"),
         *("brand", "logo", "logo_width", "logo_height", "cover", "imprint", "privacy"),
         *("all_tickets", "instead_of", "day_date", "moved_from"),
+        *("draw_time", "commitment", "entries"),
         *("category", "price", "full", "tax", "holder", "iban", "bic", "note"),
     }
 )

@@ -51,8 +51,8 @@ VARIABLES: Final = (
     Variable("reduced", "Whether the price is lower because a day is cancelled.", False),
     Variable(
         "status",
-        "Of the registration: `confirmed`, `held`, `waitlisted`, `applied`, `declined`, `cancelled` or"
-        " `expired`.",
+        "Of the registration: `confirmed`, `held`, `waitlisted`, `applied`, `declined`, `unverified`,"
+        " `entered`, `cancelled` or `expired`.",
         False,
     ),
     Variable("single", "Whether the reader holds a single seat of somebody else's registration.", False),
@@ -63,6 +63,10 @@ VARIABLES: Final = (
     Variable("by_transfer", "Whether the registration is paid by bank transfer.", False),
     Variable("by_online", "Whether the registration is paid online.", False),
     Variable("approved", "Whether the mail says that an application was approved.", False),
+    Variable("draw_time", "When entries for the draw close; empty without a draw.", False),
+    Variable("commitment", "The hash of the draw's secret; empty without a draw.", False),
+    Variable("entries", "How many entries the draw had; empty before it has closed.", False),
+    Variable("is_late", "Whether the reader entered after the draw had closed.", False),
     Variable("has_decline_note", "Whether there is a `decline_note`.", False),
     Variable("has_giver", "Whether there is a `giver`.", False),
     Variable("has_earlier", "Whether there is an `earlier`.", False),
@@ -85,6 +89,9 @@ VARIABLES: Final = (
     Variable("giver", "Who registered the reader, or passed the ticket on to them.", True),
     Variable("earlier", "The address of an earlier registration of the reader for the same event.", True),
     Variable("decline_note", "What you wrote when you declined their application.", True),
+    Variable("entry_id", "The id of their entry on the draw's public list.", True),
+    Variable("entry_code", "Its short form, such as 7KQ4-9XWD.", True),
+    Variable("place", "Their place in the drawn order.", True),
     Variable("registration", "The registration's id.", True),
     Variable("unsubscribe", "Where the reader says that they do not want such mails.", True),
 )
@@ -96,7 +103,7 @@ FLAGS: Final = tuple(
     name
     for name in sorted(KNOWN.common)
     if name.startswith("has_")
-    or name in ("single", "may_confirm", "priced", "by_transfer", "by_online", "approved")
+    or name in ("single", "may_confirm", "priced", "by_transfer", "by_online", "approved", "is_late")
 )
 _SUBJECT: Final = Vocabulary(KNOWN.common, KNOWN.personal, placed=False)
 
@@ -113,6 +120,13 @@ _STATUSES: Final[Mapping[NoticeKind, tuple[RegistrationStatus, ...]]] = {
     NoticeKind.DECLINED: (RegistrationStatus.DECLINED,),
     NoticeKind.APPLICATION_WITHDRAWN: (RegistrationStatus.CANCELLED,),
     NoticeKind.APPLICATION_LAPSED: (RegistrationStatus.APPLIED,),
+    NoticeKind.UNVERIFIED: (RegistrationStatus.UNVERIFIED,),
+    NoticeKind.ENTERED: (RegistrationStatus.ENTERED,),
+    NoticeKind.ENTRY_WITHDRAWN: (RegistrationStatus.CANCELLED,),
+    NoticeKind.DRAW_MOVED: (RegistrationStatus.ENTERED,),
+    NoticeKind.DRAW_WON: (RegistrationStatus.CONFIRMED,),
+    NoticeKind.DRAW_WON_HELD: (RegistrationStatus.HELD,),
+    NoticeKind.DRAW_WAITLISTED: (RegistrationStatus.WAITLISTED,),
     NoticeKind.PROMOTED: (RegistrationStatus.CONFIRMED,),
     NoticeKind.PROMOTED_HELD: (RegistrationStatus.HELD,),
     NoticeKind.CANCELLED: (RegistrationStatus.CANCELLED,),
@@ -288,6 +302,9 @@ def samples(kind: NoticeKind) -> Iterator[dict[str, Any]]:
                     "end_time": "18:00",
                     "moved_from": "Friday 30 April, 10:00" if full else "",
                     "reduced": full,
+                    "draw_time": "Friday 12 March, 18:00" if full else "",
+                    "commitment": "5e" * 32 if full else "",
+                    "entries": "48,120" if full else "",
                     "status": status.value,
                     "addon": "Workshop" if full else "",
                     "addon_status": "waiting" if full else "",

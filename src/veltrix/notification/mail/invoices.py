@@ -12,7 +12,7 @@ from veltrix.notification.notice_data import PRESENT, NoticeData
 
 _WITH_OPEN: Final = frozenset(
     {
-        *(NoticeKind.CONFIRMED, NoticeKind.PROMOTED, NoticeKind.TICKETS),
+        *(NoticeKind.CONFIRMED, NoticeKind.PROMOTED, NoticeKind.DRAW_WON, NoticeKind.TICKETS),
         *(NoticeKind.PAYMENT_DUE, NoticeKind.PAYMENT_RECORDED),
     }
 )

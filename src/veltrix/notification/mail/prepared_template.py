@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
+from veltrix.domain.draw_protocol import short_entry
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.languages import best_tag
 from veltrix.domain.money.refunds import may_return_moved
@@ -26,7 +27,7 @@ from veltrix.formatting.formats import (
     zone_label,
 )
 from veltrix.formatting.formatter import Formatter
-from veltrix.formatting.mail_cards import days_card, event_card, event_deadline
+from veltrix.formatting.mail_cards import days_card, event_card, event_deadline, event_moment
 from veltrix.formatting.refund_terms import refund_terms_for
 from veltrix.notification.mail import mime
 from veltrix.notification.mail.built_in_texts import BuiltInTexts
@@ -74,6 +75,13 @@ LAYOUTS: Final[Mapping[NoticeKind, Layout]] = {
     NoticeKind.DECLINED: Layout(ended=True),
     NoticeKind.APPLICATION_WITHDRAWN: Layout(ended=True),
     NoticeKind.APPLICATION_LAPSED: Layout(ended=True, link=False),
+    NoticeKind.UNVERIFIED: Layout(seats=False),  # nothing that a stranger may have typed
+    NoticeKind.ENTERED: Layout(tickets=True),
+    NoticeKind.ENTRY_WITHDRAWN: Layout(ended=True),
+    NoticeKind.DRAW_MOVED: Layout(sums=False),
+    NoticeKind.DRAW_WON: _WITH_CODES,
+    NoticeKind.DRAW_WON_HELD: _HELD,
+    NoticeKind.DRAW_WAITLISTED: Layout(tickets=True),
     NoticeKind.PROMOTED: _WITH_CODES,
     NoticeKind.PROMOTED_HELD: _HELD,
     NoticeKind.CANCELLED: Layout(ended=True, method=CANCEL),
@@ -182,6 +190,7 @@ class Details(NamedTuple):
 
 
 _NO_DETAILS: Final = Details()
+_NO_ENTRY: Final = dict.fromkeys(("entry_id", "entry_code", "place"), mime.NOTHING)
 
 
 class Variant(NamedTuple):
@@ -227,6 +236,9 @@ class Variant(NamedTuple):
     was_application: bool = False
     """The order must be confirmed from this mail, or has expired because it was not."""
     suspicious: bool = False
+    is_late: bool = False
+    """The reader's entry is not on the list of the draw, which had so many `entries`."""
+    entries: int = 0
 
 
 @dataclass(slots=True)
@@ -254,6 +266,8 @@ class PersonalValues:
     files: Sequence[Attachment] = ()
     file_urls: Sequence[str] = ()
     decline_note: str = ""
+    entry_id: str = ""
+    place: int = 0
 
 
 class PreparedTemplate:
@@ -305,7 +319,7 @@ class PreparedTemplate:
         self.invite = self._invite(variant, sender)
         details = variant.details or _NO_DETAILS
         self.has_link = variant.transferred or (layout.link and (details.linked or not variant.single))
-        values = self._values(variant, details)
+        values = self._values(variant, details) | self._draw_values(variant)
         values |= branding_values(branding, sender.base_url, with_cover=layout.codes)
         values |= {
             "brand": clean(branding.name),
@@ -401,6 +415,15 @@ class PreparedTemplate:
             "reduced": variant.reduced,
         }
 
+    def _draw_values(self, variant: Variant) -> dict[str, object]:
+        spec = self._event.spec
+        return {
+            "draw_time": event_moment(spec.draw.closes_ms, spec, self._fmt) if spec.draw else "",
+            "commitment": spec.draw.commitment if spec.draw else "",
+            "entries": self._fmt.count(variant.entries) if variant.entries else "",
+            "is_late": variant.is_late,
+        }
+
     def _card_values(self, variant: Variant) -> dict[str, object]:
         """The event for Veltrix's text. An invoice for several dates shows none of them."""
         lists_days = self._shown.days and (self.layout.tickets or self.layout.method == REQUEST)
@@ -482,6 +505,7 @@ class PreparedTemplate:
         plain["decline_note"] = rich["decline_note"] = mime.NOTHING
         if personal.decline_note:
             plain["decline_note"], rich["decline_note"] = in_both(clean(personal.decline_note))
+        self._fill_in_entry(personal, plain, rich)
         if personal.earlier:
             plain["earlier"], rich["earlier"] = in_both(personal.earlier)
         if personal.giver:
@@ -516,6 +540,17 @@ class PreparedTemplate:
         if invited or attached:
             parts.append(f"--{_MIXED}--\r\n")
         return "".join(parts).encode("utf-8", "replace")
+
+    def _fill_in_entry(
+        self, personal: PersonalValues, plain: dict[str, mime.Encoded], rich: dict[str, mime.Encoded]
+    ) -> None:
+        if not personal.entry_id:
+            plain.update(_NO_ENTRY)
+            rich.update(_NO_ENTRY)
+            return
+        plain["entry_id"], rich["entry_id"] = in_both(personal.entry_id)
+        plain["entry_code"], rich["entry_code"] = in_both(short_entry(personal.entry_id))
+        plain["place"], rich["place"] = in_both(self._fmt.count(personal.place) if personal.place else "")
 
     def _main_amount(self, balance: Balance | None) -> str:
         return "" if balance is None else self._fmt.money(balance.main_minor, balance.statement.currency)

@@ -13,6 +13,7 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.domain.draw_protocol import entry_id
 from veltrix.domain.event import Category, Event, EventSpec, EventStatus, PoolSpec, Text
 from veltrix.domain.event_validation import Fault
 from veltrix.domain.facts import Fact, FactKind
@@ -174,6 +175,8 @@ class TemplatePreviews:
             if template.invite
             else None,
             unsubscribe=f"{base_url}/u/sample" if category_of(draft.kind) else "",
+            entry_id=entry_id(_REGISTRATION),
+            place=1,
         )
         return template.write(personal)
 

@@ -13,10 +13,12 @@ from veltrix.domain import limits
 from veltrix.domain.account import RefundStatus
 from veltrix.domain.codes import find_code
 from veltrix.domain.credentials import Signer
+from veltrix.domain.draw_protocol import entry_id
 from veltrix.domain.event import Event, EventSpec, EventStatus
 from veltrix.domain.facts import (
     APPROVED,
     DAY_REFUND,
+    DRAWN,
     INVITATION_DECLINED,
     LATE_PAYMENT,
     SUSPICIOUS,
@@ -26,9 +28,17 @@ from veltrix.domain.facts import (
 from veltrix.domain.money.invoicing import other_lines
 from veltrix.domain.money.orders import buyer_link
 from veltrix.domain.money.unpaid import asks_for_mail_code, needs_mail_code
-from veltrix.domain.notices import NoticeKind, changes_only_join_url, choice_in, day_of, with_new_codes
+from veltrix.domain.notices import (
+    NoticeKind,
+    changes_only_join_url,
+    choice_in,
+    day_of,
+    drawn_place,
+    with_new_codes,
+)
 from veltrix.domain.passes import cards_of, has_visit
 from veltrix.domain.registration import (
+    ACTIVE,
     SEATED,
     AddOnStatus,
     MoneySource,
@@ -81,6 +91,8 @@ _ABOUT_HOLD: Final = frozenset(
         NoticeKind.TICKETS,
     }
 )
+_FOR_ENTRANTS: Final = frozenset({NoticeKind.ENTERED, NoticeKind.DRAW_MOVED, NoticeKind.MESSAGE})
+"""Organizers wrote their texts of all other kinds for people who have tickets or wait for them."""
 
 
 class MailImpossible(Exception):
@@ -156,6 +168,8 @@ class Renderer:
             earlier="" if data.earlier is None else self._page(data.earlier),
             balance=balance,
             decline_note=person.decline_note,
+            entry_id=entry_id(registration.id) if registration.entry else "",
+            place=drawn_place(registration),
             files=files,
             file_urls=[self._file(data, file) for file in files],
         )
@@ -165,6 +179,8 @@ class Renderer:
         """The organizer's text for this mail, if there is one. Raises `MailImpossible`."""
         if variant.provisional or variant.suspicious:
             return None  # it would not say what happened
+        if variant.status is RegistrationStatus.ENTERED and variant.kind not in _FOR_ENTRANTS:
+            return None
         default, kind = event.spec.title.default, variant.kind
         if kind is not NoticeKind.MESSAGE:
             return self.custom_texts.find(event.organizer, kind, locale, default)
@@ -178,7 +194,7 @@ class Renderer:
         pages, registration = f"{self.sender.base_url}/r/", data.registration
         if data.rebooked is not None:
             return pages + buyer_link(self.signer, data.rebooked)
-        if _asks_for_code(data):
+        if _asks_for_code(data) or data.notice.kind == NoticeKind.UNVERIFIED:
             code = self.signer.mail_code(registration.id, registration.holder, registration.person)
             return f"{self._page(registration)}?code={code}"
         return pages + self._reader_link(data, ticket) if template.has_link else ""
@@ -315,6 +331,11 @@ def _variant(
         variant = variant._replace(
             approved=data.fact.reason == APPROVED, has_decline_note=bool(person.decline_note)
         )
+    if registration.entry:
+        entries = data.event.draw.entries if data.event.draw else 0
+        variant = variant._replace(
+            is_late=registration.status in ACTIVE and not registration.entry.listed, entries=entries
+        )
     if kind is NoticeKind.EXPIRED and registration.approved:
         variant = variant._replace(was_application=True)
     if data.fact.reason == INVITATION_DECLINED:
@@ -446,7 +467,9 @@ def _addons(ticket: int, data: NoticeData, kind: NoticeKind) -> tuple[AddOnLine,
             kind is NoticeKind.ADDON_EXPIRED or data.fact.reason == LATE_PAYMENT
         ):
             mark = "unpaid"
-        elif addon.status is AddOnStatus.FULL and (registration.version == 1 or data.fact.reason == APPROVED):
+        elif addon.status is AddOnStatus.FULL and (
+            registration.version == 1 or data.fact.reason in (APPROVED, DRAWN)
+        ):
             mark = "full"
         else:
             continue

@@ -136,6 +136,11 @@ class Notice:
         return self.partition <= FOLLOW_UPS and self.kind == NoticeKind.HELD
 
     @property
+    def is_delayed_result(self) -> bool:
+        """Whether it is its fact's own notice, which says that a draw has waitlisted an entry."""
+        return self.partition <= FOLLOW_UPS and self.kind in (NoticeKind.DRAW_WAITLISTED, NoticeKind.TICKET)
+
+    @property
     def first_due_ms(self) -> int:
         """When it is due for its first attempt."""
         return self.created_ms - HEAD_START_MS if self.kind in URGENT else self.created_ms

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Sequence
+from dataclasses import replace
 from hashlib import blake2b
 from typing import Final, NamedTuple
 
@@ -33,6 +34,7 @@ from veltrix.formatting.formats import format_percent
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.markdown import markdown_to_html
 from veltrix.ports.queries import PoolView
+from veltrix.site.common.draw_view import DrawView, awaits_draw, draw_view
 from veltrix.site.common.ticket_types import (
     ON_SALE,
     CategoryAvailability,
@@ -106,6 +108,12 @@ class EventPageView(NamedTuple):
     version: int
     returning: str
     names: bool
+    draw: DrawView | None
+
+    @property
+    def enters(self) -> bool:
+        """Whether the form makes an entry for a draw, in time or late."""
+        return self.draw is not None and not self.draw.is_done
 
     @property
     def orderable(self) -> list[CategoryView]:
@@ -150,7 +158,7 @@ def event_view(
 ) -> EventPageView:
     """Build the view of an event. `may_wait`: a party larger than the free seats may join the waitlist."""
     spec, text = event.spec, texts(language, "pages")
-    views = CategoryViewBuilder(spec, language, now_ms, pools, waiting, applied_code).views()
+    views = _category_views(event, language, now_ms, pools, waiting, applied_code)
     tickets = [category for category in views if category.addon_to is None]
     on_sale = [category for category in tickets if category.offer in ON_SALE]
     closed, opens, full, opens_ms = "", "", False, _opens_ms(spec, now_ms, tickets)
@@ -165,6 +173,7 @@ def event_view(
         closed = text["closed_without_code"]
     elif not on_sale:
         closed, full = text["full" if spec.waitlist is None else "full_waitlist"], True
+    may_wait = may_wait or awaits_draw(event)
     waits = bool(on_sale) and all(category.joins_waitlist for category in on_sale)
     return EventPageView(
         id=event.id,
@@ -174,11 +183,7 @@ def event_view(
         venue=spec.venue.best(language) if spec.venue else "",
         tickets=tickets,
         on_sale=on_sale,
-        addons=[
-            category._replace(note="") if closed else category
-            for category in views
-            if category.addon_to is not None
-        ],
+        addons=[view._replace(note="") if closed else view for view in views if view.addon_to is not None],
         waitlist=0 if spec.waitlist is None else spec.waitlist.size,
         closed=closed,
         full=full,
@@ -196,7 +201,23 @@ def event_view(
         version=event.version,
         returning=cancellation_policy_text(spec, language, now_ms),
         names=spec.attendee_names,
+        draw=draw_view(event, Formatter(language, now_ms)),
     )
+
+
+def _category_views(
+    event: Event,
+    language: str,
+    now_ms: int,
+    pools: Sequence[PoolView],
+    waiting: int,
+    code: AppliedCode | None,
+) -> list[CategoryView]:
+    if not awaits_draw(event):
+        return CategoryViewBuilder(event.spec, language, now_ms, pools, waiting, code).views()
+    empty_pools = [replace(pool, free=pool.capacity) for pool in pools]
+    views = CategoryViewBuilder(event.spec, language, now_ms, empty_pools, 0, code).views()
+    return [view._replace(note="") if view.offer in ON_SALE else view for view in views]
 
 
 def occurrence_cancelled_text(event: Event, fmt: Formatter) -> str:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import OrderedDict
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Iterator
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final, NamedTuple
@@ -112,14 +112,16 @@ class PageCache:
 
 
 def next_sale_change_ms(events: Iterable[EventSpec], now_ms: int) -> float:
-    edges = (
-        edge
-        for spec in events
-        for window in (*spec.windows, *(category.window for category in spec.categories))
-        if window is not None
-        for edge in (window.opens_ms, window.closes_ms)
-    )
+    edges = (edge for spec in events for edge in _sale_changes_ms(spec))
     return min((edge for edge in edges if edge and edge > now_ms), default=float("inf"))
+
+
+def _sale_changes_ms(spec: EventSpec) -> Iterator[int | None]:
+    for window in (*spec.windows, *(category.window for category in spec.categories)):
+        if window is not None:
+            yield from (window.opens_ms, window.closes_ms)
+    if spec.draw is not None:
+        yield spec.draw.closes_ms
 
 
 @lru_cache(maxsize=512)

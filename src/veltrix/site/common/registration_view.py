@@ -40,6 +40,13 @@ from veltrix.formatting.refund_terms import refund_terms_for
 from veltrix.ports.queries import PoolView
 from veltrix.schemas.personal_data import PersonalData
 from veltrix.schemas.registration_responses import is_missing_details
+from veltrix.site.common.draw_view import (
+    BEFORE_RESULT,
+    EntryView,
+    entry_status,
+    entry_view,
+    is_withdrawn_entry,
+)
 from veltrix.site.common.event_view import bank_transfer_is_late, occurrence_cancelled_text, paragraphs
 from veltrix.site.common.payment_view import (
     PaymentView,
@@ -140,6 +147,7 @@ class RegistrationPageView(NamedTuple):
     is_approved: bool
     invitation: str
     order_again: str
+    entry: EntryView | None
 
 
 def can_change(registration: Registration, event: Event) -> bool:
@@ -242,6 +250,7 @@ class RegistrationViewBuilder:
             and status is not RegistrationStatus.CONFIRMED,
             invitation=self._invitation_link(),
             order_again=self._order_again_label(),
+            entry=entry_view(registration, self._event, self._fmt) if only_seat is None else None,
         )
 
     def _order_again_label(self) -> str:
@@ -283,6 +292,8 @@ class RegistrationViewBuilder:
 
     def _is_pending(self, payment: PaymentView | None) -> bool:
         registration = self._registration
+        if registration.entry and registration.status not in SEATED:
+            return False  # they wait for days and in crowds, so they get a mail and no stream
         if registration.status is not RegistrationStatus.CONFIRMED:
             return True
         is_due = payment is not None and bool(payment.due) and (payment.online or not payment.at_door)
@@ -367,12 +378,17 @@ class RegistrationViewBuilder:
     def _status(self) -> tuple[RegistrationStatus, str, str]:
         """The status to show, its heading, and a sentence if that needs one."""
         registration, event, text = self._registration, self._event, self._text
-        status, heading = registration.status, text[f"status_{registration.status.value}"]
+        status = registration.status
         if event.status is EventStatus.CANCELLED:
             lead = occurrence_cancelled_text(event, self._fmt) or text["lead_event_cancelled"]
             if self._only_seat is None and status in ACTIVE and registration.has_paid_elsewhere():
                 lead = f"{lead} {text['refund_elsewhere']}"
             return RegistrationStatus.CANCELLED, text["status_called_off"], lead
+        if status in BEFORE_RESULT:
+            return status, *entry_status(registration, event, self._fmt)
+        if is_withdrawn_entry(registration, event):
+            return status, texts(self._language, "pages")["entry"]["withdrawn"], ""
+        heading = text[f"status_{status.value}"]
         if registration.is_application:
             return self._application_status(heading)
         is_past = status is RegistrationStatus.CONFIRMED and event.spec.ends_ms() <= self._now_ms

@@ -18,6 +18,7 @@ from veltrix.formatting.formats import format_amount_input
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.venues import may_attend_remotely
 from veltrix.ports.queries import EventView, PoolView
+from veltrix.site.common.draw_view import awaits_draw
 from veltrix.texts import texts
 
 
@@ -275,7 +276,7 @@ def would_be_waitlisted(view: EventView, tickets: Sequence[str]) -> bool:
     spec = view.event.spec
     if view.event.status is not EventStatus.OPEN or not spec.waitlist or view.waiting >= spec.waitlist.size:
         return False
-    if spec.needs_approval_for(tickets):
+    if spec.needs_approval_for(tickets) or awaits_draw(view.event):
         return False
     categories = filter(None, map(spec.category, tickets))
     taken = Counter(pool for category in categories for pool in category.pools)

@@ -318,12 +318,17 @@ class Checkout:
     @property
     def has_payment_step(self) -> bool:
         pays_ahead = any(way.value != PaymentMethod.AT_DOOR for way in self._page.ways_to_pay)
-        return pays_ahead and self.total_minor > 0 and not (self.waits or self.applies)
+        return pays_ahead and self.total_minor > 0 and not (self.waits or self.is_decided_later)
 
     @cached_property
     def applies(self) -> bool:
         """Whether the form makes an application, and no order yet."""
         return self._spec.needs_approval_for(self._steps)
+
+    @property
+    def is_decided_later(self) -> bool:
+        """By the organizer or a draw. Nobody chooses how to pay before that."""
+        return self.applies or self._page.enters
 
     @cached_property
     def waits(self) -> bool:

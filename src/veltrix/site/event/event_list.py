@@ -144,7 +144,11 @@ class PublicEventListPages:
     def _event_card(self, request: HttpRequest, view: EventView, branding: Branding) -> ListedEvent:
         event, fmt = self._pages.translated(request, view.event), self._pages.formatter(request)
         page_view = event_view(event, fmt.language, fmt.now_ms, view.pools, view.waiting)
-        waitlist = texts(fmt.language, "pages")["offer_waitlist"] if page_view.waits else ""
+        text = texts(fmt.language, "pages")
+        note = text["offer_waitlist"] if page_view.waits else ""
+        if page_view.draw is not None and page_view.enters:
+            draw, words = page_view.draw, text["entry"]
+            note = words["listed"].format(time=draw.closes) if draw.is_open else words["running"]
         schedule = describe_days(event.spec.days, event.spec.time_zone, fmt)
         return ListedEvent(
             event.spec.starts_local,
@@ -154,7 +158,7 @@ class PublicEventListPages:
             if schedule
             else fmt.when(event.spec.starts_ms(), event.spec.time_zone, short=True),
             event_venue(event.spec, fmt.language).title,
-            (page_view.closed or page_view.opens or waitlist).removesuffix("."),
+            (page_view.closed or page_view.opens or note).removesuffix("."),
             branding.picture,
             Markup(cover_svg(event.id, branding.colour)),  # noqa: S704 - contains no user input
         )

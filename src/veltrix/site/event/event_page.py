@@ -334,6 +334,7 @@ class EventPages:
         sources = (
             view.event.id,
             view.event.version,
+            view.event.draw,
             [min(pool.free, limits.SEATS_PER_REGISTRATION_MAX) for pool in view.pools],
             view.waiting > 0,
             waitlist is not None and view.waiting >= waitlist.size,
@@ -555,7 +556,7 @@ class EventPages:
             shows=shown_state(view, fmt.now_ms, counted, with_seats=not is_details) if may_refresh else None,
             counted=counted,
             offers_change=is_details,
-            waiting=view.waiting,
+            waiting=0 if page_view.enters else view.waiting,
             is_posted=request.method == "POST",
             applied=code.applied,
             values=checkout.values,

@@ -118,6 +118,7 @@ def as_invited(view: EventView, invitee: Invitee | None) -> EventView:
         invited_only=False,
         seats_per_registration=invitee.tickets,
         needs_approval=False,
+        draw=None,
         categories=tuple(replace(category, needs_approval=False) for category in view.event.spec.categories),
     )
     return replace(view, event=replace(view.event, spec=spec))

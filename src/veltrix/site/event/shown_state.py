@@ -5,12 +5,13 @@ from __future__ import annotations
 from veltrix.domain import limits
 from veltrix.domain.event import Event, EventSpec
 from veltrix.ports.queries import EventView
+from veltrix.site.common.draw_view import awaits_draw
 from veltrix.site.common.page_cache import next_sale_change_ms
 
 
 def edition(event: Event, now_ms: int) -> str:
-    """Changes when the event is edited, and when one of its sales opens or closes."""
-    return f"{event.version}-{next_sale_change_ms([event.spec], now_ms)}"
+    """Changes when the event is edited, when one of its sales opens or closes, and when its draw ends."""
+    return f"{event.version}-{next_sale_change_ms([event.spec], now_ms)}{'d' if awaits_draw(event) else ''}"
 
 
 def counted_seats(spec: EventSpec) -> int:
@@ -21,5 +22,8 @@ def counted_seats(spec: EventSpec) -> int:
 def shown_state(view: EventView, now_ms: int, counted: int | None, *, with_seats: bool) -> str:
     """The beginning of what `isOutdated` in checkout_base.js makes of the same state."""
     free = (pool.free if counted is None else min(pool.free, counted) for pool in view.pools)
-    parts = (edition(view.event, now_ms), *((view.waiting, *free) if with_seats else ()))
+    parts = (
+        edition(view.event, now_ms),
+        *((view.waiting, *free) if with_seats and not awaits_draw(view.event) else ()),
+    )
     return "".join(f"{part}," for part in parts)

@@ -12,6 +12,7 @@ from veltrix.domain.money.unpaid import needs_mail_code
 from veltrix.formatting.formatter import Formatter
 from veltrix.registrations.actions import RegistrationAccess
 from veltrix.site.common.cover_images import cover_svg
+from veltrix.site.common.draw_view import EntryView
 from veltrix.site.common.payment_view import BankTransferView, PaymentView, RefundPreview
 from veltrix.site.common.registration_view import AddOnView, PermissionView, RegistrationPageView, SeatView
 from veltrix.site.common.shared_renderings import field_indexes
@@ -19,7 +20,11 @@ from veltrix.site.tickets.ticket_validity import TicketValidity
 from veltrix.texts import texts
 
 _GRADIENT: Final = re.compile("<linearGradient.*</linearGradient>")
-_LEAVING: Final = {"waitlisted": "leave_waitlist", "applied": "withdraw_application"}
+_LEAVING: Final = {
+    "waitlisted": "leave_waitlist",
+    "applied": "withdraw_application",
+    "entered": "withdraw_entry",
+}
 """The statuses in which people wait for seats, with the text of the way out."""
 
 Validity = Callable[[frozenset[str]], TicketValidity]
@@ -100,7 +105,8 @@ class OrderPage(NamedTuple):
 
 PERSONAL_FIELDS: Final = field_indexes(
     {
-        RegistrationPageView: "lead name email seats payment permissions invitation",
+        RegistrationPageView: "lead name email seats payment permissions invitation entry",
+        EntryView: "code place",
         SeatView: "number attendee email ticket qr addons claim",
         AddOnView: "number",
         PermissionView: "seat",

@@ -22,6 +22,7 @@ from veltrix.domain.commands import Cancel, ChooseAddOn, Command, ConfirmHold
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.money.unpaid import needs_mail_code
+from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import FormerHolder, Registration, RegistrationStatus, Seat
 from veltrix.domain.statement import holder_statement
 from veltrix.formatting.formatter import Formatter
@@ -118,7 +119,9 @@ class RegistrationViewLoader:
         queries, registration = self._queries, subject.registration
         (personal_data,) = await decrypt_registrations(self._vault, [registration])
         ahead = None
-        if registration.status is RegistrationStatus.WAITLISTED:
+        if registration.status is RegistrationStatus.WAITLISTED and registration.entry:
+            ahead = await self._waitlists.ahead(registration, subject.entry.partition)  # too long to count
+        elif registration.status is RegistrationStatus.WAITLISTED:
             ahead = await queries.waiting_ahead(registration)
         viewer = RegistrationViewBuilder(
             registration,
@@ -206,7 +209,7 @@ class RegistrationRenderer:
     async def mail_code_page(
         self, request: HttpRequest, subject: RegistrationAccess, code: str
     ) -> HttpResponse:
-        """The button behind the link in a provisional order's mail, which mail scanners do not press."""
+        """The button behind the link that confirms an address, which mail scanners do not press."""
         values = await self._values(request, subject)
         return self._render(request, subject, values | {"code": code}, None, "mail_code.html")
 
@@ -292,7 +295,9 @@ class RegistrationRenderer:
             trouble = await self._mail_reach.mail_trouble(event.organizer, view.email)
         parts = {name: await part(request, subject) for name, part in self._parts.items()}
         fmt, done = self._pages.formatter(request), lenient_query(request.scope).get("done", "")
-        changes_address = view.may_change and not (subject.registration.approved and subject.seat is None)
+        registration = subject.registration
+        is_fixed = registration.approved or registration.status is RegistrationStatus.ENTERED
+        changes_address = view.may_change and not (is_fixed and subject.seat is None)
         page = OrderPageBuilder(subject, event, view, parts, fmt).build(
             request.branding.colour, translated.validity
         )
@@ -353,7 +358,8 @@ class RegistrationPages:
         if subject.former_holder is not None:
             message = self._confirmation(request, subject) if query.get("done") in _ORDER_ACTIONS else ""
             return await self._renderer.page(request, subject, message)
-        if needs_mail_code(registration) and self._registrations.is_mail_code(subject, query.get("code", "")):
+        awaits_code = needs_mail_code(registration) or registration.status is RegistrationStatus.UNVERIFIED
+        if awaits_code and self._registrations.is_mail_code(subject, query.get("code", "")):
             return await self._renderer.mail_code_page(request, subject, query["code"])
         await self._payments.poll_soon(subject.entry.event.organizer, registration)
         if subject.is_unclaimed and can_change(registration, subject.entry.event):
@@ -396,7 +402,7 @@ class RegistrationPages:
     @html_page("POST", "/r/{link}/confirm", "confirmForm", Audience.CONTACT)
     async def confirm(self, request: HttpRequest) -> HttpResponse:
         values, subject = await self._pages.read_registration_form(request)
-        command = ConfirmHold(subject.registration.id)
+        command: Command = ConfirmHold(subject.registration.id)
         if "code" in values:
             command = await self._registrations.confirmation_by_mail(subject, values["code"])
         return await self._submit(request, "confirm", values, subject, command)
@@ -435,6 +441,8 @@ class RegistrationPages:
             identity = self._pages.request(subject, name, values)
             return await self._pages.submit_and_redirect(request, subject, identity, command, content)
         except Problem as problem:
+            if problem.code == Refusal.ALREADY_ENTERED:
+                raise  # this order's page would say that they are not in the draw
             if is_decided(problem):
                 subject = await self._registrations.resolve_for_page(request)
             return await self._renderer.page(request, subject, problem=problem)

@@ -16,7 +16,7 @@ def after(house, seconds):
 
 
 def refresh_s(page):
-    refresh = re.search(r'<noscript><meta http-equiv="refresh" content="(\d+)"', page)
+    refresh = re.search(r'<noscript>\s*<meta http-equiv="refresh" content="(\d+)"', page)
     return refresh and int(refresh[1])
 
 

@@ -75,7 +75,7 @@ async def test_the_form_opens_by_the_servers_clock(tmp_path, error_ms):
                 assert (await tab.run(TIMER))[:3] == "1:5" and await tab.run(IS_LOCKED)
 
                 await sleep_through(house, tab, HOUR_MS)
-                await tab.until(f"/^5\\d:/.test({TIMER})")
+                await tab.until(f"{TIMER}.startsWith('0:5')")
                 opens_ms = int(await tab.run("document.getElementById('form').dataset.opens"))
                 await sleep_through(house, tab, opens_ms - house.clock.now_ms() - 1_500)
                 await tab.until(f"!{IS_LOCKED}")
@@ -94,10 +94,10 @@ async def test_tickets_appear_although_a_cache_has_the_old_page(tmp_path):
             with browser(tmp_path) as tab:
                 await tab.open(f"{url}/e/{event}?lang=en")
                 await tab.until(f"{TIMER}.startsWith('1:59:')")
-                assert not await tab.run("!!document.querySelector('[name=step]')")
+                assert not await tab.run("!!document.querySelector('#form [name=step]')")
                 proxy.stale = 2
                 await sleep_through(house, tab, 2 * HOUR_MS)
-                await tab.until("document.querySelector('[name=step]')")
+                await tab.until("document.querySelector('#form [name=step]')")
                 assert proxy.stale == 0
 
 

@@ -39,7 +39,7 @@ function written(left) {
   const shown = Math.ceil(left / SECOND) * SECOND;
   const hours = Math.floor(shown / HOUR);
   const rest = [Math.floor((shown % HOUR) / MINUTE), (shown % MINUTE) / SECOND];
-  return [hours || [], rest.map((number) => String(number).padStart(2, "0"))].flat().join(":");
+  return [hours, ...rest.map((number) => String(number).padStart(2, "0"))].join(":");
 }
 
 // Timers stop in a hidden tab, so coming back ends the pause.

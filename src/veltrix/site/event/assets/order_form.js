@@ -301,7 +301,9 @@ if (form.dataset.opens !== "0") {
 const lookEvery = watchSeats((latest) => {
   const isBegun = field("name")?.value || form.contains(document.activeElement) || orderButton.ariaBusy;
   if (isOutdated(latest) && !isBegun && !hasReservation()) return location.reload();
-  if (isOutdated(latest) && orderButton.disabled) loadCountdown().then(({ readOpening }) => readOpening(form));
+  if (isOutdated(latest) && orderButton.disabled) {
+    loadCountdown().then(({ readOpening }) => readOpening(form));
+  }
   takeSeats(latest);
 });
 if (navigationType === "reload" && stored("sent")) {

@@ -1,0 +1,105 @@
+"""What the pages of an event and of an order say about a draw."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from veltrix.domain.draw_protocol import entry_id, short_entry
+from veltrix.domain.event import DrawPhase, Event, EventSpec, EventStatus
+from veltrix.domain.notices import drawn_place
+from veltrix.domain.registration import ACTIVE, SEATED, Registration, RegistrationStatus
+from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.mail_cards import event_moment
+from veltrix.site.common.draw_paths import draw_page_path
+from veltrix.texts import texts
+
+BEFORE_RESULT: Final = frozenset({RegistrationStatus.UNVERIFIED, RegistrationStatus.ENTERED})
+
+
+class DrawView(NamedTuple):
+    """`closes` is the last moment to enter, and `path` the page that explains and checks the draw."""
+
+    is_open: bool
+    is_done: bool
+    closes: str
+    has_beacon: bool
+    path: str
+
+
+class EntryView(NamedTuple):
+    """An order's part in a draw. `code` is empty unless it is on the list, `time` once entries have closed,
+    and `place` before the draw. `last_seated` says how far the tickets went."""
+
+    code: str
+    time: str
+    place: str
+    entries: str
+    last_seated: str
+    has_won: bool
+    is_drawn: bool
+
+
+def draw_view(event: Event, fmt: Formatter) -> DrawView | None:
+    draw = event.spec.draw
+    if draw is None:
+        return None
+    phase = event.draw_phase(fmt.now_ms)
+    closes = event_moment(min(draw.closes_ms, _registration_ends_ms(event.spec)), event.spec, fmt)
+    return DrawView(
+        phase is DrawPhase.OPEN, phase is DrawPhase.DONE, closes, draw.beacon, draw_page_path(event)
+    )
+
+
+def _registration_ends_ms(spec: EventSpec) -> int:
+    return max((window.closes_ms or spec.ends_ms() for window in spec.windows), default=spec.ends_ms())
+
+
+def awaits_draw(event: Event) -> bool:
+    """Whether visitors become entrants, so that free seats and the waitlist mean nothing to them yet."""
+    return event.spec.draw is not None and (event.draw is None or event.draw.finished_ms is None)
+
+
+def entry_view(registration: Registration, event: Event, fmt: Formatter) -> EntryView | None:
+    draw, entry, progress = event.spec.draw, registration.entry, event.draw
+    if draw is None or not entry or event.status is EventStatus.CANCELLED:
+        return None
+    is_open, place = event.draw_phase(fmt.now_ms) is DrawPhase.OPEN, drawn_place(registration)
+    last_place = progress.last_seated_place if progress and progress.finished_ms else 0
+    last_seated = texts(fmt.language, "pages")["entry"]["last_seated"]
+    return EntryView(
+        code=short_entry(entry_id(registration.id)) if entry.listed else "",
+        time=event_moment(draw.closes_ms, event.spec, fmt) if is_open else "",
+        place=fmt.count(place) if place and registration.status in ACTIVE else "",
+        entries=fmt.count(progress.entries) if progress else "",
+        last_seated=last_seated.format(place=fmt.count(last_place)) if last_place else "",
+        has_won=registration.status in SEATED and 0 < place <= (last_place or place),
+        is_drawn=progress is not None and progress.revealed_ms is not None,
+    )
+
+
+def is_withdrawn_entry(registration: Registration, event: Event) -> bool:
+    """Whether it was cancelled before the draw decided it."""
+    entry, finished_ms = registration.entry, event.draw and event.draw.finished_ms
+    if registration.status is not RegistrationStatus.CANCELLED or not entry or entry.place:
+        return False
+    return entry.listed or not finished_ms or registration.changed_ms <= finished_ms
+
+
+def entry_status(registration: Registration, event: Event, fmt: Formatter) -> tuple[str, str]:
+    """The heading and the lead of an order that waits for its confirmation or its result."""
+    text, draw = texts(fmt.language, "pages"), event.spec.draw
+    words, phase = text["entry"], event.draw_phase(fmt.now_ms)
+    if event.status is EventStatus.ENDED:
+        return text["status_over"], ""
+    if registration.status is RegistrationStatus.UNVERIFIED:
+        if draw is not None and phase is DrawPhase.OPEN:
+            time = event_moment(draw.closes_ms, event.spec, fmt)
+            return text["mail_code_heading"], words["not_yet"].format(time=time)
+        return text["mail_code_heading"], "" if draw is None else words["confirm_late"]
+    if not (registration.entry and registration.entry.listed):
+        return words["late"], words["late_lead"]
+    if phase is DrawPhase.OPEN:
+        return words["entered"], ""
+    has_given_up = event.draw is not None and event.draw.given_up_ms is not None
+    awaits_beacon = phase is DrawPhase.CLOSED and draw is not None and draw.beacon and not has_given_up
+    return words["entered"], words["beacon_lead" if awaits_beacon else "drawing_lead"]

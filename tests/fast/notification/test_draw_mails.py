@@ -1,0 +1,167 @@
+"""An entrant is asked to confirm, gets a receipt, and then exactly one result."""
+
+from dataclasses import replace
+
+import pytest
+
+from tests.support.notification.mails import event, mail_text, opened, registration
+from tests.support.notification.stage import NOW_MS, SIGNER, Stage, event_spec
+from veltrix.domain import draw_protocol, limits
+from veltrix.domain.commands import (
+    Actor,
+    AdoptRules,
+    Cancel,
+    CancelEvent,
+    ChangeEvent,
+    CloseDraw,
+    ContinuePromotions,
+    RevealDraw,
+    VerifyEntry,
+)
+from veltrix.domain.event import BankTransfer, Draw, OnlinePayment, PaymentTerms, PoolSpec, Waitlist
+from veltrix.domain.notices import NoticeKind
+from veltrix.domain.registration import Entry, RegistrationStatus
+
+SECRET = "5e" * 32
+DRAW = Draw(NOW_MS + 3_600_000, beacon=False, commitment=draw_protocol.commitment(SECRET, None))
+ONLINE = PaymentTerms(online=OnlinePayment(30))
+TRANSFER = PaymentTerms(transfer=BankTransfer("Friends of Autumn", "DE02120300000000202051", 14))
+
+
+async def a_draw(**changes):
+    """A stage with a draw for one seat."""
+    stage = await Stage().begin()
+    await stage.ask(AdoptRules(limits.NEWEST_RULES))
+    spec = event_spec(draw=DRAW, waitlist=Waitlist(10), **changes)
+    pools = tuple(PoolSpec(pool.key, 1) for pool in spec.pools)
+    return stage, await stage.event(replace(spec, pools=pools))
+
+
+async def enter(stage, event_id, name):
+    entry = await stage.register(event_id, name)
+    await stage.ask(VerifyEntry(entry.id, entry.person, name), event_id, actor=Actor.REGISTRANT)
+    return entry
+
+
+async def draw(stage, event_id):
+    """Run the draw; the registrations in the order of its decisions."""
+    stage.clock.ms = max(stage.clock.ms, DRAW.closes_ms)
+    facts = []
+    for command in (CloseDraw(), RevealDraw(SECRET), ContinuePromotions()):
+        facts += await stage.ask(command, event_id, actor=Actor.SYSTEM)
+    return [numbered.fact.registration for numbered in facts if numbered.fact.registration]
+
+
+async def new_mails(stage):
+    """Subject and text of the mails that are sent now."""
+    before = len(stage.mails())
+    await stage.publish()
+    await stage.parts().run()
+    mails = [opened(mail.content) for mail in stage.mails()[before:]]
+    return [f"{mail.message['subject']}\n{mail.text}" for mail in mails]
+
+
+async def change(stage, event_id, **changes):
+    current = await stage.view(event_id)
+    await stage.ask(ChangeEvent(replace(current.spec, **changes), current.version), event_id)
+
+
+async def test_an_unverified_address_gets_only_the_request_to_confirm():
+    """It may be a stranger's, who also reads nothing that was typed in the form."""
+    stage, event_id = await a_draw()
+    ada = await stage.register(event_id)
+    await change(stage, event_id, draw=replace(DRAW, closes_ms=DRAW.closes_ms + 60_000))
+    await stage.ask(CancelEvent(), event_id)
+    [request] = await new_mails(stage)
+    assert f"?code={SIGNER.mail_code(ada.id, ada.holder, ada.person)}" in request
+    assert "Ada" not in request
+
+
+async def test_the_receipt_has_entry_id_and_commitment():
+    """And no request to pay."""
+    stage, event_id = await a_draw(payment=TRANSFER)
+    entry_id = draw_protocol.entry_id((await enter(stage, event_id, "Ada")).id)
+    _, receipt = await new_mails(stage)
+    assert all(part in receipt for part in (entry_id, draw_protocol.short_entry(entry_id), DRAW.commitment))
+    assert "DE02" not in receipt and "To pay" not in receipt
+
+
+@pytest.mark.parametrize(
+    ("payment", "says"), [(None, "Ticket code"), (ONLINE, "Please pay"), (TRANSFER, "DE02")]
+)
+async def test_winners_hear_first_and_other_mail_passes_the_waitlist(payment, says):
+    """Each gets one result, with their place."""
+    stage, event_id = await a_draw(payment=payment)
+    other_event = await stage.event(event_spec(slug="other"))
+    for name in ("Ada", "Bob", "Cy"):
+        await enter(stage, event_id, name)
+    await new_mails(stage)
+    await draw(stage, event_id)
+    await stage.register(other_event, "Eve")
+    won, other = await new_mails(stage)
+    assert "You won the draw" in won and "place 1 of 3" in won and says in won
+    assert "You are registered" in other
+    stage.clock.ms += 3 * limits.DRAW_RESULT_GAP_MS
+    second, third = await new_mails(stage)
+    assert "place 2 of 3" in second and "place 3 of 3" in third and "waitlist" in third
+    assert await new_mails(stage) == []
+
+
+async def test_nobody_hears_of_the_waitlist_after_leaving_it():
+    """Here the winner cancels before the next one's result is due."""
+    stage, event_id = await a_draw()
+    for name in ("Ada", "Bob"):
+        await enter(stage, event_id, name)
+    await new_mails(stage)
+    winner, _ = await draw(stage, event_id)
+    await stage.ask(Cancel(winner.id), event_id)
+    stage.clock.ms += 1_000
+    subjects = [mail.partition(":")[0] for mail in await new_mails(stage)]
+    assert sorted(subjects) == ["Order cancelled", "You are in", "You won the draw"]
+
+
+async def test_a_late_entry_has_neither_receipt_nor_place():
+    """It hears that it comes after the draw, and then the usual result."""
+    stage, event_id = await a_draw()
+    stage.clock.ms = DRAW.closes_ms
+    await stage.register(event_id)
+    await draw(stage, event_id)
+    late, result = await new_mails(stage)
+    assert "after everyone" in late and DRAW.commitment not in late
+    assert result.startswith("You are registered")
+
+
+async def test_entrants_hear_once_of_each_change():
+    """Other terms of the draw are no news."""
+    stage, event_id = await a_draw()
+    ada = await enter(stage, event_id, "Ada")
+    await new_mails(stage)
+    await change(stage, event_id, draw=replace(DRAW, payment_days=5))
+    assert await new_mails(stage) == []
+    await change(stage, event_id, draw=replace(DRAW, closes_ms=DRAW.closes_ms + 60_000))
+    [moved] = await new_mails(stage)
+    assert moved.startswith("New time for the draw")
+    await change(stage, event_id, draw=DRAW, venue=None)
+    [changed] = await new_mails(stage)
+    assert "Your entry stays" in changed and "The draw is on" in changed
+    await stage.ask(Cancel(ada.id), event_id, actor=Actor.REGISTRANT)
+    [withdrawn] = await new_mails(stage)
+    assert withdrawn.startswith("Entry withdrawn")
+
+
+async def test_entrants_hear_of_a_cancelled_event():
+    """They have no tickets to lose, and no refund to wait for."""
+    stage, event_id = await a_draw(payment=ONLINE)
+    await enter(stage, event_id, "Ada")
+    await new_mails(stage)
+    await stage.ask(CancelEvent(), event_id)
+    [cancelled] = await new_mails(stage)
+    assert "won’t give out" in cancelled and "refund" not in cancelled
+
+
+@pytest.mark.parametrize(("kind", "is_used"), [(NoticeKind.EVENT_CHANGED, False), (NoticeKind.ENTERED, True)])
+def test_templates_for_ticket_holders_are_not_sent_to_entrants(kind, is_used):
+    """Only those that were written for a draw are."""
+    entry = registration(RegistrationStatus.ENTERED, entry=Entry("mailbox", 1, listed=True))
+    text = mail_text(kind, entry, event(draw=DRAW), NOW_MS, "Ours: {{ commitment }} {{ entry_id }}")
+    assert (text == f"Ours: {DRAW.commitment} {draw_protocol.entry_id(entry.id)}") is is_used

@@ -1,0 +1,133 @@
+"""The pages of an event with a draw, and of an entry in each of its states."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from tests.support.house import a_house, person, strong_key
+from tests.support.site.entrants import entered, open_draw, pass_time, unverified
+from tests.support.site.outline import Outline
+from veltrix.domain.draw_protocol import entry_id, short_entry
+from veltrix.texts import LANGUAGES, texts
+
+WORDS = texts("en", "pages")["entry"]
+PAID = {"transfer": {"account_holder": "Acme", "iban": "DE89370400440532013000"}, "at_door": True}
+
+
+async def page(house, path):
+    answer = await house.public.get(path)
+    assert answer.status_code == 200, answer.text
+    return answer.text
+
+
+def seen(html):
+    return " ".join(re.sub("<[^>]*>", " ", html).split())
+
+
+@pytest.mark.parametrize("beacon", [True, False])
+async def test_the_event_explains_its_draw_in_five_sentences(beacon):
+    """They admit that a draw without the beacon is weaker. Proxies may keep the page."""
+    async with a_house() as house:
+        answer = await house.public.get(f"/e/{await open_draw(house, beacon=beacon)}")
+        assert answer.headers["cache-control"].startswith("public")
+        rules = answer.text.partition("<ol")[2].partition("</ol>")[0]
+        assert (rules.count("<li>"), seen(rules).count("."), "weaker" in rules) == (5, 5, not beacon)
+        [proof] = [address for address in Outline(answer.text).addresses if "/draw" in address]
+        await page(house, proof)
+
+
+@pytest.mark.parametrize("guests", [0, 2])
+async def test_free_seats_and_payment_do_not_concern_entrants(guests):
+    """Not even if the organizer's guests have them all."""
+    async with a_house() as house:
+        event = await open_draw(house, 2, payment=PAID)
+        for number in range(guests):
+            added = await house.organizer.post(
+                f"/v1/events/{event}/registrations",
+                json=person(f"Guest{number}"),
+                headers={"idempotency-key": strong_key()},
+            )
+            assert added.status_code == 201, added.text
+        for path in (f"/e/{event}", f"/embed/{event}", f"/embed/{event}/seats", "/e/acme"):
+            text = seen(await page(house, path))
+            assert re.search("[Ee]nter (the draw )?until", text), path
+            assert not re.search(r"Sold out|\d left|Waitlist|Join the waitlist", text), path
+        details = await page(house, f"/e/{event}?step=details")
+        form = Outline(details)
+        assert WORDS["enter"] in seen(details) and "payment" not in form.values
+        sent = await house.public.post(
+            f"/e/{event}", data=form.values | {"name": "Ada", "email": "ada@example.org"}
+        )
+        assert "not in the draw yet" in await page(house, sent.headers["location"])
+
+
+async def test_only_the_button_behind_the_mails_link_confirms():
+    """Neither opening the link does, nor anything on the order's own page."""
+    async with a_house() as house:
+        event = await open_draw(house)
+        path, code = await unverified(house, event, "Ada")
+        form = Outline(await page(house, f"{path}?code={code}")).hidden
+        own = await page(house, path)
+        assert "not in the draw yet" in own and code not in own and "data-stream" not in own
+        assert not (await house.public.post(f"{path}/confirm", data={"key": strong_key()})).is_redirect
+        assert (await house.public.post(f"{path}/confirm", data=form)).status_code == 303
+        own = await page(house, f"{path}?code={code}")
+        [row] = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        assert WORDS["entered"] in own and short_entry(entry_id(row["id"])) in own
+        assert "close this page" in own and "data-stream" not in own
+
+
+async def test_a_mailbox_enters_again_only_after_withdrawing():
+    """The refusal does not also say that they are not in the draw."""
+    async with a_house() as house:
+        event = await open_draw(house)
+        first = await entered(house, event, "Ada")
+        second, code = await unverified(house, event, "Ada")
+        refused = await house.public.post(f"{second}/confirm", data={"key": strong_key(), "code": code})
+        assert "already entered" in refused.text and "not in the draw" not in refused.text
+        assert "Withdraw entry" in await page(house, f"{first}/cancel")
+        await house.public.post(f"{first}/cancel", data={"key": strong_key()})
+        assert WORDS["withdrawn"] in await page(house, first)
+        await house.public.post(f"{second}/confirm", data={"key": strong_key(), "code": code})
+        assert WORDS["entered"] in await page(house, second)
+
+
+async def test_pages_while_the_draw_waits_for_the_beacon():
+    """Whoever comes or confirms now reads that they are behind it."""
+    async with a_house() as house:
+        house.beacon.is_down = True
+        event = await open_draw(house, beacon=True)
+        early, (slow, code) = await entered(house, event, "Ada"), await unverified(house, event, "Bob")
+        await page(house, f"/e/{event}")
+        await pass_time(house, event, "closed_ms")
+        public = await page(house, f"/e/{event}")
+        assert WORDS["running"] in public and WORDS["no_advantage"] not in public
+        assert WORDS["confirm_late"] in await page(house, f"{slow}?code={code}")
+        late = f"/r/{(await house.register(event, person('Cy'))).json()['link']}"
+        for path, says in ((early, "beacon_lead"), (late, "late_lead")):
+            text = await page(house, path)
+            assert WORDS[says] in text and "data-stream" not in text
+
+
+@pytest.mark.parametrize("payment", [None, PAID], ids=["no payment", "transfer"])
+async def test_each_result_has_its_own_place(payment):
+    """Also where pages share a rendering. The waitlist opens no streams."""
+    async with a_house() as house:
+        terms = payment and {"transfer": payment["transfer"]}
+        event = await open_draw(house, payment=terms, waitlist={"size": 9})
+        paths = [await entered(house, event, name) for name in ("Ada", "Bob", "Cy", "Di")]
+        await pass_time(house, event, "finished_ms")
+        pages = {}
+        for path in paths:
+            html = await page(house, path)
+            pages[int(re.search(r"Your place in the draw (\d) of 4", seen(html))[1])] = html
+            assert WORDS["check"] in html and "went to place 1." in html
+            for language in LANGUAGES:
+                await page(house, f"{path}?lang={language}")
+        assert ("Please transfer" if payment else "You’re going") in pages[1]
+        assert "next in line" in pages[2] and "number 3 in line" in pages[4]
+        assert not any("data-stream" in pages[place] for place in (2, 3, 4))
+        public = await page(house, f"/e/{event}")
+        assert WORDS["check"] in public and "Join the waitlist" in public

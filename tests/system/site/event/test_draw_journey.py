@@ -1,0 +1,43 @@
+"""An entrant's way from the event's page to a checked result, on a phone."""
+
+from __future__ import annotations
+
+from tests.support.browser import browser
+from tests.support.house import a_house
+from tests.support.serving import served
+from tests.support.site.entrants import mail_code, open_draw, pass_time
+
+TEXT = "document.body.innerText"
+
+
+async def test_entering_confirming_winning_and_checking(tmp_path):
+    """Each page on the way fits 320 px, and axe finds nothing."""
+    async with a_house() as house, served(house) as url:
+        payment = {"transfer": {"account_holder": "Acme", "iban": "DE89370400440532013000"}}
+        event = await open_draw(house, 4, payment=payment, seats_per_registration=4)
+        with browser(tmp_path) as tab:
+
+            async def shows(text):
+                await tab.until(f"{TEXT}.includes({text!r})")
+                assert (await tab.violations(), await tab.off_screen()) == ([], [])
+
+            await tab.look(width=320, dark=False, language="en")
+            await tab.open(f"{url}/e/{event}")
+            await shows("Entering early gives you no advantage.")
+            await tab.follow("Enter the draw")
+            await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
+            await shows("You pay only if you get tickets.")
+            await tab.leave("document.getElementById('order').click()")
+            await shows("You’re not in the draw yet.")
+
+            own = url + await tab.run("location.pathname")
+            [entry] = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+            await tab.open(f"{own}?code={await mail_code(house, entry['id'])}")
+            await tab.follow("Yes, confirm my entry")
+            await shows("You’re in the draw")
+
+            await pass_time(house, event, "finished_ms")
+            await tab.open(own)
+            await shows("You won the draw.")
+            await tab.follow("Check the draw")
+            await shows("place 1")
