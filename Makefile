@@ -172,8 +172,8 @@ docs: $(DEV) ## build the manual into a static site in build/docs; fails on a br
 	@$(BIN)/sphinx-build --quiet --fresh-env --nitpicky --fail-on-warning --doctree-dir "$(SITE).cache" "$(MANUAL)" "$(SITE)"
 	@echo "Open $(SITE)/index.html"
 
-pictures: $(DEV) ## take the pictures in the README again, with Chromium (after changes of the pages)
-	@$(BIN)/python -m tests.support.filling.pictures
+pictures: $(DEV) ## take the pictures of the manual again, with Chromium; SCENES="door team" takes only these
+	@$(BIN)/python -m tests.support.filling.pictures $(SCENES)
 
 format: format-pages ## format the code
 	$(BIN)/ruff check --fix-only --quiet $(SOURCES)

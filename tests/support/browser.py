@@ -141,10 +141,10 @@ class Browser:
         self._ask("Emulation.setFocusEmulationEnabled", {"enabled": True})
         self._ask("Page.setLifecycleEventsEnabled", {"enabled": True})
 
-    async def look(self, *, width: int, dark: bool, language: str = "") -> None:
+    async def look(self, *, width: int, dark: bool, language: str = "", height: int = 900) -> None:
         """Give the window this width, the system this colour scheme, and the reader this language instead of
         the system's."""
-        size = {"width": width, "height": 900, "deviceScaleFactor": 1, "mobile": width < 600}
+        size = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600}
         scheme = {"name": "prefers-color-scheme", "value": "dark" if dark else "light"}
         await asyncio.to_thread(self._ask, "Emulation.setDeviceMetricsOverride", size)
         await asyncio.to_thread(self._ask, "Emulation.setEmulatedMedia", {"features": [scheme]})
@@ -220,6 +220,10 @@ class Browser:
             }}"""
         )
 
+    async def focus(self, label: str) -> None:
+        """Move the focus to the field with this label."""
+        await self.run(f'({_NAMED})("input, select, textarea", {json.dumps(label)}, "").focus()')
+
     async def click(self, name: str, group: str = "") -> None:
         """Click what has this name and stays on the page."""
         await self.run(self._click(name, group))
@@ -291,9 +295,9 @@ class Browser:
         """The value of a script, or of its promise."""
         return await asyncio.to_thread(self._evaluate, script)
 
-    async def picture(self, quality: int = 80) -> bytes:
-        """What the window shows, as WebP."""
-        wanted = {"format": "webp", "quality": quality}
+    async def picture(self, area: dict[str, float], quality: int) -> bytes:
+        """An area of the page (`x`, `y`, `width`, `height`, and the `scale` of the result), as WebP."""
+        wanted = {"format": "webp", "quality": quality, "clip": area}
         answer = await asyncio.to_thread(self._ask, "Page.captureScreenshot", wanted)
         return base64.b64decode(answer["data"])
 

@@ -1,0 +1,113 @@
+"""Takes the pictures in the manual and the README from a running platform: `make pictures [SCENES="a b"]`."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import logging
+import sys
+import tempfile
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from string import Template
+
+from tests.support.browser import Browser, browser
+from tests.support.filling.pictures.data import ORGANIZER, SALE_START, fill
+from tests.support.filling.pictures.scenes import BYTES_MAX, FOLDER, PHONE, SCENES, Scene, Step
+from tests.support.filling.platform import Platform
+from tests.support.filling.served import EVERYTHING, URL, config_of, moved_clock, new_key, served, spooled
+from tests.support.notification.mail_server import MailServer, serving
+from tests.support.planning import CALIBRATION
+from tests.support.serving import served_app
+from veltrix.ops.stores import document_store
+from veltrix.planning.store import save_calibration
+
+QUALITIES = (90, 80, 70, 55, 40)
+SETTLE_S = 0.8
+"""Longer than pages wait after typing before they update a preview, and than their animations."""
+MAIL_SETTINGS = """
+[notification]
+channel = "smtp"
+sender = "tickets@example.org"
+[smtp]
+host = "127.0.0.1"
+port = {port}
+security = "none"
+"""
+AREA = """((selector) => {
+  const boxes = [...document.querySelectorAll(selector)]
+    .flatMap((part) => (part.matches("main") ? [...part.children] : part))
+    .map((part) => part.getBoundingClientRect())
+    .filter((box) => box.height);
+  const margin = selector.startsWith("dialog") ? 0 : 10;
+  const x = Math.max(0, Math.min(...boxes.map((box) => box.left)) - margin);
+  const y = Math.max(0, Math.min(...boxes.map((box) => box.top)) - margin);
+  const right = Math.min(innerWidth, Math.max(...boxes.map((box) => box.right)) + margin);
+  const bottom = Math.min(innerHeight, Math.max(...boxes.map((box) => box.bottom)) + margin);
+  return { x: x + scrollX, y: y + scrollY, width: right - x, height: bottom - y };
+})"""
+"""The rectangle around all elements that a selector matches, with a margin, within the window."""
+
+
+async def perform(tab: Browser, step: Step, names: dict[str, str]) -> None:
+    if isinstance(step, str):
+        await tab.click(step)
+    else:
+        for label, template in step.items():
+            value = Template(template).substitute(names)
+            await tab.focus(label)
+            if value == " ":
+                await tab.press(" ")
+                continue
+            await tab.fill({label: value.removesuffix("\n")})
+            await tab.run("document.activeElement.dispatchEvent(new Event('input', { bubbles: true }))")
+            if value.endswith("\n"):
+                await tab.press("Enter")
+    await asyncio.sleep(SETTLE_S)
+    await tab.until("document.readyState === 'complete' && !document.querySelector('[aria-busy]')")
+
+
+async def take(tab: Browser, url: str, scene: Scene, names: dict[str, str]) -> bytes:
+    """The scene's picture, in the best quality that is small enough."""
+    is_phone = scene.width == PHONE
+    await tab.look(
+        width=scene.width, height=scene.height_max if is_phone else 1200, dark=False, language="en"
+    )
+    await tab.open(url + Template(scene.path).substitute(names))
+    for step in scene.steps:
+        await perform(tab, step, names)
+    await tab.run("document.activeElement.blur()")
+    area = await tab.run(f"{AREA}({json.dumps(scene.part)})")
+    area |= {"height": min(area["height"], scene.height_max), "scale": 1.5 if is_phone else 1}
+    for quality in QUALITIES:
+        picture = await tab.picture(area, quality)
+        if len(picture) <= BYTES_MAX:
+            await tab.run("document.body.replaceChildren()")  # or a changed form asks before it is left
+            return picture
+    raise AssertionError(f"the picture of {scene} is too large: show a smaller part")
+
+
+async def main(directory: Path, chosen: list[str]) -> None:
+    """With a mail server, so that no page warns about mail."""
+    async with moved_clock() as clock, serving(MailServer()) as mail_server:
+        clock.set(int(SALE_START.timestamp() * 1000))
+        config = config_of(directory, MAIL_SETTINGS.format(port=mail_server.port))
+        keys = {ORGANIZER: await new_key(config, ORGANIZER, EVERYTHING)}
+        async with served(config) as connect:
+            async with document_store(config) as documents:
+                await save_calibration(documents, replace(CALIBRATION, measured_ms=clock.now_ms()))
+            names = await fill(Platform(connect, URL, "", clock.later, partial(spooled, config), keys))
+            async with served_app(connect.options["transport"].app) as url:
+                with browser(directory, "--hide-scrollbars", "--lang=en-GB") as tab:
+                    await tab.open(url + names["sign_in"])
+                    await tab.leave("document.querySelector('main form').requestSubmit()")
+                    for name in chosen:
+                        (FOLDER / f"{name}.webp").write_bytes(await take(tab, url, SCENES[name], names))
+                    await tab.open("about:blank")  # ends the streams of the pages
+
+
+if __name__ == "__main__":
+    logging.disable()  # the server logs pages that are closed while they listen
+    with tempfile.TemporaryDirectory() as temporary:
+        asyncio.run(main(Path(temporary), sys.argv[1:] or list(SCENES)))

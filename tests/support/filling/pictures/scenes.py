@@ -1,0 +1,84 @@
+"""The pictures in the manual and the README: which page each shows, after which steps, and which part."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from tests.support.paths import ROOT
+
+FOLDER = ROOT / "docs" / "pictures"
+BYTES_MAX = 50_000
+PHONE = 390
+DIALOG = "dialog[open]"
+WITH_HEADER = "header.top, main"
+WITH_TABS = "header.top .heading, main"
+
+Step = str | dict[str, str]
+"""The label of a button or link to click, or values for fields by their labels.
+
+A line break at the end of a value presses Enter. A single space presses the space bar, which ticks a choice.
+"""
+
+
+@dataclass(frozen=True)
+class Scene:
+    """`path` and the values in `steps` may name what `data.fill` returns, such as `$concert`.
+
+    The picture covers all elements that the selector `part` matches, and is cut off at `height_max`.
+    """
+
+    path: str
+    steps: tuple[Step, ...] = ()
+    part: str = WITH_TABS
+    width: int = 1000
+    height_max: int = 900
+
+
+NEW_EVENT = {
+    "Name": "Jazz in the Boathouse",
+    "Starts": "2031-09-12T19:30",
+    "Ends": "2031-09-12T22:00",
+    "Where": "Old Boathouse",
+    "Seats": "120",
+    "Ticket price (EUR)": "18",
+}
+INVITATION = {
+    "E-mail addresses": "Nora Lind <nora@example.org>\nOskar Meier <oskar@example.org>",
+    "Personal message (optional)": "We would love to have you with us.",
+}
+MESSAGE = {
+    "Subject": "Bring a blanket",
+    "Message": "Hello {{ name }},\n\nthe evening will be dry but cool. The gates open at six.",
+}
+MAIL_ACCOUNT = {"Sender address": "tickets@example.org", "SMTP server": "smtp.example.org"}
+
+SCENES = {
+    "console": Scene("$concert", part=WITH_HEADER, width=1200, height_max=844),
+    "event": Scene("/e/acme/river-night", part="html", width=PHONE, height_max=844),
+    "new-event": Scene("/console/events/new", ({"Other": " "}, NEW_EVENT), "main"),
+    "checklist": Scene("$draft"),
+    "tickets": Scene("$concert/tickets"),
+    "people": Scene("$concert/people?payment=due", height_max=565),
+    "order": Scene("$order", part="main"),
+    "applications": Scene("$forum/guests"),
+    "invite": Scene("$forum/guests", ("Invite", INVITATION), DIALOG),
+    "payment-account": Scene("/console/payment-account"),
+    "finances": Scene("/console/finances", part="main", height_max=488),
+    "refund-terms": Scene("$concert/settings", ("Change: Refunds",), DIALOG),
+    "bank-refunds": Scene("$concert/payments/refunds", part="main"),
+    "invoices": Scene("/console/invoices"),
+    "books": Scene("/console/finances/books", part="main"),
+    "days": Scene("$course/days", ("More: Thursday 12\u00a0June",)),
+    "series": Scene("$series"),
+    "check-in": Scene("$concert/door", ("More: Main gate", "Show link and QR code"), DIALOG),
+    "message": Scene("$concert/messages/new", (MESSAGE,), "main"),
+    "mail-account": Scene(
+        "/console/branding", ("Change: Mail account", "Use your own mail account", MAIL_ACCOUNT), DIALOG
+    ),
+    "plan": Scene("$concert/plan?people=20000", part="main", height_max=960),
+    "unpaid-limit": Scene("$concert/settings/advanced", ("Change: Unpaid tickets",), DIALOG),
+    "team": Scene("/console/team", height_max=492),
+    "door": Scene(
+        "$door", ({"Your name": "Ben"}, "Start", {"Ticket code or name": "$ticket\n"}), ".result", PHONE, 844
+    ),
+}
