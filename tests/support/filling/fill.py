@@ -13,6 +13,7 @@ from zoneinfo import ZoneInfo
 from tests.support.filling.conference import conference
 from tests.support.filling.organizers import organize
 from tests.support.filling.platform import Platform
+from tests.support.site.mailed_codes import mailed_code
 
 END_S = 125
 """After this time the shortest event has ended, and holds have expired."""
@@ -63,7 +64,9 @@ async def fill(platform: Platform) -> None:
     event = await conference(platform)
     others = await _other_events(platform)
     await _tokyo(platform)
+    draw = await _draw(platform)
     await platform.later(END_S)
+    await _drawn(platform, draw)
     await _expired(platform, others["short"])
     await _mails(platform)
     quiet = {"kinds": ["event.cancelled"]}, {"enabled": False}
@@ -171,6 +174,35 @@ async def _applications(platform: Platform) -> None:
     ]
     await platform.api("acme", "POST", f"/v1/registrations/{anna['id']}/approve", {})
     await platform.api("acme", "POST", f"/v1/registrations/{dirk['id']}/decline", {"note": "Next year!"})
+
+
+async def _draw(platform: Platform) -> str:
+    """A draw for one seat that closes within `END_S`. Two people confirm their entries, and one does not."""
+    closes_at = (datetime.now(UTC) + timedelta(seconds=END_S - 5)).isoformat(timespec="seconds")
+    terms, pools = {"closes_at": closes_at, "beacon": False}, [{"key": "room", "capacity": 1}]
+    event = await platform.event("acme", "raffle", title="Raffle", draw=terms, pools=pools)
+    _, *entries = [await platform.guest(event, f"{name} Enters") for name in ("Edda", "Emil", "Enzo")]
+
+    def codes() -> list[str | None]:
+        mails = [mail for mail in platform.mails().values() if " Enters" in mail]
+        return [mailed_code(mails, entry["link"]) for entry in entries]
+
+    async def are_mailed() -> bool:
+        return all(codes())
+
+    await platform.until(are_mailed)
+    for entry, code in zip(entries, codes(), strict=True):
+        await platform.act(entry["link"], "confirm", {"mail_code": code})
+        platform.ask("", f"/r/{entry['link']}", f"/r/{entry['link']}/draw")
+    return event
+
+
+async def _drawn(platform: Platform, event: str) -> None:
+    async def is_done() -> bool:
+        return (await platform.api("", "GET", f"/v1/events/{event}/draw"))["phase"] == "done"
+
+    await platform.api("acme", "PATCH", f"/v1/events/{event}", {"venue": "Town hall"})  # wakes the worker
+    await platform.until(is_done)
 
 
 async def _holds(platform: Platform) -> dict[str, str]:

@@ -191,10 +191,12 @@ def test_every_link_leads_to_a_page(seen):
 
 
 def test_what_is_public_is_the_same_for_everybody(seen):
-    """A proxy may hand it to the next visitor. No address of an order, a preview or the console is."""
+    """A proxy may hand it to the next visitor. No address of an order, a preview or the console is,
+    and of the API only the files of a draw are."""
     compared = seen[0]["visitors", DEFAULT]
     assert compared.broken == []
-    kinds = {urlsplit(path).path.split("/")[1] for path in compared.public}
+    is_draw_file = re.compile(r"/v1/events/\w+/draw(/entries)?").fullmatch
+    kinds = {urlsplit(path).path.split("/")[1] for path in compared.public if not is_draw_file(path)}
     assert {"", "e", "series", "assets"} <= kinds
     assert kinds.isdisjoint({"d", "door", "i", "o", "pay", "preview", "r", "t", "u", "v1"})
     assert all(path.startswith("/console/assets/") for path in compared.public if path.startswith("/console"))

@@ -1,0 +1,61 @@
+"""A running platform draws with a relay of drand, and its published files verify on the command line."""
+
+import asyncio
+import json
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from tests.support.drand import PUBLIC_KEY, Fault, drand_double
+from tests.support.e2e.running import Platform, key_of, person, until
+from tests.support.site.mailed_codes import mailed_code
+
+
+async def enter(platform, public, event, number):
+    """Register, and confirm with the code from the mail. Returns the registration's path."""
+    path, headers = f"/v1/events/{event}/registrations", {"idempotency-key": key_of(number)}
+    link = (await public.post(path, json=person(number), headers=headers)).json()["link"]
+
+    def code():
+        return mailed_code((mail.read_text("utf-8") for mail in platform.mails()), link)
+
+    await until(code, "the mail with the code")
+    (await public.post(f"/v1/registrations/{link}/confirm", json={"mail_code": code()})).raise_for_status()
+    return f"/v1/registrations/{link}"
+
+
+@pytest.mark.slow  # the round comes 30 s after closing
+async def test_the_published_files_give_the_places_that_people_were_told(tmp_path):
+    """The first relay lies. Without the double's key the proof fails, so it cannot pass as drand's."""
+    platform = Platform(tmp_path / "data")
+    with drand_double() as lying, drand_double() as honest:
+        lying.fault = Fault.OTHER_ROUND
+        platform.settings = honest.settings | {"VELTRIX_DRAWS_BEACON_URLS": f"{lying.url},{honest.url}"}
+        await platform.start()
+        try:
+            key = await platform.key()
+            event = await platform.open_event(key, draw={"closes_at": _in(hours=1)})
+            async with platform.public() as public, platform.organizer(key) as organizer:
+                entries = [await enter(platform, public, event, number) for number in range(3)]
+                soon = {"draw": {"closes_at": _in(seconds=5)}}
+                (await organizer.patch(f"/v1/events/{event}", json=soon)).raise_for_status()
+                path = f"/v1/events/{event}/draw"
+                while (proof := await public.get(path)).json()["phase"] != "done":  # noqa: ASYNC110 - no signal
+                    await asyncio.sleep(0.5)
+                (tmp_path / "proof").write_bytes(proof.content)
+                (tmp_path / "list").write_bytes((await public.get(f"{path}/entries")).content)
+                told = (await public.get(entries[0])).json()["registration"]["entry"]
+        finally:
+            await platform.stop()
+
+    verify = ("draw", "verify", str(tmp_path / "proof"), str(tmp_path / "list"))
+    code, out = await platform.run(*verify, "--entry", told["id"], "--test-beacon-key", PUBLIC_KEY, "--json")
+    assert (code, json.loads(out)["places"]) == (0, {told["id"]: told["place"]})
+    assert (await platform.run(*verify))[0] == 1
+    assert {request.rpartition("/")[2] for request in lying.requested} == {str(proof.json()["round"])}
+    code, out = await platform.run("audit")
+    assert (code, "Repeated 1 draw" in out) == (0, True), out
+
+
+def _in(**duration):
+    return (datetime.now(UTC) + timedelta(**duration)).isoformat(timespec="seconds")
