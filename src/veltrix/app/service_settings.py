@@ -78,6 +78,7 @@ def registration_settings(
         google_passes=google,
         pass_pushes=pushes,
         pass_objects=objects,
+        has_beacon_relays=bool(config.draws.beacon_urls),
         beacon_public_key=config.draws.test_beacon_key or QUICKNET.public_key,
         invoice_years=config.payments.invoice_years,
         halted=halted,

@@ -57,6 +57,7 @@ class Settings:
     pass_pushes: PassPushes | None = None
     """Updates issued Apple Wallet passes; `pass_objects` updates those in Google Wallet."""
     pass_objects: PassObjects | None = None
+    has_beacon_relays: bool = True
     beacon_public_key: str = QUICKNET.public_key
     """The key that the beacon's signatures are verified with. Proofs of draws name it."""
     invoice_years: int = limits.INVOICE_YEARS

@@ -9,6 +9,7 @@ from __future__ import annotations
 import errno
 import re
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from itertools import pairwise
 from typing import NamedTuple
 from zoneinfo import ZoneInfo
@@ -21,6 +22,7 @@ from veltrix.domain.event import (
     Day,
     Discount,
     DiscountKind,
+    Draw,
     DrawPhase,
     Event,
     EventSpec,
@@ -419,6 +421,11 @@ def _check_draw(spec: EventSpec) -> Iterator[Fault]:
     steps = ((spec.category(later.after), later) for later in spec.categories if later.after is not None)
     if any(earlier and not set(earlier.pools) <= set(later.pools) for earlier, later in steps):
         yield Fault("draw", "draw_price_steps")
+
+
+def allows_draw(spec: EventSpec) -> bool:
+    """Whether nothing in the event rules out a draw."""
+    return not any(_check_draw(replace(spec, draw=Draw(closes_ms=0))))
 
 
 def check_entered_draw(event: Event, new: EventSpec, now_ms: int) -> list[Fault]:

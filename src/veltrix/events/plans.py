@@ -81,7 +81,7 @@ class PlanOperations:
         status = await self._measurements.status()
         calibration = await self._measurements.calibration() if status is MeasurementStatus.DONE else None
         if calibration is None:
-            return json_response(PlanOut(people, situation.seats, status, None))
+            return json_response(PlanOut(people, situation.seats, situation.draw, status, None))
         try:
             predicting = predict_isolated(self._isolation, situation, calibration)
             prediction = await cancel_on_disconnect(request, predicting)
@@ -89,7 +89,7 @@ class PlanOperations:
             _log.warning("prediction_failed", error=str(error))
             raise Problem("unavailable") from None
         shown = prediction_out(prediction, format_timestamp(calibration.measured_ms))
-        return json_response(PlanOut(people, situation.seats, status, shown))
+        return json_response(PlanOut(people, situation.seats, situation.draw, status, shown))
 
     @Operation(
         "POST",

@@ -8,7 +8,9 @@ from dataclasses import replace
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.planning.inputs import Arrival, Payment, Situation
+from veltrix.domain.event import Event
+from veltrix.domain.event_validation import allows_draw
+from veltrix.planning.inputs import Arrival, DrawState, Payment, Situation
 from veltrix.ports.queries import EventView, Filter, Queries
 
 _HOUR_MS: Final = 3_600_000
@@ -34,11 +36,18 @@ def situation_of(view: EventView, people: int) -> Situation:
         waitlist=max(0, spec.waitlist.size - view.waiting) if spec.waitlist else 0,
         questions=len(spec.form.questions),
         payment=payment,
+        draw=_draw_state(view.event),
     )
     if spec.payment and spec.payment.online:
         situation = replace(situation, hold_s=60.0 * spec.payment.online.minutes)
     most = min(spec.seats_per_registration, spec.seats_per_person or spec.seats_per_registration)
     return replace(situation, seats_per_order=min(situation.seats_per_order, most))
+
+
+def _draw_state(event: Event) -> DrawState:
+    if event.spec.draw is None:
+        return DrawState.POSSIBLE if allows_draw(event.spec) else DrawState.IMPOSSIBLE
+    return DrawState.IMPOSSIBLE if event.draw and event.draw.finished_ms else DrawState.PENDING
 
 
 async def arrival_at(queries: Queries, event: str) -> Arrival | None:

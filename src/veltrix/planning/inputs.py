@@ -26,6 +26,14 @@ class Payment(StrEnum):
     ONLINE = "online"
 
 
+class DrawState(StrEnum):
+    """Whether an event could have a draw. While one is `PENDING`, people enter it instead of taking seats."""
+
+    POSSIBLE = "possible"
+    IMPOSSIBLE = "impossible"
+    PENDING = "pending"
+
+
 class Tls(StrEnum):
     """The key of the proxy's certificate. `NONE`: no TLS, or on another machine."""
 
@@ -73,6 +81,7 @@ class Situation:
     reloads: float = 0.2
     typing_s: float = 0.0
     hold_s: float = 60.0 * limits.ONLINE_HOLD_MINUTES
+    draw: DrawState = DrawState.POSSIBLE
 
     def __post_init__(self) -> None:
         _require("people", self.people, 1, limits.PLAN_PEOPLE_MAX)

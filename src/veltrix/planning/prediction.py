@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from veltrix.domain import limits
-from veltrix.planning.inputs import Calibration, Costs, Payment, Setup, Situation, Tls
+from veltrix.planning.inputs import Arrival, Calibration, Costs, DrawState, Payment, Setup, Situation, Tls
 from veltrix.planning.model import Outcome, simulate
 from veltrix.planning.results import (
     Change,
@@ -21,6 +21,7 @@ from veltrix.planning.results import (
     Trouble,
     TroubleKind,
     Verdict,
+    WithDraw,
 )
 
 _UNCERTAINTY: Final = 0.2
@@ -33,6 +34,7 @@ _WORTH_SHARE: Final = 0.1
 _WORTH_S: Final = 2.0
 _MAILS_WORTH_S: Final = 60.0
 _GIB: Final = 2**30
+_OVER_A_DAY: Final = Arrival(limits.DAY_MS / 1000)
 _REMEDIES: Final = {
     TroubleKind.MEMORY: ChangeKind.MEMORY,
     TroubleKind.PAYMENTS: ChangeKind.PAY_LATER,
@@ -58,9 +60,11 @@ def predict(situation: Situation, calibration: Calibration, setup: Setup | None 
     It takes up to about a second, however many people come.
     """
     setup, costs = setup or calibration.setup, calibration.costs
+    is_drawn = situation.draw is DrawState.PENDING
+    situation = _as_entries(situation) if is_drawn else situation
     runs = _run(situation, setup, calibration)
     fast, likely, slow = runs.fast, runs.likely, runs.slow
-    sold_out_s = _optional_range(fast.sold_out_s, likely.sold_out_s, slow.sold_out_s)
+    sold_out_s = None if is_drawn else _optional_range(fast.sold_out_s, likely.sold_out_s, slow.sold_out_s)
     half_s = _range(fast.half_answered_s, likely.half_answered_s, slow.half_answered_s)
     all_s = _range(fast.all_answered_s, likely.all_answered_s, slow.all_answered_s)
     wait_s = _range(fast.longest_wait_s, likely.longest_wait_s, slow.longest_wait_s)
@@ -87,6 +91,7 @@ def predict(situation: Situation, calibration: Calibration, setup: Setup | None 
             calibration.recovery,
         ),
         changes=_changes(situation, setup, calibration, runs),
+        with_draw=_with_draw(situation, setup, calibration, runs),
         series=_series(likely),
         is_extrapolated=_is_extrapolated(setup, calibration.setup),
         has_wide_range=any(map(_is_wide, (sold_out_s, half_s, all_s, wait_s, paid_s, mailed_s))),
@@ -207,6 +212,26 @@ def _changes(situation: Situation, setup: Setup, calibration: Calibration, now: 
     )
     last = None if remedy is ChangeKind.MAIL_LIMIT else ChangeKind.MAIL_LIMIT
     return tuple(sorted(changes[:_CHANGES_MAX], key=lambda change: change.kind is last))
+
+
+def _as_entries(situation: Situation) -> Situation:
+    """An entry costs about as much as joining a waitlist: two requests to decide, a mail, and no payment."""
+    payment = Payment.LATER if situation.payment is Payment.ONLINE else situation.payment
+    entries = min(situation.people, limits.DRAW_ENTRIES_MAX * situation.events)
+    return replace(situation, seats=0, waitlist=entries, payment=payment)
+
+
+def _with_draw(situation: Situation, setup: Setup, calibration: Calibration, now: _Runs) -> WithDraw | None:
+    """Return a draw's effect if the sale is a race that most people lose, and a draw has room for all."""
+    sold_out_s, most = now.likely.sold_out_s, limits.DRAW_ENTRIES_MAX * situation.events
+    is_race = sold_out_s is not None and sold_out_s <= limits.PLAN_DRAW_SOLD_OUT_S
+    is_oversubscribed = 0 < limits.PLAN_DRAW_DEMAND * situation.seats <= situation.people <= most
+    if situation.draw is not DrawState.POSSIBLE or not (is_race and is_oversubscribed):
+        return None
+    then = _run(replace(_as_entries(situation), arrival=_OVER_A_DAY), setup, calibration)
+    return (
+        WithDraw(then.verdict, then.likely.longest_wait_s) if then.verdict.rank <= now.verdict.rank else None
+    )
 
 
 def _alternatives(

@@ -110,9 +110,18 @@ class Change:
     series: Series
 
 
+@dataclass(frozen=True, slots=True)
+class WithDraw:
+    """The effect of a draw whose entries arrive over a day."""
+
+    verdict: Verdict
+    longest_wait_s: float
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Prediction:
-    """`sold_out_s` is None if seats remain, `paid_s` without online payments, `mailed_s` without mails.
+    """`sold_out_s` is None if seats remain or are drawn, `paid_s` without online payments, `mailed_s` without
+    mails, and `with_draw` unless a draw is suggested.
 
     `bottleneck` is None if no queue forms. `busy` has each resource's busy share while there is a queue, or
     else in the whole on-sale. At the peak, `turned_away` people find no free connection, and get a page that
@@ -135,6 +144,7 @@ class Prediction:
     mailed_s: Range | None
     failure: Failure
     changes: tuple[Change, ...]
+    with_draw: WithDraw | None
     series: Series
     is_extrapolated: bool
     has_wide_range: bool

@@ -69,13 +69,14 @@ class Totals:
     `registrations` are counted by status, `taken`, `waiting` and `checked_in` tickets by category, `payments`
     by state, and `money` is in minor units: `paid`, `due`, `refund` and `returned`. `received` is what is
     left of payments, by source. `with_ticket` has the active registrations that have a ticket of a category.
-    `complete` is as in `PeopleFound`.
+    `entered` has the tickets that undecided entries ask for. `complete` is as in `PeopleFound`.
     `tags` has how many registrations have a tag, and `metadata` how many have an entry with this key.
     `mail_returned` counts those whose mail came back, and `twice` those of people who have several.
     """
 
     COUNTED: ClassVar = (
         "registrations", "taken", "waiting", "checked_in", "with_ticket", "payments", "money", "received",
+        "entered",
     )  # fmt: skip
 
     counted: dict[str, dict[str, int]]

@@ -42,6 +42,8 @@ class EventTotals:
                 counts["checked_in"][seat.category] += times * (seat.checked_in_ms is not None)
             elif seat.active and seated:
                 counts["waiting"][seat.category] += times
+            elif seat.active and registration.status is RegistrationStatus.ENTERED:
+                counts["entered"][seat.category] += times
         if statement is not None:
             counts["money"]["priced"] += times * (seated and registration.has_price())
             self._add_money(statement, times)

@@ -8,10 +8,11 @@ from __future__ import annotations
 from typing import Final
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
-from veltrix.domain.state import turned_away
+from veltrix.domain.state import has_entries, turned_away
 from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
 from veltrix.ports.people_search import PeopleSearch
@@ -73,6 +74,13 @@ class SuspiciousOrders(msgspec.Struct):
     seats: int
 
 
+class DrawTotals(msgspec.Struct):
+    """The entries of an event's draw."""
+
+    has_entries: bool
+    requested: dict[str, int]
+
+
 class EventSummary(msgspec.Struct):
     """The totals of an event. `complete` is false while registrations are still being counted. `tags` has the
     most frequent tags with the number of registrations. `returned_mails`: the number of registrations with a
@@ -92,6 +100,7 @@ class EventSummary(msgspec.Struct):
     suspicious_groups: list[SuspiciousOrders]
     turned_away: int
     has_invitations: bool = False
+    draw: DrawTotals | UnsetType = UNSET
 
 
 class SummaryOperations:
@@ -156,4 +165,6 @@ class SummaryOperations:
         )  # fmt: skip
         event = cached_event.event
         summary.has_invitations = await self._invitations.last_number(event.organizer, event.id) > 0
+        if event.spec.draw is not None:
+            summary.draw = DrawTotals(has_entries((view and view.code_uses) or {}), counted["entered"])
         return json_response(summary)

@@ -6,6 +6,7 @@ from enum import StrEnum
 
 import msgspec
 
+from veltrix.planning.inputs import DrawState
 from veltrix.planning.results import ChangeKind, Prediction, Range, Resource, TroubleKind, Verdict
 
 
@@ -54,6 +55,11 @@ class PlanChange(msgspec.Struct):
     curve: PlanCurve
 
 
+class PlanWithDraw(msgspec.Struct):
+    verdict: Verdict
+    longest_wait_s: float
+
+
 class PredictionOut(msgspec.Struct):
     measured_at: str
     extrapolated: bool
@@ -70,18 +76,20 @@ class PredictionOut(msgspec.Struct):
     mailed_s: Estimate | None
     failure: PlanFailure
     changes: list[PlanChange]
+    with_draw: PlanWithDraw | None
     curve: PlanCurve
 
 
 class PlanOut(msgspec.Struct):
     people: int
     seats: int
+    draw: DrawState
     measurement: MeasurementStatus
     prediction: PredictionOut | None
 
 
 def prediction_out(prediction: Prediction, measured_at: str) -> PredictionOut:
-    trouble, failure = prediction.trouble, prediction.failure
+    trouble, failure, draw = prediction.trouble, prediction.failure, prediction.with_draw
     return PredictionOut(
         measured_at=measured_at,
         extrapolated=prediction.is_extrapolated,
@@ -109,6 +117,7 @@ def prediction_out(prediction: Prediction, measured_at: str) -> PredictionOut:
             )
             for change in prediction.changes
         ],
+        with_draw=PlanWithDraw(draw.verdict, round(draw.longest_wait_s, 1)) if draw else None,
         curve=PlanCurve(prediction.series.step_s, list(prediction.series.waiting)),
     )
 

@@ -47,6 +47,21 @@ def test_people_who_come_slowly_are_told_their_longest_wait(here, measurements):
     assert here(*SALE, "--over", "600").stdout.startswith("It holds: nobody waits as long as a second.")
 
 
+def test_a_race_comes_with_the_suggestion_of_a_draw(here, measurements):
+    """With enough seats there is none."""
+    assert re.search(
+        r"Suggest a draw.*the longest wait is .* instead of", " ".join(here(*SALE).stdout.split())
+    )
+    assert "draw" not in here(*SALE, "--seats", "90000").stdout
+
+
+@pytest.mark.parametrize("option", ["--over", "--typing", "--bandwidth"])
+def test_nan_is_not_a_number(here, measurements, option):
+    """The message names the option."""
+    ended = here(*SALE, option, "nan")
+    assert (ended.returncode, option in ended.stderr, "not a number" in ended.stderr) == (2, True, True)
+
+
 def test_what_does_not_hold_has_exit_code_1(here, measurements):
     """The first suggestion is the memory that it takes."""
     ended = here("plan", "--people", "400000", "--seats", "2000")

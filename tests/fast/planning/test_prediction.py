@@ -9,7 +9,7 @@ import pytest
 from tests.support.planning import CALIBRATION, SETUP
 from veltrix.adapters.memory.documents import MemoryDocuments
 from veltrix.planning.events import arrival_of
-from veltrix.planning.inputs import Arrival, Payment, Situation, Tls
+from veltrix.planning.inputs import Arrival, DrawState, Payment, Situation, Tls
 from veltrix.planning.prediction import predict, with_cores
 from veltrix.planning.results import ChangeKind, Resource, TroubleKind, Verdict
 from veltrix.planning.store import decode_calibration, load_calibration, save_calibration
@@ -110,6 +110,31 @@ def test_ranges_are_wide_near_saturation():
     at_once = predict(sold_out, CALIBRATION)
     steady = predict(replace(sold_out, arrival=Arrival(at_once.all_answered_s.likely)), CALIBRATION)
     assert (at_once.has_wide_range, steady.has_wide_range) == (False, True)
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"seats": 50_000},
+        {"seats": 0},
+        {"arrival": Arrival(86_400)},
+        {"people": 300_000},
+        {"draw": DrawState.IMPOSSIBLE},
+        {"draw": DrawState.PENDING},
+    ],
+)
+def test_a_draw_is_suggested_only_for_a_race_that_most_people_lose(change):
+    """It must be possible, and have room for everybody."""
+    assert predict(replace(RUSH, **change), CALIBRATION).with_draw is None
+
+
+def test_the_effect_of_a_draw_is_the_prediction_for_entering_it_over_a_day():
+    """Everybody enters, nobody pays yet, and nothing sells out."""
+    paid = replace(RUSH, payment=Payment.ONLINE)
+    race = predict(paid, CALIBRATION)
+    drawn = predict(replace(paid, draw=DrawState.PENDING, arrival=Arrival(86_400)), CALIBRATION)
+    assert race.with_draw.longest_wait_s == drawn.longest_wait_s.likely < 1 < race.longest_wait_s.likely
+    assert (drawn.orders, drawn.sold_out_s, drawn.paid_s) == (RUSH.people, None, None)
 
 
 def test_only_a_cluster_survives_a_node():

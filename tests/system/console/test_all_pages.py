@@ -58,6 +58,7 @@ STRANGERS = ("/", "/console/sign-in", "/docs", "/door/worker.js", "/embed.js", "
 """What people open who have no link."""
 NOT_LINKED = {
     "/a/{proof}": "a mail to a new address leads there",
+    "/console/events/{event}/give-up-beacon": "needs a draw whose beacon is overdue",
     "/console/events/{event}/payments/online/file": "needs a payment that its provider has charged for",
     "/console/events/{event}/privacy": "its address in release 0.7; it is in the settings now",
     "/console/finances/unaccounted": "needs a payment that a restored backup lacks",

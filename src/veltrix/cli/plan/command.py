@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from pathlib import Path
 from typing import Annotated, Any, Final
 
@@ -21,6 +22,23 @@ def _option(
     return typer.Option(help=text, metavar=metavar, min=least, max=most, show_default=False)
 
 
+def _decimal_option(text: str, metavar: str, least: float, most: float) -> Any:
+    """With its own parser, because Typer reports NaN as a number that is too large."""
+
+    def number(given: str) -> float:
+        try:
+            value = float(given)
+        except ValueError:
+            value = math.nan
+        if math.isnan(value):
+            raise typer.BadParameter(f"{given!r} is not a number")
+        if not least <= value <= most:
+            raise typer.BadParameter(f"{given} is not between {least} and {most}")
+        return value
+
+    return typer.Option(help=text, metavar=metavar, min=least, max=most, parser=number, show_default=False)
+
+
 Event = Annotated[
     str | None,
     typer.Argument(metavar="[EVENT]", help="Its id, ORGANIZER/SLUG, or its page's URL.", show_default=False),
@@ -34,7 +52,7 @@ Events = Annotated[
     int, _option("Events that go on sale together.  [default: 1]", "N", 1, limits.PLAN_EVENTS_MAX)
 ]
 PerOrder = Annotated[
-    float | None, _option("Seats of an average order.  [default: 2]", "N", 1, limits.PLAN_COUNT_MAX)
+    float | None, _decimal_option("Seats of an average order.  [default: 2]", "N", 1, limits.PLAN_COUNT_MAX)
 ]
 Questions = Annotated[
     int | None, _option("Questions of the form.  [default: the event's, or 0]", "N", 0, limits.PLAN_COUNT_MAX)
@@ -44,13 +62,16 @@ Paying = Annotated[
 ]
 Over = Annotated[
     float | None,
-    _option("People arrive within S seconds.  [default: at once]", "S", 0, limits.PLAN_DURATION_MAX_S),
+    _decimal_option(
+        "People arrive within S seconds.  [default: at once]", "S", 0, limits.PLAN_DURATION_MAX_S
+    ),
 ]
 Like = Annotated[str | None, _option("People arrive as at this earlier event.", "EVENT")]
 Typing = Annotated[
-    float | None, _option("Their time for the form.  [default: 0]", "S", 0, limits.PLAN_DURATION_MAX_S)
+    float | None,
+    _decimal_option("Their time for the form.  [default: 0]", "S", 0, limits.PLAN_DURATION_MAX_S),
 ]
-Reloads = Annotated[float | None, _option("So many reload pages.  [default: 0.2]", "SHARE", 0, 1)]
+Reloads = Annotated[float | None, _decimal_option("So many reload pages.  [default: 0.2]", "SHARE", 0, 1)]
 Certificate = Annotated[
     Tls | None, _option("Key of the proxy's certificate; `none` if TLS ends elsewhere.  [default: ecdsa]")
 ]
@@ -60,12 +81,16 @@ Cache = Annotated[
         "--cache/--no-cache", help="A proxy or CDN caches public pages.  [default: no]", show_default=False
     ),
 ]
-Bandwidth = Annotated[float | None, _option("Outgoing Mbit/s.  [default: 1000]", "MBIT", 1, 10**7)]
+Bandwidth = Annotated[float | None, _decimal_option("Outgoing Mbit/s.  [default: 1000]", "MBIT", 1, 10**7)]
 Mails = Annotated[
     float | None,
-    _option("The mail server's limit; 0 is none.  [default: notification.mails_per_s]", "N", 0, 10**6),
+    _decimal_option(
+        "The mail server's limit; 0 is none.  [default: notification.mails_per_s]", "N", 0, 10**6
+    ),
 ]
-Payments = Annotated[float | None, _option("The payment provider's limit.  [default: 10]", "N", 0.01, 10**6)]
+Payments = Annotated[
+    float | None, _decimal_option("The payment provider's limit.  [default: 10]", "N", 0.01, 10**6)
+]
 Cores = Annotated[
     int | None, _option("What if: cores, of all nodes together.", "N", 1, limits.PLAN_CORES_MAX)
 ]

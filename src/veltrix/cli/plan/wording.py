@@ -11,6 +11,8 @@ from rich.table import Table
 
 from veltrix.cli.common.output import print_json, print_table, print_text
 from veltrix.cli.plan.answer import Answer
+from veltrix.domain import limits
+from veltrix.planning.inputs import DrawState
 from veltrix.planning.results import (
     Change,
     ChangeKind,
@@ -72,7 +74,7 @@ def print_for_people(answer: Answer) -> None:
     prediction = answer.prediction
     print_text(_verdict(answer) + "\n")
     table = Table("", "likely", "range", box=None)
-    for row in _rows(prediction):
+    for row in _rows(prediction, answer.situation.draw):
         table.add_row(*row)
     print_table(table)
     if prediction.trouble:
@@ -82,6 +84,8 @@ def print_for_people(answer: Answer) -> None:
             "Some ranges are wide: near the server's limit, a little speed decides how long queues get."
         )
     print_text(f"\n{_failure(prediction.failure)}\n")
+    if draw := _draw(answer):
+        print_text(f"{draw}\n")
     for number, change in enumerate(prediction.changes, 1):
         print_text(f"{number}. {_change(change, prediction.verdict)}")
     print_text(("\n" if prediction.changes else "") + _basis(answer))
@@ -118,11 +122,12 @@ def _verdict(answer: Answer) -> str:
     return f"It does not hold for about {max(1, round(100 * trouble.share))} % of the people: {reason}."
 
 
-def _rows(prediction: Prediction) -> Iterator[tuple[str, str, str]]:
+def _rows(prediction: Prediction, draw: DrawState) -> Iterator[tuple[str, str, str]]:
     def timed(name: str, time_s: Range) -> tuple[str, str, str]:
         return name, *_estimate(time_s)
 
-    yield timed("seats gone", prediction.sold_out_s) if prediction.sold_out_s else ("seats gone", "never", "")
+    otherwise = ("seats gone", "at the draw" if draw is DrawState.PENDING else "never", "")
+    yield timed("seats gone", prediction.sold_out_s) if prediction.sold_out_s else otherwise
     yield timed("half have an answer", prediction.half_answered_s)
     yield timed("all have an answer", prediction.all_answered_s)
     if _estimate(prediction.longest_wait_s) != _estimate(prediction.all_answered_s):
@@ -170,6 +175,22 @@ def _change(change: Change, verdict: Verdict) -> str:
         what = "the last mail goes after" if change.kind is ChangeKind.MAIL_LIMIT else "the longest wait is"
         text += f": {what} {after} instead of {before}"
     return f"{text}." if verdict is Verdict.HOLDS else f"{text}. {_THEN[change.verdict]}"
+
+
+def _draw(answer: Answer) -> str:
+    """Return what a draw would change, or means for these figures; empty if there is nothing to say."""
+    situation, prediction, draw = answer.situation, answer.prediction, answer.prediction.with_draw
+    if situation.draw is DrawState.PENDING:
+        text = "This event has a draw, so nobody has to hurry. The figures are for entering it (see --over)."
+        is_full = situation.people > limits.DRAW_ENTRIES_MAX * situation.events
+        return f"{text} A draw takes at most {limits.DRAW_ENTRIES_MAX:,} entries." if is_full else text
+    if draw is None:
+        return ""
+    text = "Suggest a draw to the organizer: far more people come than there are seats, and speed decides."
+    if draw.longest_wait_s + 1 <= prediction.longest_wait_s.likely:
+        (after,), (before,) = _durations(draw.longest_wait_s), _durations(prediction.longest_wait_s.likely)
+        text += f" If they enter over a day, the longest wait is {after} instead of {before}."
+    return text if prediction.holds else f"{text} {_THEN[draw.verdict]}"
 
 
 def _basis(answer: Answer) -> str:

@@ -17,7 +17,7 @@ from veltrix.web.requests import HttpResponse
 
 _TOLD_CHANGES: Final = ("starts_at", "ends_at", "time_zone", "venue", "days")
 _OWN: Final = ("csrf", "lang", "sure")
-_ACTIVE: Final = ("confirmed", "held", "waitlisted", "applied")
+_ACTIVE: Final = ("confirmed", "held", "waitlisted", "applied", "entered")
 _HARMLESS: Final = (
     "open_event",
     "approve_person",
@@ -27,6 +27,7 @@ _HARMLESS: Final = (
     "enough_person",
     "move_person",
     "catch_up",
+    "move_draw",
 )
 
 
@@ -110,6 +111,11 @@ async def settings_question(
         holders = await people_of(visitor, typed_event(event), ["confirmed"])
         if holders:
             return "new_join_url", holders
+    before, after = event.get("draw"), changes.get("draw")
+    if before and after and before["closes_at"] != after["closes_at"] and "move_draw" not in answered:
+        entrants = await people_of(visitor, typed_event(event), ["entered"])
+        if entrants:
+            return "move_draw", entrants
     return next(((name, people) for name, asks in questions.items() if asks and name not in answered), None)
 
 

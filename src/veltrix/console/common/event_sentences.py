@@ -85,6 +85,13 @@ class EventSentences:
         waitlist = self._event.waitlist
         return self.say("waitlist", count=waitlist.size) if waitlist else self.say("no_waitlist")
 
+    def allocation(self) -> str:
+        draw = self._event.draw
+        if draw is None:
+            return self.say("by_arrival")
+        time = self._fmt.when(draw.closes_at, self._event.time_zone, short=True)
+        return self.say("draw" if draw.beacon else "draw_without_beacon", time=time)
+
     def approval(self) -> str:
         if self._event.needs_approval:
             return self.say("approval")

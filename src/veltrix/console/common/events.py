@@ -12,6 +12,7 @@ from veltrix.console.common.navigation import typed_event
 from veltrix.console.common.pages import Visitor
 from veltrix.domain.event import Text
 from veltrix.payments.online.accounts import AccountOut
+from veltrix.registrations.summaries import EventSummary
 from veltrix.schemas.events import EventOut
 from veltrix.schemas.payment_methods import TextOut
 from veltrix.texts import LANGUAGES
@@ -122,3 +123,9 @@ async def summary_of(visitor: Visitor, event_id: str) -> dict[str, Any]:
 
 def takes_applications(event: EventOut) -> bool:
     return event.needs_approval or any(category.needs_approval for category in event.categories)
+
+
+def entered_tickets(event: EventOut, totals: EventSummary) -> int:
+    """The tickets that the undecided entries of a draw ask for, without extras."""
+    requested = totals.draw.requested if totals.draw else {}
+    return sum(requested.get(category.key, 0) for category in event.categories if category.addon_to is None)

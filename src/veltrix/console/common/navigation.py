@@ -39,6 +39,7 @@ _TAB_OF_PAGE: Final = {
     "lists": "people",
     "print": "people",
     "privacy": "settings",
+    "give-up-beacon": "",
     "live": "",
     "plan": "",
     "vat": "tickets",
@@ -261,7 +262,7 @@ class Navigation:
         if self._may_write and not self._member.events:
             yield Link(self._text["nav"]["duplicate"], f"{base}/copy", "copy", dialog=True)
             sells_passes = event.categories[0].card
-            if not (event.series or event.days or sells_passes or event.status in _FINISHED):
+            if not (event.series or event.days or event.draw or sells_passes or event.status in _FINISHED):
                 yield Link(self._text["series"]["repeat"], f"{base}/repeat", "calendar", dialog=True)
         if event.days:
             yield Link(self._text["days"]["title"], f"{base}/days", "calendar")

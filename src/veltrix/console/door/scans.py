@@ -33,7 +33,12 @@ RESULTS: Final[dict[str, str]] = {
     Refusal.PAYMENT_REFUSED: "no_payment",
 }
 """The results of refusals and other problems, by code."""
-_NOT_CONFIRMED: Final = {"held": "unpaid", "waitlisted": "waiting", "applied": "waiting"}
+_NOT_CONFIRMED: Final = {
+    "held": "unpaid",
+    "waitlisted": "waiting",
+    "applied": "waiting",
+    "entered": "waiting",
+}
 _TRY_LATER: Final = 429
 
 

@@ -18,7 +18,7 @@ from veltrix.console.common.forms import new_key
 from veltrix.console.common.mail_html import mail_body
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.event.past_attendees import EARLIER, asks_for_news, earlier_in, fields_of_earlier, reach
-from veltrix.console.people.selection import EVERYBODY, describe, filter_fields, search, selection_of
+from veltrix.console.people.selection import describe, everybody, filter_fields, search, selection_of
 from veltrix.formatting.markdown import markdown_to_html
 from veltrix.formatting.number_parsing import parse_count
 from veltrix.kit.parts import Badge, Tone
@@ -86,7 +86,7 @@ class MessagePages:
             return await _form(visitor, event, fields_of(view.message, event) | {"when": "now"})
         greetings = {f"text.{locale}": _greeting(locale) for locale in languages_of(event)}
         return await _form(
-            visitor, event, ({} if selection == EVERYBODY else selection) | greetings | {"guests": "1"}
+            visitor, event, ({} if selection == everybody(event) else selection) | greetings | {"guests": "1"}
         )
 
     @console_page("POST", "/events/{event}/messages/new", "writeMessage", Scope.WRITE)
@@ -170,7 +170,7 @@ async def _form(
     body, languages = body_of(fields, event), languages_of(event)
     people, preview = RegistrationPage([], None, 0, complete=True), None
     try:
-        people = await search(visitor, EVERYBODY | body["to"], _SHOWN)
+        people = await search(visitor, everybody(event) | body["to"], _SHOWN)
         preview = await _preview(visitor, event, body["texts"], fields)
     except Problem as refused:
         problem = problem or refused

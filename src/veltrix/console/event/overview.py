@@ -18,6 +18,7 @@ from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_
 from veltrix.console.common.sale_status import Room, room_of
 from veltrix.console.common.ticket_types import is_over, ticket_types
 from veltrix.console.event.checklist import checklist_of
+from veltrix.console.event.draw import draw_card
 from veltrix.console.event.event_list import all_events, earlier_dates
 from veltrix.console.event.reports import short_answers
 from veltrix.console.event.sales_chart import HOUR_MS, Chart, Curve, chart_of, choices_for, curve_of
@@ -138,6 +139,7 @@ class OverviewPages:
             totals=totals,
             sold=_sold(visitor, event, totals) if totals else [],
             waiting=_waiting(event, totals) if totals else seats.waiting,
+            draw=draw_card(visitor, event, stored, totals),
             lately=sum(count for hour, count in ours.hours.items() if hour > yesterday),
             tasks=await tasks_of(visitor, event, stored, totals, self._documents),
             answers=await short_answers(visitor, event) if totals else None,

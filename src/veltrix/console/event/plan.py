@@ -55,7 +55,7 @@ class PlanPages:
             faults=faults,
             arrivals=await _arrivals(visitor, event),
             plan=plan,
-            view=PlanWords(fmt).view(plan.prediction, plan.seats) if plan and plan.prediction else None,
+            view=PlanWords(fmt).view(plan.prediction, plan) if plan and plan.prediction else None,
         )
         if faults:
             response.status = 400

@@ -7,10 +7,20 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from veltrix.console.event.sales_chart import round_scale
+from veltrix.domain import limits
 from veltrix.formatting.formats import format_percent
 from veltrix.formatting.formatter import Formatter
+from veltrix.planning.inputs import DrawState
 from veltrix.planning.results import ChangeKind, Verdict
-from veltrix.schemas.plans import Estimate, PlanChange, PlanCurve, PlanFailure, PlanTrouble, PredictionOut
+from veltrix.schemas.plans import (
+    Estimate,
+    PlanChange,
+    PlanCurve,
+    PlanFailure,
+    PlanOut,
+    PlanTrouble,
+    PredictionOut,
+)
 from veltrix.texts import texts
 
 _UNITS_S: Final = {"seconds": 1, "minutes": 60, "hours": 3_600}
@@ -38,6 +48,7 @@ class PlanView(NamedTuple):
     failure: str
     changes: list[tuple[str, str]]
     chart: QueueChart | None
+    draw: str
 
 
 class PlanWords:
@@ -47,9 +58,13 @@ class PlanWords:
         self._fmt = fmt
         self._words = texts(fmt.language, "console")["plan"]
 
-    def view(self, prediction: PredictionOut, seats: int) -> PlanView:
-        trouble, verdict = prediction.trouble, prediction.verdict
+    def view(self, prediction: PredictionOut, plan: PlanOut) -> PlanView:
+        trouble, verdict, seats = prediction.trouble, prediction.verdict, plan.seats
         answer, detail = self._no(trouble, verdict) if trouble else self._yes(prediction, seats)
+        if plan.draw is DrawState.PENDING:
+            is_full = plan.people > limits.DRAW_ENTRIES_MAX
+            full = self._words["draw"]["full"].format(count=limits.DRAW_ENTRIES_MAX) if is_full else ""
+            detail = f"{detail if trouble else ''} {self._words['draw']['pending']} {full}".strip()
         return PlanView(
             answer,
             detail,
@@ -57,6 +72,7 @@ class PlanWords:
             self._failure(prediction.failure),
             [(self._title(change), self._effect(change, verdict)) for change in prediction.changes],
             self._chart(prediction),
+            self._draw_effect(prediction),
         )
 
     def duration(self, seconds: float, unit: str = "") -> str:
@@ -124,6 +140,19 @@ class PlanWords:
         effect = self._words["effects"][change.kind if change.kind in _WITH_SAME_QUEUE else "faster"]
         then = "" if verdict is Verdict.HOLDS else " " + self._words["then"][change.verdict]
         return f"{effect.format(before=before, after=after)}{then}"
+
+    def _draw_effect(self, prediction: PredictionOut) -> str:
+        """Empty unless a draw is suggested."""
+        if (draw := prediction.with_draw) is None:
+            return ""
+        before, after = map(self.duration, (prediction.longest_wait_s.likely, draw.longest_wait_s))
+        words = self._words["draw"]
+        sentences = [words["fair"]]
+        if draw.longest_wait_s < prediction.longest_wait_s.likely and before != after:
+            sentences.append(words["faster"].format(before=before, after=after))
+        if prediction.verdict is not Verdict.HOLDS:
+            sentences.append(self._words["then"][draw.verdict])
+        return " ".join(sentences)
 
     def _chart(self, prediction: PredictionOut) -> QueueChart | None:
         """None if nobody waits."""

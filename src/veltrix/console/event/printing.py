@@ -9,7 +9,7 @@ import msgspec
 
 from veltrix.console.common.events import read_event, text_of, titles_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.console.people.selection import EVERYBODY, describe, selection_of
+from veltrix.console.people.selection import describe, everybody, selection_of
 from veltrix.kit.parts import Link
 from veltrix.ports.access import Scope
 from veltrix.printing.labels import LABEL_SHEETS
@@ -123,7 +123,7 @@ class PrintPages:
             ],
             questions=[(question.key, text_of(question.label, visitor)) for question in event.form.questions],
             group=group,
-            group_text=describe(visitor, event, group) if group and group != EVERYBODY else "",
+            group_text=describe(visitor, event, group) if group and group != everybody(event) else "",
             kinds=[
                 Link(label, f"{page}?{urlencode({'kind': name, **group})}", current=name == kind)
                 for name, label in visitor.text["print"]["kinds"].items()

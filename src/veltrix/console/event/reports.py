@@ -9,8 +9,10 @@ import msgspec
 
 from veltrix.console.common.events import read_event, titles_of
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page, signed_in
+from veltrix.console.event.draw import requested_by_type
 from veltrix.ports.access import Scope
 from veltrix.registrations.reports import AnswerTotal, QuestionTotals, Report
+from veltrix.registrations.summaries import EventSummary
 from veltrix.schemas.events import EventOut
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
@@ -62,9 +64,13 @@ class ReportPages:
             if question.question == query.get("question"):
                 answers = _answers(visitor, event, question)
                 return visitor.page("all_answers.html", answers=answers, **values)
+        totals = (
+            await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary") if event.draw else None
+        )
         return visitor.page(
             "reports.html",
             problem,
+            requested=requested_by_type(visitor, event, totals) if totals else [],
             report=report,
             questions=[_answers(visitor, event, question, _LONG) for question in report.questions],
             titles=titles_of(visitor, msgspec.to_builtins(event)),

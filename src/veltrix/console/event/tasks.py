@@ -12,6 +12,7 @@ from veltrix.console.common.pages import Visitor
 from veltrix.console.common.provider_limits import refused_price_text
 from veltrix.console.common.sale_status import sale_of
 from veltrix.console.common.ticket_types import ticket_types
+from veltrix.console.event.draw import is_beacon_overdue
 from veltrix.console.money.unaccounted_payments import UNACCOUNTED_PAGE, count_unaccounted
 from veltrix.console.people.applications import takes_answers
 from veltrix.domain.event import Event, EventSpec
@@ -24,6 +25,7 @@ from veltrix.payments.bank.unmatched_operations import PaymentQuestionList
 from veltrix.payments.online.accounting import WaitingRefunds
 from veltrix.payments.online.operations import PaymentList
 from veltrix.payments.online.webhook_monitor import organizers_with_refused_webhooks
+from veltrix.ports.access import Scope
 from veltrix.ports.documents import Documents
 from veltrix.ports.notification.accounts import MailState
 from veltrix.registrations.summaries import EventSummary
@@ -72,6 +74,7 @@ async def tasks_of(
         *[need async for need in _unclear_payments(visitor, event)],
         *(_of_people(event, totals) if totals else ()),
         *_of_sale(visitor, event, stored.spec),
+        *_of_draw(visitor, stored),
         *[need async for need in _vat(visitor, event)],
         *[need async for need in _online(visitor, event)],
     ]
@@ -156,6 +159,14 @@ def _of_sale(visitor: Visitor, event: EventOut, spec: EventSpec) -> Iterator[_Ne
         yield _Need("transfers_ended", "/settings#payment", "bad", has_ended)
     if (sale := sale_of(event, fmt.now_ms)).state == "planned":
         yield _Need("planned", "/live", "good", said=fmt.when(sale.opens_ms, event.time_zone, short=True))
+
+
+def _of_draw(visitor: Visitor, event: Event) -> Iterator[_Need]:
+    if is_beacon_overdue(event, visitor.fmt.now_ms):
+        yield _Need("beacon_overdue", "/give-up-beacon" if visitor.api.may(Scope.WRITE) else "", "bad")
+    needs_beacon = event.spec.draw and event.spec.draw.beacon and (not event.draw or event.draw.awaited_round)
+    if needs_beacon and event.has_pending_draw and not visitor.console.settings.current.has_beacon_relays:
+        yield _Need("no_relays", "", "bad")
 
 
 async def _vat(visitor: Visitor, event: EventOut) -> AsyncIterator[_Need]:

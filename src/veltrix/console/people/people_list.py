@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from typing import Final
 from urllib.parse import urlencode
 
-from veltrix.console.common.events import read_event, takes_applications, titles_of
+from veltrix.console.common.events import entered_tickets, read_event, takes_applications, titles_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.people.person_rows import PersonRows
-from veltrix.console.people.selection import EVERYBODY, describe, filter_fields, search, selection_of
+from veltrix.console.people.selection import describe, everybody, filter_fields, search, selection_of
 from veltrix.kit.parts import Link
 from veltrix.organizers.bulk.job_operations import JobOut
 from veltrix.ports.access import Scope
@@ -39,7 +39,7 @@ class PeoplePages:
         """People by a search and filters, which stay in the address. `open=filters` is their dialog."""
         event, query = await read_event(visitor), lenient_query(visitor.call.scope)
         totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
-        selection = _with_extra(event, selection_of(visitor) or dict(EVERYBODY))
+        selection = _with_extra(event, selection_of(visitor) or everybody(event))
         if query.get("open") == "filters":
             filters = filter_fields(visitor, event, totals.tags, selection)
             return visitor.page("people_filters.html", event=event, fields=selection, filters=filters)
@@ -83,7 +83,7 @@ class PeoplePages:
     async def act(self, visitor: Visitor) -> HttpResponse:
         """Go on with the orders that are ticked, or with all that the address selects."""
         fields = await visitor.form()
-        people = ticked_orders(fields) or selection_of(visitor) or dict(EVERYBODY)
+        people = ticked_orders(fields) or selection_of(visitor) or everybody(await read_event(visitor))
         action, event = fields.get("action", ""), visitor.call.params["event"]
         if action in _PAGES:
             return visitor.go(f"/console/events/{event}/{_PAGES[action]}?{urlencode(people)}")
@@ -124,6 +124,7 @@ def shortcuts_of(
     """The usual filters that find somebody. Tickets are counted as on the overview; filters that concern the
     buyer count orders. `selection` is None on the page of applications and invitations."""
     words, titles = visitor.text["shortcuts"], titles_of(visitor, event)
+    statuses = visitor.text["person_status"]
     extras = {category.key for category in event.categories if category.addon_to is not None}
     tickets = [total for total in totals.tickets if total.category not in extras]
     payments = totals.payments.registrations if totals.payments else {}
@@ -131,16 +132,19 @@ def shortcuts_of(
     asks = has_guest_list(event, totals) or bool(totals.registrations.get("declined"))
     ended = (*_ENDED, "declined") if asks else _ENDED
     waiting = sum(total.waiting for total in tickets)
+    entered = entered_tickets(event, totals)
     going = (
         words["going"],
         sum(total.taken for total in tickets),
-        {"status": "confirmed,held"} if waiting else EVERYBODY,
+        {"status": "confirmed,held"} if waiting or entered else everybody(event),
     )
     offered: list[tuple[str, int, Fields]] = [
-        going if asks else (words["everybody"], going[1] + waiting, EVERYBODY),
+        going if asks else (words["everybody"], going[1] + waiting + entered, everybody(event)),
         (words["due"], payments.get("due", 0), {"payment": "due"}),
         (words["refund"], payments.get("refund_owed", 0), {"payment": "refund_owed"}),
         (words["waitlist"], waiting, {"status": "waitlisted"}),
+        (statuses["entered"], entered, {"status": "entered"}),
+        (statuses["unverified"], totals.registrations.get("unverified", 0), {"status": "unverified"}),
         (words["returned"], totals.returned_mails, {"mail": "returned"}),
         (words["twice"], totals.registered_twice, {"twice": "true"}),
         (words["suspicious"], totals.suspicious_orders, {"suspicious": "true"}),
@@ -159,7 +163,7 @@ def shortcuts_of(
         yield Link(words["guests"], f"{base}/guests", current=selection is None)
     path = f"{base}/people" if selection is None else ""
     for label, count, query in offered:
-        if count or query is EVERYBODY:
+        if count or query == everybody(event):
             is_current = _with_extra(event, query) == selection
             yield Link(
                 f"{label} {visitor.fmt.count(count)}", f"{path}?{urlencode(query)}", current=is_current

@@ -101,7 +101,7 @@ class PersonRows:
         return " · ".join(f"{count} × {title}" if count > 1 else title for title, count in counts.items())
 
     def _amount(self, order: RegistrationOut, seats: Sequence[SeatOut], *, is_whole: bool) -> str:
-        if not order.payment or order.status in ("waitlisted", "applied"):
+        if not order.payment or order.status in ("waitlisted", "applied", "entered", "unverified"):
             return ""
         prices = sum(seat.price.amount_minor for seat in seats if seat.status != "waiting")
         minor = order.payment.total_minor if is_whole else prices
@@ -119,6 +119,8 @@ class PersonRows:
             badges.append(_money_badge(self._visitor, payment, words))
         elif owes:
             badges.append(Badge(words["unpaid"]))
+        if order.entry and order.entry.place:
+            badges.append(Badge(words["place"].format(count=order.entry.place), "plain"))
         if order.needs_mail_code:
             badges.append(Badge(words["unconfirmed"], "plain"))
         waiting = next((seat for seat in seats if seat.status == "waiting"), None)

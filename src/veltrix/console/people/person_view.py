@@ -13,6 +13,7 @@ from veltrix.console.people.money_view import documents_view, money_view
 from veltrix.console.people.order import Action, Order, api_path
 from veltrix.console.people.person_rows import status_badge, status_of
 from veltrix.console.people.warnings import alerts_of
+from veltrix.domain.draw_protocol import short_entry
 from veltrix.invoices.operations import InvoiceList
 from veltrix.kit.parts import Badge
 from veltrix.ports.access import Scope
@@ -56,6 +57,7 @@ async def person_page(visitor: Visitor, order: Order, problem: Problem | None = 
         order=order,
         key=new_key(visitor),
         status=status_badge(visitor, status_of(event, registration)),
+        entry=_entry_text(visitor, order),
         menu=list(_menu(visitor, order)),
         alerts=await alerts_of(visitor, order),
         tickets=[
@@ -71,6 +73,18 @@ async def person_page(visitor: Visitor, order: Order, problem: Problem | None = 
     )
 
 
+def _entry_text(visitor: Visitor, order: Order) -> str:
+    """The order's part in the draw; empty if it has none."""
+    entry, status, words = order.registration.entry, order.registration.status, visitor.text["draw"]
+    if entry and entry.listed:
+        return str(
+            words["placed" if entry.place else "listed"].format(
+                entry=short_entry(entry.id), count=entry.place
+            )
+        )
+    return str({"unverified": words["unverified"], "entered": words["late"]}.get(status, ""))
+
+
 def _menu(visitor: Visitor, order: Order) -> Iterator[Action]:
     words, registration, may_write = visitor.text["person"], order.registration, visitor.api.may(Scope.WRITE)
     may_change = may_write and order.can_change
@@ -80,7 +94,8 @@ def _menu(visitor: Visitor, order: Order) -> Iterator[Action]:
         if registration.status == "held":
             yield Action(words["confirm"], post={"action": "confirm"}, icon="check")
             yield Action(words["release"], post={"action": "release"}, icon="clock")
-        yield Action(words["transfer"], order.dialog("transfer"), icon="arrow")
+        if registration.status != "entered":
+            yield Action(words["transfer"], order.dialog("transfer"), icon="arrow")
     elif may_write and order.view.contact:
         yield Action(words["address"], order.dialog("address"), icon="edit")
     for former in (order.view.former_holders or ()) if may_write else ():
@@ -119,7 +134,7 @@ def _ticket_menu(visitor: Visitor, order: Order, seat: SeatOut) -> Iterator[Acti
         yield Action(words["move"], order.dialog("move", seat=seat.number), icon="edit")
     if not seat.addon_to and extras:
         yield Action(words["add_addon"], order.dialog("addons", seat=seat.number), icon="plus")
-    if not seat.addon_to:
+    if not seat.addon_to and order.registration.status != "entered":
         yield Action(words["transfer"], order.dialog("transfer", seat=seat.number), icon="arrow")
     yield Action(
         words["cancel_seat"], post={"action": "cancel", "seat": str(seat.number)}, icon="close", danger=True

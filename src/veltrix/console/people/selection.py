@@ -15,9 +15,8 @@ from veltrix.schemas.events import EventOut
 from veltrix.web.url_repair import lenient_query
 
 _REGISTERED: Final = ("confirmed", "held", "waitlisted")
-ACTIVE: Final = (*_REGISTERED, "applied")
-EVERYBODY: Final = {"status": ",".join(_REGISTERED)}
-"""Everybody who comes, or waits for a seat. Applicants have a page of their own."""
+ACTIVE: Final = (*_REGISTERED, "applied", "entered")
+_OF_DRAWS: Final = ("entered", "unverified")
 _OF_APPLICATIONS: Final = ("applied", "declined")
 
 
@@ -28,6 +27,11 @@ class FilterField:
     name: str
     label: str
     options: list[tuple[str, str]]
+
+
+def everybody(event: EventOut) -> Fields:
+    """Everybody who comes, or waits for a seat or for the draw. Applicants have a page of their own."""
+    return {"status": ",".join((*_REGISTERED, "entered") if event.draw else _REGISTERED)}
 
 
 def selection_of(visitor: Visitor) -> Fields:
@@ -56,7 +60,8 @@ def filter_fields(
         "status": {
             status: label
             for status, label in text["person_status"].items()
-            if status not in _OF_APPLICATIONS or takes_applications(event)
+            if (status not in _OF_APPLICATIONS or takes_applications(event))
+            and (status not in _OF_DRAWS or event.draw)
         },
         "category": tickets if len(tickets) > 1 else {},
         "addon": extras,
@@ -67,7 +72,7 @@ def filter_fields(
     }
     for name, options in offered.items():
         if value := chosen.get(name):
-            options.setdefault(value, _describe_value(visitor, titles, name, value))
+            options.setdefault(value, _describe_value(visitor, event, titles, name, value))
     return [
         FilterField(name, words["by"][name], [("", words["all"]), *options.items()])
         for name, options in offered.items()
@@ -78,15 +83,15 @@ def filter_fields(
 def describe(visitor: Visitor, event: EventOut, selection: Fields) -> str:
     """A selection in words."""
     titles = titles_of(visitor, event) | dict(_answers(visitor, event))
-    parts = [_describe_value(visitor, titles, name, value) for name, value in selection.items()]
+    parts = [_describe_value(visitor, event, titles, name, value) for name, value in selection.items()]
     return " · ".join(parts) or str(visitor.text["shortcuts"]["everybody"])
 
 
-def _describe_value(visitor: Visitor, titles: dict[str, str], name: str, value: str) -> str:
+def _describe_value(visitor: Visitor, event: EventOut, titles: dict[str, str], name: str, value: str) -> str:
     text, words, values = visitor.text, visitor.text["people"], value.split(",")
     if name == "registrations":
         return str(words["chosen_orders"].format(count=len(values)))
-    if name == "status" and set(values) == set(_REGISTERED):
+    if name == "status" and set(values) == set(everybody(event)["status"].split(",")):
         return str(text["shortcuts"]["everybody"])
     labels = {
         "status": text["person_status"],

@@ -13,7 +13,7 @@ from veltrix.console.common.pages import Visitor
 from veltrix.console.people.answers_view import unsent_refund_minor
 from veltrix.console.people.applications import outlook_of, read_seats, seats_left, takes_answers
 from veltrix.console.people.order import Action, Order, is_disputed
-from veltrix.console.people.selection import EVERYBODY, search
+from veltrix.console.people.selection import everybody, search
 from veltrix.formatting.formats import format_amount_input
 from veltrix.kit.parts import Tone
 from veltrix.payments.online.operations import PaymentShown, RefundOut
@@ -51,7 +51,7 @@ async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
         )
         text = words["returned_text"].format(email=contact.email)
         alerts.insert(0, Alert(words["returned"], text, [*correct, unblock], "bad"))
-    matches = await search(visitor, {"q": contact.email, **EVERYBODY}, _DUPLICATES_SEARCHED)
+    matches = await search(visitor, {"q": contact.email, **everybody(order.event)}, _DUPLICATES_SEARCHED)
     others = [
         other.id
         for other in matches.items

@@ -9,6 +9,7 @@ from typing import Any, Final
 from veltrix.console.common.events import event_of
 from veltrix.console.common.forms import new_key, short_name
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
+from veltrix.console.setup.event_patches import instant_of
 from veltrix.console.setup.new_event import create, missing, times_of
 from veltrix.console.setup.question_rows import plain, worded
 from veltrix.domain import limits
@@ -52,7 +53,7 @@ class CopyPages:
         try:
             made = await create(visitor, copy_of(event, fields), key)
         except Problem as problem:
-            names = {"starts_at": "begins", "ends_at": "ends", "days": "begins", "title": "title"}
+            names = {"starts_at": "begins", "ends_at": "ends", "days": "begins", "draw": "draw_closes"}
             found = {pointer.split("/")[1]: text for pointer, text in visitor.faults(problem).items()}
             faults = {names.get(name, name): text for name, text in found.items()}
             return await self._page(visitor, event, fields, problem, faults)
@@ -100,6 +101,8 @@ def copy_of(event: dict[str, Any], fields: Fields) -> dict[str, Any]:
     if body.get("days"):
         delta = datetime.fromisoformat(fields["begins"]) - datetime.fromisoformat(event["starts_at"])
         times = shift_event({"days": body["days"], "time_zone": body["time_zone"]}, delta)
+    if body.get("draw") and (closes_at := instant_of(fields, "draw_closes", event["time_zone"])):
+        body["draw"]["closes_at"] = closes_at
     return body | {"title": title, "slug": slug, **times}
 
 

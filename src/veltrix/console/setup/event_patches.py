@@ -48,7 +48,7 @@ def fields_of(event: _EVENT) -> Fields:
     zone = event["time_zone"]
     window = event["windows"][0] if event["windows"] else {"opens_at": None, "closes_at": None}
     payment = event["payment"] or {"at_door": False, "transfer": None, "online": None}
-    transfer = payment["transfer"] or {}
+    transfer, draw = payment["transfer"] or {}, event.get("draw") or {}
     reminders = limits.REMINDERS_DEFAULT_H if event["reminders"] is None else event["reminders"]
     return {
         "title": plain(event["title"]),
@@ -66,6 +66,10 @@ def fields_of(event: _EVENT) -> Fields:
         "needs_approval": _check(event["needs_approval"]),
         "approval_days": str(event["approval_days"]),
         "invited_only": _check(event["invited_only"]),
+        "draw": _check(bool(draw)),
+        "draw_closes": _local(draw.get("closes_at"), zone),
+        "draw_beacon": _check(draw.get("beacon", True)),
+        "draw_payment_days": str(draw.get("payment_days", limits.DRAW_PAYMENT_DAYS)),
         "passing_on": _check(event["passing_on"]),
         "returning": _check(event["returning"]),
         "returning_until": hours_of(event["returning_until"]),
@@ -98,7 +102,7 @@ def patch_of(fields: Fields, event: _EVENT) -> Patch:
 def _everything(fields: Fields, event: _EVENT) -> Patch:
     body: dict[str, Any] = {}
     places: dict[str, str] = {}
-    for part in (question_rows.questions, programme_rows.items, _about, _rules, _payment, _unpaid):
+    for part in (question_rows.questions, programme_rows.items, _about, _rules, _draw, _payment, _unpaid):
         part_body, part_places = part(fields, event)
         body |= part_body
         places |= part_places
@@ -143,6 +147,22 @@ def _rules(fields: Fields, event: _EVENT) -> Patch:
             body[name] = not event[name]
     places = {"/windows/0/opens_at": "opens", "/windows/0": "closes", "/answers_kept_days": "kept_days"}
     return Patch(body, places)
+
+
+def _draw(fields: Fields, event: _EVENT) -> Patch:
+    """A time that was not edited stays as it is, with its seconds."""
+    zone, closes_at = event["time_zone"], (event.get("draw") or {}).get("closes_at")
+    if fields.get("draw_closes") != _local(closes_at, zone):
+        closes_at = instant_of(fields, "draw_closes", zone)
+    draw = {
+        "closes_at": closes_at,
+        "beacon": bool(fields.get("draw_beacon")),
+        "payment_days": parse_count(
+            fields.get("draw_payment_days", "").strip() or str(limits.DRAW_PAYMENT_DAYS)
+        ),
+    }
+    places = {"/draw/closes_at": "draw_closes", "/draw/payment_days": "draw_payment_days"}
+    return Patch({"draw": draw if fields.get("draw") else None}, places)
 
 
 def _payment(fields: Fields, event: _EVENT) -> Patch:

@@ -20,10 +20,18 @@ from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_
 from veltrix.console.setup import question_rows
 from veltrix.console.setup.event_patches import Patch, fields_of, patch_of
 from veltrix.console.setup.occurrence_diff import changes_in
-from veltrix.console.setup.settings_dialogs import PARTS, REFUND_TERMS, DialogView, programme_days, row_number
+from veltrix.console.setup.settings_dialogs import (
+    PARTS,
+    REFUND_TERMS,
+    DialogView,
+    draw_locks,
+    programme_days,
+    row_number,
+)
 from veltrix.console.setup.settings_summary import SettingsSummary
 from veltrix.ports.access import Scope
 from veltrix.schemas.events import EventOut
+from veltrix.texts import texts
 from veltrix.web.form_merging import SEEN, VERSION, MergeResult, field_hashes, merge_form
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
@@ -76,12 +84,12 @@ class SettingsPages:
     async def dialog(self, visitor: Visitor) -> HttpResponse:
         query = lenient_query(visitor.call.scope)
         context: Fields = {name: query[name] for name in ("row", "from") if name in query}
-        return _dialog(visitor, await event_of(visitor), _part_of(visitor), context)
+        return await _dialog(visitor, await event_of(visitor), _part_of(visitor), context)
 
     @console_page("GET", "/events/{event}/privacy", "privacy", Scope.READ)
     @signed_in
     async def retention(self, visitor: Visitor) -> HttpResponse:
-        return _dialog(visitor, await event_of(visitor), "retention", {})
+        return await _dialog(visitor, await event_of(visitor), "retention", {})
 
     @console_page("POST", "/events/{event}/settings/{part}", "saveSetting", Scope.WRITE)
     @signed_in
@@ -89,7 +97,7 @@ class SettingsPages:
         fields, part = await visitor.form(), _part_of(visitor)
         fields |= REFUND_TERMS.get(fields.get("terms", ""), {})
         if any(name in fields for name in _REDRAWS):
-            return _dialog(visitor, await event_of(visitor), part, fields)
+            return await _dialog(visitor, await event_of(visitor), part, fields)
         return await _save(visitor, fields, part)
 
     @console_page("POST", "/events/{event}/settings/questions", "arrangeQuestions", Scope.WRITE)
@@ -141,7 +149,7 @@ async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
         event = await event_of(visitor)
         merged = _merge(fields, event)
         if not merged.is_conflict_free:
-            return _refuse(visitor, event, part, merged, CHANGED, faults_of(visitor, merged))
+            return await _refuse(visitor, event, part, merged, CHANGED, faults_of(visitor, merged))
         patch = patch_of(_with_row_action(merged.fields, part), event)
         if question := await _question(visitor, event, fields, patch):
             return question
@@ -160,9 +168,9 @@ async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
             if problem.code in OUTDATED:
                 continue  # somebody was faster
             faults = {_input_of(pointer, patch): text for pointer, text in visitor.faults(problem).items()}
-            return _refuse(visitor, event, part, merged, problem, faults)
+            return await _refuse(visitor, event, part, merged, problem, faults)
         if part == "item" and "again" in fields:
-            return _next_item(visitor, await event_of(visitor), fields)
+            return await _next_item(visitor, await event_of(visitor), fields)
         if fields.get("from") == "first_price":
             return visitor.go(f"/console/events/{event['id']}/vat")
         is_current = fields.get(VERSION) in (None, str(event["version"]))
@@ -214,13 +222,13 @@ async def _question(visitor: Visitor, event: _Json, fields: Fields, patch: Patch
     return ask(visitor, event, fields, "later_dates", 0, who=str(booked), preview=preview)
 
 
-def _next_item(visitor: Visitor, event: _Json, saved: Fields) -> HttpResponse:
+async def _next_item(visitor: Visitor, event: _Json, saved: Fields) -> HttpResponse:
     """An empty programme item on the day of the one that was just added."""
     day = next((text for name, text in saved.items() if name.endswith(".day")), "1")
-    return _dialog(visitor, event, "item", {"added": "1", f"r{len(event['programme'])}.day": day})
+    return await _dialog(visitor, event, "item", {"added": "1", f"r{len(event['programme'])}.day": day})
 
 
-def _refuse(
+async def _refuse(
     visitor: Visitor,
     event: _Json,
     part: str,
@@ -231,10 +239,10 @@ def _refuse(
     if not part:
         faulty = (name for name, dialog in PARTS.items() if not dialog.rows and any(map(dialog.has, faults)))
         part = next(faulty, "details")
-    return _dialog(visitor, event, part, merged.fields, problem, faults)
+    return await _dialog(visitor, event, part, merged.fields, problem, faults)
 
 
-def _dialog(
+async def _dialog(
     visitor: Visitor,
     event: _Json,
     name: str,
@@ -269,10 +277,21 @@ def _dialog(
         carried=carried,
         fields=fields,
         faults=faults,
-        other_faults=[text for field, text in faults.items() if not part.has(field) and field != "removed"],
+        other_faults=[
+            _with_setting(visitor, field, text)
+            for field, text in faults.items()
+            if not part.has(field) and field != "removed"
+        ],
         row=row,
         view=DialogView(visitor, typed_event, fields),
+        locks=await draw_locks(visitor, typed_event) if name == "draw" else None,
     )
+
+
+def _with_setting(visitor: Visitor, field: str, fault: str) -> str:
+    """A fault of another dialog's field, after that dialog's title."""
+    titles, colon = visitor.text["settings"]["parts"], texts(visitor.language, "formats")["colon"]
+    return next((f"{titles[name]}{colon} {fault}" for name, part in PARTS.items() if part.has(field)), fault)
 
 
 def _back(event: _Json, part: str, fields: Fields) -> str:

@@ -19,6 +19,7 @@ from veltrix.domain.event import QuestionKind
 from veltrix.domain.money.refunds import promised_until
 from veltrix.domain.registration import PromisedRefund
 from veltrix.formatting.refund_terms import refund_terms
+from veltrix.registrations.summaries import EventSummary
 from veltrix.schemas.events import EventOut
 
 _ADVANCED: Final = "/settings/advanced"
@@ -50,6 +51,7 @@ PARTS: Final[Mapping[str, Part]] = {
     "venue": Part("venue|join_url"),
     "period": Part("opens|closes"),
     "waitlist": Part("waitlist"),
+    "draw": Part("draw|draw_closes|draw_beacon|draw_payment_days"),
     "approval": Part("needs_approval|approval_days"),
     "invited": Part("invited_only"),
     "methods": Part("online|transfer|at_door|account_holder|iban|days"),
@@ -104,6 +106,21 @@ def programme_days(visitor: Visitor, event: EventOut) -> Options:
     ]
 
 
+class DrawLocks(NamedTuple):
+    """What cannot be changed any more: that there is a draw and whether it uses the beacon, and its time."""
+
+    terms: bool = False
+    time: bool = False
+
+
+async def draw_locks(visitor: Visitor, event: EventOut) -> DrawLocks:
+    if event.draw is None or event.status == "draft":
+        return DrawLocks()
+    totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
+    has_passed = datetime.fromisoformat(event.draw.closes_at).timestamp() * 1000 <= visitor.fmt.now_ms
+    return DrawLocks(has_passed or bool(totals.draw and totals.draw.has_entries), has_passed)
+
+
 class DialogView:
     """The choices of a dialog. They include what the API has set beside the usual ones."""
 
@@ -113,6 +130,8 @@ class DialogView:
         self._fields = fields
         self._says = EventSentences(visitor, event)
         self.is_paid = self._says.is_paid
+        self.allocation = self._says.allocation()
+        self.has_beacon_relays = visitor.console.settings.current.has_beacon_relays
 
     def time_zones(self) -> list[str]:
         return _time_zones()

@@ -46,7 +46,9 @@ class SettingsSummary:
                 self._part("waitlist", says.waitlist()),
             ],
         }
-        if not (self._is_series or self._event.series):
+        if self._event.draw:
+            sections["sale"].append(self._part("draw", says.allocation()))
+        elif not (self._is_series or self._event.series):
             sections["sale"].append(self._part("approval", says.approval()))
             who = self._visitor.text["invitations"]["only" if self._event.invited_only else "everybody"]
             sections["sale"].append(self._part("invited", who))
@@ -61,6 +63,8 @@ class SettingsSummary:
         names = language_names()
         yield self._part("languages", ", ".join(names.get(tag, tag) for tag in event.languages or LANGUAGES))
         yield Setting("look", say("look"), f"{self._base}/branding")
+        if not (event.draw or self._is_series or event.series):
+            yield self._part("draw", self._says.allocation())
         yield self._part("passing", say("passing_on" if event.passing_on else "no_passing_on"))
         if payment := event.payment:
             if payment.online:

@@ -22,6 +22,7 @@ from veltrix.console.door.helper_page import HelperPages
 from veltrix.console.door.organizer_tab import DoorPages
 from veltrix.console.door.scans import Scanner
 from veltrix.console.event.days import DayPages
+from veltrix.console.event.draw import DrawPages
 from veltrix.console.event.event_list import EventListPages
 from veltrix.console.event.import_columns import ImportPages
 from veltrix.console.event.import_export import FilePages
@@ -83,7 +84,7 @@ _PAGES: Final = (
     SharePages, DayPages,
     # running events
     VatPages, EventListPages, PrintPages, ReportPages, FilePages, ImportPages, NewsPages, MessagePages,
-    JobPages, PlanPages,
+    JobPages, PlanPages, DrawPages,
     # money
     FinancePages, PaymentPages, BankRefundPages, BookPages, BankFilePages, PaymentAccountPages, InvoicePages,
     InvoiceSettingPages, MonthlyBookPages,

@@ -50,6 +50,7 @@ MESSAGE = {
     "Subject": "Bring a blanket",
     "Message": "Hello {{ name }},\n\nthe evening will be dry but cool. The gates open at six.",
 }
+DRAW = {"Time of the draw": "2031-07-01T18:00"}
 MAIL_ACCOUNT = {"Sender address": "tickets@example.org", "SMTP server": "smtp.example.org"}
 
 SCENES = {
@@ -77,6 +78,7 @@ SCENES = {
     ),
     "plan": Scene("$concert/plan?people=20000", part="main", height_max=960),
     "unpaid-limit": Scene("$concert/settings/advanced", ("Change: Unpaid tickets",), DIALOG),
+    "draw": Scene("$draft/settings/advanced", ("Change: Allocation", {"Draw": " "}, DRAW), DIALOG),
     "team": Scene("/console/team", height_max=492),
     "door": Scene(
         "$door", ({"Your name": "Ben"}, "Start", {"Ticket code or name": "$ticket\n"}), ".result", PHONE, 844

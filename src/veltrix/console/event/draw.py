@@ -1,0 +1,123 @@
+"""An event's draw as the overview and the reports show it, and the page that gives up on the beacon."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from veltrix.console.common.confirmation import ask, confirmed, people_of
+from veltrix.console.common.events import entered_tickets, read_event, titles_of
+from veltrix.console.common.forms import new_key
+from veltrix.console.common.pages import ConsolePages, Visitor, console_page, signed_in
+from veltrix.console.common.ticket_types import ticket_types
+from veltrix.domain.event import DrawPhase, Event
+from veltrix.ports.access import Scope
+from veltrix.registrations.summaries import EventSummary
+from veltrix.schemas.draw_proof import DrawProof
+from veltrix.schemas.events import EventOut
+from veltrix.site.common.draw_paths import draw_page_path
+from veltrix.web.requests import HttpResponse
+
+
+class DrawCounts(NamedTuple):
+    """The undecided `entries` and the `tickets` that they ask for, and those without a confirmed address."""
+
+    entries: int
+    tickets: int
+    unverified: int
+
+
+class DrawCard(NamedTuple):
+    """`counts` is None after the draw, and while people are being counted. `is_running`: the next phase is
+    expected within moments."""
+
+    sentences: list[str]
+    counts: DrawCounts | None
+    proof_path: str
+    is_done: bool
+    is_running: bool
+
+
+def is_beacon_overdue(event: Event, now_ms: int) -> bool:
+    """Whether the organizer may give up on the beacon."""
+    from_ms = event.draw.give_up_from_ms if event.draw and event.has_pending_draw else None
+    return from_ms is not None and from_ms <= now_ms
+
+
+def draw_card(
+    visitor: Visitor, event: EventOut, stored: Event, totals: EventSummary | None
+) -> DrawCard | None:
+    """None without a draw, and if the event was cancelled or ended before its draw."""
+    now_ms = visitor.fmt.now_ms
+    phase = stored.draw_phase(now_ms)
+    is_done = phase is DrawPhase.DONE
+    if not (is_done or stored.has_pending_draw):
+        return None
+    counts = None
+    if totals and not is_done:
+        statuses = totals.registrations
+        counts = DrawCounts(
+            statuses.get("entered", 0), entered_tickets(event, totals), statuses.get("unverified", 0)
+        )
+    is_running = phase in (DrawPhase.CLOSED, DrawPhase.DRAWING) and not is_beacon_overdue(stored, now_ms)
+    return DrawCard(_sentences(visitor, stored), counts, draw_page_path(stored), is_done, is_running)
+
+
+def requested_by_type(visitor: Visitor, event: EventOut, totals: EventSummary) -> list[tuple[str, int]]:
+    """The title of each ticket type or extra that undecided entries ask for, and how often they do."""
+    requested, titles = totals.draw.requested if totals.draw else {}, titles_of(visitor, event)
+    counts = ((ticket, sum(requested.get(key, 0) for key in ticket.keys)) for ticket in ticket_types(event))
+    return [(titles[ticket.key], count) for ticket, count in counts if count]
+
+
+def _sentences(visitor: Visitor, event: Event) -> list[str]:
+    words, fmt, terms, progress = visitor.text["draw"], visitor.fmt, event.spec.draw, event.draw
+    assert terms is not None, "it has a draw"
+    zone, has_beacon = event.spec.time_zone, terms.beacon and not (progress and progress.given_up_ms)
+    if progress and progress.finished_ms:
+        time, place = fmt.when(progress.finished_ms, zone, short=True), progress.last_seated_place
+        sentences = [words["done"].format(count=progress.entries, time=time)]
+        sentences += [words["last_seated"].format(count=place)] if place else []
+    elif event.draw_phase(fmt.now_ms) is DrawPhase.OPEN:
+        sentences = [words["open"].format(time=fmt.when(terms.closes_ms, zone, short=True))]
+    elif has_beacon and not (progress and progress.revealed_ms):
+        sentences = [words["overdue" if is_beacon_overdue(event, fmt.now_ms) else "waiting"]]
+    else:
+        sentences = [words["drawing"]]
+    return sentences if has_beacon else [*sentences, words["without_beacon"]]
+
+
+class DrawPages:
+    def __init__(self, console: ConsolePages) -> None:
+        self.console = console
+
+    @console_page("GET", "/events/{event}/give-up-beacon", "askToGiveUpBeacon", Scope.WRITE)
+    @signed_in
+    async def question(self, visitor: Visitor) -> HttpResponse:
+        return await _ask_to_give_up(visitor)
+
+    @console_page("POST", "/events/{event}/give-up-beacon", "drawWithoutBeacon", Scope.WRITE)
+    @signed_in
+    async def give_up(self, visitor: Visitor) -> HttpResponse:
+        """Nothing is left to do if the beacon has answered meanwhile."""
+        fields, event = await visitor.form(), await read_event(visitor)
+        if not (confirmed(fields) and await _awaits_beacon(visitor, event)):
+            return await _ask_to_give_up(visitor)
+        await visitor.api.ask("POST", f"/v1/events/{event.id}/draw/give-up-beacon", key=fields.get("key", ""))
+        return visitor.go(f"/console/events/{event.id}", "beacon_given_up")
+
+
+async def _awaits_beacon(visitor: Visitor, event: EventOut) -> bool:
+    if event.draw is None or event.status == "draft":
+        return False
+    proof = await visitor.api.read(DrawProof, f"/v1/events/{event.id}/draw")
+    return proof.round is not None and proof.secret is None and proof.given_up_at is None
+
+
+async def _ask_to_give_up(visitor: Visitor) -> HttpResponse:
+    event = await read_event(visitor)
+    overview = f"/console/events/{event.id}"
+    if not await _awaits_beacon(visitor, event):
+        return visitor.go(overview)
+    entries = await people_of(visitor, event, ["entered"])
+    note = visitor.text["draw"]["decides"].format(count=entries)
+    return ask(visitor, event, {"key": new_key(visitor)}, "give_up_beacon", entries, note, back=overview)

@@ -1,0 +1,185 @@
+"""A draw in the console: its settings, the overview, people, messages, reports and the planner."""
+
+import re
+from dataclasses import replace
+from datetime import datetime, timedelta
+from html import unescape
+from zoneinfo import ZoneInfo
+
+import pytest
+
+from tests.support.console.browsing import a_console
+from tests.support.draws import open_draw
+from tests.support.house import QUICK
+from tests.support.planning import CALIBRATION
+from veltrix.domain.draw_protocol import short_entry
+from veltrix.planning.store import save_calibration
+from veltrix.ports.members import Role
+from veltrix.texts import LANGUAGES, texts
+
+
+def words_of(page):
+    return " ".join(unescape(re.sub(r"<[^>]+>", " ", page)).split())
+
+
+async def event_of(house, event):
+    return (await house.organizer.get(f"/v1/events/{event}")).json()
+
+
+async def in_hours(house, event, hours):
+    """The time as it is typed for the event, and in milliseconds."""
+    zone = ZoneInfo((await event_of(house, event))["time_zone"])
+    time = datetime.fromtimestamp(house.clock.now_ms() // 60_000 * 60, zone) + timedelta(hours=hours)
+    return f"{time:%Y-%m-%dT%H:%M}", round(time.timestamp() * 1000)
+
+
+async def test_a_draw_is_chosen_under_advanced_and_can_be_removed_before_the_first_entry():
+    """Its time is in the event's time zone, and other events show nothing of it."""
+    async with a_console() as (house, _, browser):
+        await house.adopted()
+        event, ada = await house.open_event(time_zone="Asia/Tokyo"), await browser()
+        base = f"/console/events/{event}"
+        for page in "", "/settings", "/people?open=filters", "/reports", "/copy":
+            assert "draw" not in words_of(await ada.open(base + page)).lower()
+        assert "In order of arrival" in await ada.open(f"{base}/settings/advanced")
+        assert "the draw is weaker" in await ada.open(f"{base}/settings/draw")
+        for wrong in "", "2001-01-01T10:00", "2999-01-01T10:00", "soon":
+            page = await ada.send({"draw": "1", "draw_closes": wrong, "draw_beacon": "1"})
+            assert re.search(r'<input[^>]*name="draw_closes"[^>]*aria-invalid', page), wrong
+        typed, closes_ms = await in_hours(house, event, 2)
+        assert "Draw on" in await ada.send({"draw": "1", "draw_closes": typed, "draw_beacon": "1"})
+        draw = (await house.ledger.event(event)).event.spec.draw
+        assert (draw.closes_ms, draw.beacon) == (closes_ms, True)
+        await ada.open(f"{base}/settings/draw")
+        assert "without the public beacon" in await ada.send({"draw": "1", "draw_beacon": ""})
+        await ada.open(f"{base}/settings/draw")
+        await ada.send({"draw": "", "draw_beacon": "1"})
+        assert (await event_of(house, event))["draw"] is None
+
+
+async def test_what_is_fixed_is_shown_and_other_settings_keep_the_draw():
+    """Moving the time says how many people are told."""
+    async with a_console() as (house, _, browser):
+        draw, ada = await open_draw(house), await browser()
+        base, before = f"/console/events/{draw.event}/settings", (await event_of(house, draw.event))["draw"]
+        await ada.open(f"{base}/draw")
+        await draw.enter()
+        assert "can no longer be changed" in await ada.send({"draw": "", "draw_beacon": "1"})
+        for part, fields in {"details": {"title": "Final"}, "waitlist": {"waitlist": "5"}}.items():
+            await ada.open(f"{base}/{part}")
+            assert "Saved" in await ada.send(fields)
+        assert (await event_of(house, draw.event))["draw"] == before
+        page = await ada.open(f"{base}/draw")
+        assert 'name="draw_closes"' in page and 'name="draw_beacon"' not in page and 'name="draw"' not in page
+        typed, draw.closes_ms = await in_hours(house, draw.event, 1)
+        await ada.send({"draw_closes": typed})
+        assert ada.asked.startswith("Move the draw? 1 person gets an e-mail.")
+        assert (await draw.stored_event()).spec.draw.closes_ms == draw.closes_ms
+        await draw.finish()
+        page = await (await browser()).open(f"{base}/draw")
+        assert "Entries have closed" in page and 'name="draw_closes"' not in page
+
+
+async def test_a_copy_has_a_draw_of_its_own():
+    """If the time of the draw has passed, the form asks for another."""
+    async with a_console() as (house, _, browser):
+        draw = await open_draw(house)
+        await draw.finish()
+        event, ada = await event_of(house, draw.event), await browser()
+        await ada.open(f"/console/events/{draw.event}/copy")
+        fields = {"title": "Again", "begins": event["starts_at"][:16], "ends": event["ends_at"][:16]}
+        assert re.search(r'<input[^>]*name="draw_closes"[^>]*aria-invalid', await ada.send(fields))
+        typed, closes_ms = await in_hours(house, draw.event, 2)
+        await ada.send(fields | {"draw_closes": typed})
+        copy = (await house.ledger.event(ada.page.url.path.rpartition("/")[2])).event
+        assert (copy.spec.draw.closes_ms, copy.draw) == (closes_ms, None)
+        assert copy.spec.draw.commitment != event["draw"]["commitment"]
+
+
+async def test_the_pages_follow_a_draw_through_its_phases():
+    """Unconfirmed entries count nowhere but in their own line."""
+    async with a_console() as (house, _, browser):
+        draw, ada = await open_draw(house), await browser()
+        base, entries = (
+            f"/console/events/{draw.event}",
+            [await draw.enter(name) for name in ("Al", "Bo", "Cy")],
+        )
+        await draw.enter("Di", seats=2)
+        unverified = (await draw.request("Edna"))["registration"]
+        assert "Entries 4 Tickets asked for 5 E-mail not confirmed 1" in words_of(await ada.open(base))
+        people = words_of(await ada.open(f"{base}/people"))
+        assert "Everybody 5 In the draw 5 E-mail not confirmed 1" in people
+        assert people.count("in the draw") == 4 and "Edna" not in people
+        assert "Edna" in await ada.open(f"{base}/people?status=unverified")
+        assert "counts only once" in await ada.open(f"{base}/people/{unverified['id']}")
+        first = entries[0]["registration"]
+        person = await ada.open(f"{base}/people/{first['id']}")
+        assert short_entry(first["entry"]["id"]) in person and "Entered the draw" in person
+        assert "open=transfer" not in person
+        for query in "", "?status=entered":
+            assert texts("en", "console")["messages"]["size"].format(count=4) in words_of(
+                await ada.open(f"{base}/messages/new{query}")
+            )
+        assert re.search(r"Tickets asked for \w+ 5", words_of(await ada.open(f"{base}/reports")))
+        await draw.close()
+        waiting = await ada.open(base)
+        assert "waiting for the public beacon" in waiting and "give-up-beacon" not in waiting
+        await draw.finish()
+        assert "4 entries were drawn on" in await ada.open(base)
+        proof = re.search(r'href="([^"]+)">Public proof', ada.page.text)[1]
+        assert (await house.public.get(proof)).status_code == 200
+        places = re.findall(r"place (\d)", words_of(await ada.open(f"{base}/people")))
+        assert sorted(places) == ["1", "2", "3", "4"]
+        place = (await draw.stored(entries[0])).entry.place
+        assert f"place {place} in the draw" in await ada.open(f"{base}/people/{first['id']}")
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+async def test_giving_up_on_the_beacon_needs_a_confirmation(language):
+    """It says how many entries are decided. Viewers see the delay, but no link."""
+    async with a_console() as (house, _, browser):
+        draw, words = await open_draw(house), texts(language, "console")
+        base = f"/console/events/{draw.event}"
+        for name in "Al", "Bo":
+            await draw.enter(name)
+        await draw.make_beacon_overdue()
+        ada, viewer = await browser(), await browser(Role.VIEWER)
+        seen = await viewer.open(f"{base}?lang={language}")
+        assert words["tasks"]["beacon_overdue"]["text"] in seen and "give-up-beacon" not in seen
+        assert f'href="{base}/give-up-beacon"' in await ada.open(base)
+        question = await ada.open(f"{base}/give-up-beacon?lang={language}")
+        assert words["draw"]["decides"].format(count=2) in question
+        assert (await draw.stored_event()).draw.given_up_ms is None
+        await ada.send({})
+        assert (await draw.finish()).draw.given_up_ms is not None
+        assert words["draw"]["without_beacon"] in await ada.open(f"{base}?lang={language}")
+        await ada.open(f"{base}/give-up-beacon")
+        assert ada.page.url.path == base
+
+
+async def test_a_server_without_relays_says_so_before_the_draw():
+    """Otherwise the organizer would learn it five minutes after closing."""
+    async with a_console(replace(QUICK, has_beacon_relays=False)) as (house, _, browser):
+        draw, ada = await open_draw(house), await browser()
+        assert "ask its operator" in await ada.open(f"/console/events/{draw.event}")
+        assert "not set up to reach the beacon" in await ada.open(
+            f"/console/events/{draw.event}/settings/draw"
+        )
+
+
+async def test_the_planner_suggests_a_draw_only_to_an_event_that_could_have_one():
+    """For an event with a draw, nothing sells out."""
+    async with a_console() as (house, _, browser):
+        await save_calibration(house.documents, CALIBRATION)
+        drawn, ada = (await open_draw(house)).event, await browser()
+        plain, by_approval = (
+            await house.open_event(slug="a"),
+            await house.open_event(slug="b", needs_approval=True),
+        )
+        pages = [
+            await ada.open(f"/console/events/{event}/plan?people=50000")
+            for event in (plain, by_approval, drawn)
+        ]
+        assert ["A draw would be fairer" in page for page in pages] == [True, False, False]
+        assert "If they enter over a day, the longest wait is 1 second instead of" in pages[0]
+        assert "Tickets are drawn" in pages[2] and "Sold out" not in pages[2]
