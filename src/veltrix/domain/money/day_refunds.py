@@ -1,12 +1,16 @@
 """The price reduction for a cancelled day. The days that were bought share a ticket's price equally.
 
 Eight evenings cost 180, so each one that is refunded takes 22.50 off, whatever became of the others. Add-ons
-keep their price. Settling the account then decides what is owed to which payer, or is no longer due.
+keep their price, and add no days. Settling the account then decides what is owed to which payer, or is no
+longer due.
+
+A ticket that the order gets later, by a change or in addition, costs less the same days. `RefundDay` comes
+only once, and only where it lowers a price: the change itself takes off the days that it does not come for.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Set
+from collections.abc import Iterable, Set
 from copy import copy
 from dataclasses import replace
 
@@ -51,14 +55,19 @@ def reduced(seat: Seat, reductions: dict[int, int]) -> Seat:
     return replace(seat, price_minor=seat.price_minor - reductions.get(seat.number, 0))
 
 
-def less_refunded_days(spec: EventSpec, registration: Registration, seat: Seat) -> Seat:
-    """A seat that got the full price of a new category, less the days that were refunded already."""
-    days = refunded_days(spec, registration)
+def less_refunded_days(event: Event, registration: Registration, seat: Seat) -> Seat:
+    """A seat that got the full price of a new category, less the days that `RefundDay` does not come for."""
+    days = _finished_days(event, registration)
     if not days or seat.addon is not UNSET:
         return seat
-    addons = (other for other in registration.seats if other.addon and other.addon.ticket == seat.number)
-    categories = [seat.category, *(addon.category for addon in addons if addon.has_place)]
-    return replace(seat, price_minor=_without(seat, _bought(spec, registration, categories), days))
+    return replace(seat, price_minor=_without(seat, _bought(event.spec, registration, seat), days))
+
+
+def record_refunded_days(event: Event, before: Registration, after: Registration) -> None:
+    """Note in `after` the days that `less_refunded_days` took off for the first time."""
+    keys = [day.key for day in _finished_days(event, before) if pending_reductions(event.spec, day, after)]
+    if keys and after.payment is not UNSET:
+        after.payment = replace(after.payment, refunded_days=(*(after.payment.refunded_days or ()), *keys))
 
 
 def take_pending_shares(event: Event, after: Registration, numbers: Set[int]) -> Registration:
@@ -81,14 +90,25 @@ def less_pending_days(event: Event, registration: Registration, seat: Seat) -> S
     days = _pending_days(event, registration)
     if not days or seat.addon is not UNSET:
         return seat
-    changed = copy(registration)
-    changed.seats = tuple(seat if other.number == seat.number else other for other in registration.seats)
-    return replace(seat, price_minor=_price_without(event.spec, changed, seat, days))
+    finished = _finished_days(event, registration)
+    priced = [day for day in _bought(event.spec, registration, seat) if day not in finished]
+    return replace(seat, price_minor=_without(seat, priced, days))
 
 
 def _pending_days(event: Event, registration: Registration) -> list[Day]:
+    """The days for which `RefundDay` is still to come."""
     days = () if event.status is EventStatus.CANCELLED else event.spec.days
-    return [day for day in days if _is_pending(day, registration)]
+    return [day for day in days if pending_reductions(event.spec, day, registration)]
+
+
+def _finished_days(event: Event, registration: Registration) -> list[Day]:
+    """The refunded days that are off its prices, or have no share in any."""
+    return [
+        day
+        for day in event.spec.days
+        if has_day_refund(registration, day)
+        or (_is_pending(day, registration) and not pending_reductions(event.spec, day, registration))
+    ]
 
 
 def _is_pending(day: Day, registration: Registration) -> bool:
@@ -97,18 +117,18 @@ def _is_pending(day: Day, registration: Registration) -> bool:
     return not has_day_refund(registration, day) and bought_ms(registration) <= day.refund.before_ms
 
 
-def _bought(spec: EventSpec, registration: Registration, categories: Collection[str]) -> list[Day]:
+def _bought(spec: EventSpec, registration: Registration, ticket: Seat) -> list[Day]:
     """The days that a ticket's price was for. Whoever bought before the event had days has all."""
     keys = UNSET if registration.payment is UNSET else registration.payment.bought_days
     return [
         day
         for day in spec.days
-        if (keys is UNSET or day.key in keys) and spec.day_admits(day.key, categories)
+        if (keys is UNSET or day.key in keys) and spec.day_admits(day.key, (ticket.category,))
     ]
 
 
 def _price_without(spec: EventSpec, registration: Registration, ticket: Seat, days: Iterable[Day]) -> int:
-    bought = _bought(spec, registration, registration.admitted_to(ticket.number))
+    bought = _bought(spec, registration, ticket)
     return _without(ticket, [day for day in bought if not has_day_refund(registration, day)], days)
 
 

@@ -11,7 +11,12 @@ from veltrix.domain.commands import AddTicket, ChangeAnswers, Move
 from veltrix.domain.event import AccessCode, Category, Event
 from veltrix.domain.facts import TICKET_ADDED, TICKET_CLAIMED, FactKind
 from veltrix.domain.money.allocation import settle
-from veltrix.domain.money.day_refunds import less_pending_days, less_refunded_days, take_pending_shares
+from veltrix.domain.money.day_refunds import (
+    less_pending_days,
+    less_refunded_days,
+    record_refunded_days,
+    take_pending_shares,
+)
 from veltrix.domain.money.fees import charge_downgrade_fee
 from veltrix.domain.money.pricing import price_with
 from veltrix.domain.money.unpaid import unpaid_tickets
@@ -68,6 +73,7 @@ def move(context: Context, body: Move) -> Decided:
     if context.by_registrant:
         moved = _with_downgrade_fee(context, registration, moved)
     after = next_version(context, registration, seats=seats_with(registration, moved))
+    record_refunded_days(context.event.event, registration, after)
     settle(context.event.event, after)
     if registration.status not in UNDECIDED:
         after.origin = registration.origin or body.origin
@@ -100,7 +106,7 @@ def repriced(
     """The seat in another category, at that one's price."""
     price_minor = max(0, price_with(code, target) - seat.covered_minor)
     moved = replace(seat, category=target.key, price_minor=price_minor, currency=target.currency)
-    moved = less_refunded_days(event.spec, registration, moved)
+    moved = less_refunded_days(event, registration, moved)
     if seat.downgrade_minor and seat.has_place and registration.status in SEATED:
         old, new = (less_pending_days(event, registration, side).price_minor for side in (seat, moved))
         if new > old:  # the undecided difference pays the higher price again
@@ -134,7 +140,8 @@ def _moved_seat(
         if seat.addon is not UNSET:  # it joins another waitlist, at the end
             moved.addon = replace(seat.addon, arrival=context.arrival)
         return moved
-    extra_minor = moved.price_minor - seat.price_minor
+    old, new = (less_pending_days(event.event, registration, side).price_minor for side in (seat, moved))
+    extra_minor = new - old
     if (
         context.by_registrant
         and seat.addon is UNSET
@@ -153,8 +160,8 @@ def _moved_seat(
 
 
 def add_ticket(context: Context, body: AddTicket) -> Decided:
-    """Add a ticket at the full price. If the registration has seats, it needs a free one that nobody waits
-    for."""
+    """Add a ticket at its price, without a code. If the registration has seats, it needs a free one that
+    nobody waits for."""
     registration = find_active_registration(context, body.registration)
     if isinstance(registration, Decided):
         return registration
@@ -170,7 +177,8 @@ def add_ticket(context: Context, body: AddTicket) -> Decided:
         return refused(Refusal.FULL, f"there is no room in category {body.category!r}")
     ticket = Seat(event.next_seat, body.category, category.price_minor, category.currency)
     after = next_version(context, registration)
-    after.set_seats((*registration.seats, ticket))
+    after.set_seats((*registration.seats, less_refunded_days(event.event, registration, ticket)))
+    record_refunded_days(event.event, registration, after)
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=TICKET_ADDED))
 
 

@@ -77,7 +77,7 @@ def discontinuation_refund_minor(event: Event, registration: Registration, categ
     def change(seat: Seat) -> Seat:
         if seat.number in discontinued and target is not None:
             moved = replace(seat, category=target.key, price_minor=target.price_minor)
-            return less_refunded_days(event.spec, registration, moved)
+            return less_refunded_days(event, registration, moved)
         ends = seat.number in discontinued or (seat.addon is not UNSET and seat.addon.ticket in discontinued)
         return replace(seat, active=False) if ends else seat
 

@@ -1,0 +1,100 @@
+"""What a ticket costs after days were cancelled does not depend on when the refund job reaches it."""
+
+from hypothesis import example, given, settings
+from hypothesis import strategies as st
+
+from tests.support.domain.account_laws import check_account
+from tests.support.domain.partition import category, event_spec, text, under_rules
+from tests.support.domain.refunds import statement
+from veltrix.domain.commands import (
+    Actor,
+    AddTicket,
+    Cancel,
+    CancelDay,
+    ChooseAddOn,
+    Move,
+    RecordPayment,
+    RefundDay,
+)
+from veltrix.domain.event import CheckInList, Day, PaymentTerms, RefundStep
+
+DAYS = [Day(f"day-{day}", f"2027-05-0{day}T10:00", f"2027-05-0{day}T18:00") for day in range(1, 6)]
+PRICES = {"free": 0, "std": 9_000, "full": 10_000, "best": 20_001}
+ALL_DAYS = ("free", "full", "best", "workshop")
+SPEC = event_spec(
+    50,
+    categories=(
+        *(category(key, price_minor=price) for key, price in PRICES.items()),
+        category("workshop", price_minor=500, addon_to=tuple(PRICES)),
+    ),
+    payment=PaymentTerms(at_door=True),
+    refund_steps=(RefundStep(1, 50),),
+    check_in_lists=tuple(CheckInList(day.key, text(day.key), categories=ALL_DAYS) for day in DAYS[3:]),
+).with_days(DAYS)
+TICKETS, INDEX = st.sampled_from(list(PRICES)), st.integers(0, 2)
+ACTORS = st.sampled_from([Actor.ORGANIZER, Actor.REGISTRANT])
+STEPS = st.one_of(
+    st.tuples(st.just("cancel_day"), st.sampled_from(["day-2", "day-4", "day-5"])),
+    st.tuples(st.just("move"), INDEX, TICKETS, ACTORS),
+    st.tuples(st.just("add"), TICKETS),
+    st.tuples(st.just("workshop"), INDEX),
+    st.tuples(st.just("cancel"), INDEX, ACTORS),
+)
+
+
+def play(tickets, steps, job_after):
+    """An order's prices and sums after these steps, before each of which it is paid in full. Pending jobs run
+    after those numbered in `job_after`, and at the end; each comes only once."""
+    partition, pending = under_rules(), []
+    event = partition.create(SPEC)
+    order = partition.registration(partition.registered(event, *tickets))
+    for number, step in enumerate(steps):
+        if due_minor := statement(partition, order).due_minor:
+            partition.ask(RecordPayment(order.id, order.person, due_minor), event)
+        partition.later(1)
+        seats = [ticket.number for ticket in partition.registration(order.id).tickets()] * 3 or [0] * 3
+        match step:
+            case "cancel_day", day if not partition.event(event).spec.day(day).cancelled:
+                assert partition.ask(CancelDay(day, refund=True), event).decision.refusal is None
+                pending.append(day)
+            case "move", index, key, actor:
+                partition.ask(Move(order.id, seats[index], key), event, actor=actor, holder=1)
+            case "add", key:
+                partition.ask(AddTicket(order.id, key), event)
+            case "workshop", index:
+                partition.ask(ChooseAddOn(order.id, seats[index], "workshop"), event)
+            case "cancel", index, actor:
+                partition.ask(Cancel(order.id, seats[index]), event, actor=actor, holder=1)
+        while pending and (number in job_after or number == len(steps) - 1):
+            partition.ask(RefundDay(order.id, pending.pop(0)), event, actor=Actor.SYSTEM)
+    after, sums = partition.registration(order.id), statement(partition, order)
+    check_account(partition.event(event), after)
+    prices = [(seat.category, seat.price_minor) for seat in after.active_seats()]
+    return prices, sums.total_minor, sums.undecided_minor
+
+
+DAY_4, TO_FULL = ("cancel_day", "day-4"), ("move", 0, "full", Actor.ORGANIZER)
+
+
+@settings(max_examples=100, deadline=None)
+@given(st.lists(TICKETS, min_size=1, max_size=2), st.lists(STEPS, max_size=5), st.sets(st.integers(0, 3)))
+@example(["std"], [DAY_4, TO_FULL], set())
+@example(["free"], [DAY_4, TO_FULL], set())
+@example(["full"], [DAY_4, ("add", "full")], set())
+@example(["std"], [DAY_4, ("workshop", 0)], set())
+@example(["full", "std"], [DAY_4, ("move", 1, "full", Actor.REGISTRANT)], set())
+def test_the_jobs_timing_changes_no_price(tickets, steps, job_after):
+    """In an order of one seat, nor a fee or what is left to the organizer's decision. With several, these can
+    differ before the job, because the seats that it has not reduced yet take more of the money."""
+    steps = [DAY_4, *steps] if DAY_4 not in steps else steps
+    late, at_once = play(tickets, steps, job_after), play(tickets, steps, range(len(steps)))
+    assert late[0] == at_once[0]
+    if len(tickets) == 1 and not any(step[0] in ("add", "workshop") for step in steps):
+        assert late == at_once
+
+
+def test_a_new_ticket_type_costs_less_the_refunded_day_once():
+    """Whether the old one was for that day or not. The next day's share is as large."""
+    for old in PRICES:
+        assert play([old], [DAY_4, TO_FULL], {0})[0] == [("full", 8_000)]
+        assert play([old], [DAY_4, TO_FULL, ("cancel_day", "day-2")], {0})[0] == [("full", 6_000)]
