@@ -13,7 +13,9 @@ from msgspec import UNSET
 from veltrix.adapters.memory import MemoryDocuments, MemoryJournal
 from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact
+from veltrix.domain.money.orders import order_of
 from veltrix.domain.registration import SEATED, Registration
+from veltrix.domain.rules.billing import wished_order
 from veltrix.journal.conversion import concerns_journal
 from veltrix.lab.invariants.online import AtProvider
 from veltrix.lab.simulator.cards import HOLDERS_SHARE, CardHolders
@@ -63,8 +65,8 @@ NOTICES: Final = (0, 1, 1, 2)
 SETTLED_MS: Final = 900_000
 """Payments are settled when nothing is to be done for them within this time."""
 _DUE: Final = 100
-_WORK: Final = ("booking", "card_visit", "job", "invoice_check", "event_settlement")
-"""The kinds of records that workers pick up when they are due, apart from payments."""
+_WORK: Final = ("booking", "card_visit", "job", "event_settlement")
+"""The kinds of records that workers pick up when they are due, apart from payments and invoices."""
 _READS: Final = frozenset(
     {"look", "refunds", "check", "document", "documents", "latest", "due"}
     | {"cursors", "states", "rows", "registrations_of"}
@@ -116,10 +118,15 @@ class Shop:
 
     async def is_settled(self, now_ms: int, registrations: Collection[Registration]) -> bool:
         """Whether nothing is to be done for any payment or other record soon. An open payment is looked at
-        again and again while somebody may still make it; once it is made, the next look must come."""
+        again and again while somebody may still make it; once it is made, the next look must come. An
+        invoice that waits for its payment is checked in the same way, ever more rarely."""
         until_ms = now_ms + SETTLED_MS
         if any([await self.stored_documents.due(kind, until_ms, 1) for kind in _WORK]):
             return False
+        waiting = _waiting_for_payment(registrations)
+        for check in await self.stored_documents.due("invoice_check", until_ms, sys.maxsize):
+            if check.due_ms <= now_ms + limits.INVOICE_QUIET_S * 1000 or check.id not in waiting:
+                return False
         due = await self.stored_documents.due("online_payment", until_ms, _DUE)
         made = {each.payment for each in self.payments()}
         open_ = _open_beyond(until_ms, registrations) - made if due else set()
@@ -152,6 +159,19 @@ class Shop:
             for page in self.provider.pages.values()
             if page.state is ProviderPaymentState.PAID
         ]
+
+
+def _waiting_for_payment(registrations: Collection[Registration]) -> set[str]:
+    """The ids of the checks of invoices that were asked for with orders that are not paid yet."""
+    unpaid = {
+        order_of(registration)
+        for registration in registrations
+        if registration.status in SEATED
+        and registration.payment is not UNSET
+        and registration.payment.paid_minor < registration.total_minor()
+    }
+    wishes = ((registration.id, wished_order(registration)) for registration in registrations)
+    return {f"{registration}/{order}" for registration, order in wishes if order in unpaid}
 
 
 def _open_beyond(until_ms: int, registrations: Iterable[Registration]) -> set[str]:
