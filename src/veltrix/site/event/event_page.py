@@ -335,7 +335,7 @@ class EventPages:
             view.event.id,
             view.event.version,
             view.event.draw,
-            [min(pool.free, limits.SEATS_PER_REGISTRATION_MAX) for pool in view.pools],
+            [min(pool.free, counted_seats(view.event.spec)) for pool in view.pools],
             view.waiting > 0,
             waitlist is not None and view.waiting >= waitlist.size,
             request.branding,

@@ -7,10 +7,11 @@ from datetime import UTC, datetime
 
 import pytest
 
-from tests.support.house import a_house, quick
+from tests.support.house import a_house, person, quick
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import ADA, registrations
 from veltrix.adapters.system import SystemClock
+from veltrix.domain import limits
 from veltrix.site.common.page_cache import PageCache, RenderedPage
 from veltrix.site.common.pages import Pages
 from veltrix.texts import texts
@@ -41,6 +42,23 @@ async def test_a_page_is_rendered_once_for_each_change(monkeypatch):
         assert (again.status_code, again.content, len(rendered)) == (304, b"", 1)
         await house.organizer.patch(f"/v1/events/{event}", json={"title": "Gala"})
         assert "Gala" in (await house.public.get(f"/e/{event}", headers=known)).text
+
+
+@pytest.mark.parametrize("query", ["", "?step=details&js=1&n.std=2"])
+async def test_an_order_renders_pages_again_only_if_they_count_the_seats(query, monkeypatch):
+    """From then on, they follow each order."""
+    rendered, render = [], Pages.page
+    monkeypatch.setattr(Pages, "page", lambda *args, **more: rendered.append(1) or render(*args, **more))
+    async with a_house() as house:
+        event = await house.open_event(pools=[{"key": "main", "capacity": limits.FEW_TICKETS_LEFT + 3}])
+        house.freeze_clock()
+        counts = []
+        for number in range(5):
+            await house.public.get(f"/e/{event}")  # reads the ledger, which the details do once a second
+            await house.public.get(f"/e/{event}{query}")
+            counts.append(len(rendered))
+            await house.register(event, person(f"P{number}"))
+    assert counts[0] == counts[1] == counts[2] < counts[3] < counts[4]
 
 
 @pytest.mark.parametrize("edge", ["opens_at", "closes_at"])
