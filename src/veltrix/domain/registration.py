@@ -211,6 +211,8 @@ class Payment:
     """What the mails about these days said that a provider will refund. Sending it needs no other mail."""
     bought_days: tuple[str, ...] | UnsetType = UNSET
     """The event's days that were still to come at the purchase. They share the price."""
+    suspicious: bool | UnsetType = UNSET
+    """The organizer cancelled it as one of many unpaid orders of a network or mailbox."""
 
     def returns_by_transfer(self, source: MoneySource) -> bool:
         """Whether such money goes back by bank transfer. Whoever ordered by transfer gets it so, however

@@ -139,6 +139,12 @@ async def test_suspicious_holds_are_released_unless_paid_meanwhile(limit, names,
             "confirmed",
             *["cancelled"] * (orders - 1),
         ]
+        await house.public.post(f"/v1/registrations/{honest.json()['link']}/cancel")
+        withdrawn, released = [
+            await house.public.get(f"/r/{made.json()['link']}") for made in (honest, held[1])
+        ]
+        for words in ("many unpaid orders", "Order again"):
+            assert words in released.text and words not in withdrawn.text
 
 
 @pytest.mark.parametrize("rules", [limits.NEWEST_RULES, 10])

@@ -78,6 +78,7 @@ def cancel(context: Context, body: Cancel) -> Decided:
     reason = DATE_CHANGED if body.moved else INVITATION_DECLINED if body.declines else None
     if body.suspicious:
         reason = SUSPICIOUS
+        _mark_suspicious(after)
     if registration.status is RegistrationStatus.APPLIED and kind is FactKind.REGISTRATION_CANCELLED:
         reason = APPLICATION_WITHDRAWN
     if registration.status is RegistrationStatus.ENTERED and kind is FactKind.REGISTRATION_CANCELLED:
@@ -86,6 +87,12 @@ def cancel(context: Context, body: Cancel) -> Decided:
             after.entry = after.entry and replace(after.entry, listed=False)
     fact = context.fact(kind, after, seat=seat_number, reason=reason)
     return accepted(fact, *confirm_if_paid(context, after, reason))
+
+
+def _mark_suspicious(after: Registration) -> None:
+    """So that the order's page can say why it was cancelled."""
+    if after.status is RegistrationStatus.CANCELLED and after.payment is not UNSET:
+        after.payment = replace(after.payment, suspicious=True)
 
 
 def _requested_seats(

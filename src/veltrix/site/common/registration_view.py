@@ -254,10 +254,11 @@ class RegistrationViewBuilder:
         )
 
     def _order_again_label(self) -> str:
-        """Empty unless the reservation has expired and the event still takes place."""
+        """Empty unless the reservation has expired or was released, and the event still takes place."""
         order, event = self._registration, self._event
         is_over = event.status in (EventStatus.CANCELLED, EventStatus.ENDED)
-        if order.status is not RegistrationStatus.EXPIRED or is_over or self._now_ms >= event.spec.ends_ms():
+        is_lost = order.status is RegistrationStatus.EXPIRED or self._is_released_as_suspicious()
+        if not is_lost or is_over or self._now_ms >= event.spec.ends_ms():
             return ""
         return self._text["apply_again" if order.approved else "order_again"]
 
@@ -407,7 +408,13 @@ class RegistrationViewBuilder:
             seat.passed_on is not UNSET for seat in registration.seats
         ):
             return status, text["status_passed_on"], ""
+        if self._is_released_as_suspicious():
+            return status, heading, text["lead_suspicious"]
         return status, heading, text["lead_expired"] if status is RegistrationStatus.EXPIRED else ""
+
+    def _is_released_as_suspicious(self) -> bool:
+        payment = self._registration.payment
+        return payment is not UNSET and payment.suspicious is True
 
     def _application_status(self, heading: str) -> tuple[RegistrationStatus, str, str]:
         registration, text, person = self._registration, self._text, self._personal_data.person
