@@ -107,8 +107,8 @@ _LogPosition = tuple[int, int]
 
 class HistoryEntry(msgspec.Struct, kw_only=True):
     """One thing that happened. `kind` is that of the fact (`registration.confirmed`), or one of
-    `address_corrected`, `ticket_added`, `approved`, `application_withdrawn`, `mail`, `note.changed` and
-    `request`: a change by the API's `operation`.
+    `address_corrected`, `ticket_added`, `approved`, `application_withdrawn`, `entry_withdrawn`, `mail`,
+    `note.changed` and `request`: a change by the API's `operation`.
     `other_refund_account`: the account `iban` was entered for refunds, although the money was
     `paid_from` others.
 

@@ -133,6 +133,7 @@ async def test_totals_follow_every_change():
             "paid_minor": 2500,
             "due_minor": 1000,
             "refund_minor": 500,
+            "undecided_minor": 0,
             "registrations": {"paid": 1, "refund_owed": 1, "due": 1},
             "received": {"by_hand": 2500},
             "returned_minor": 0,
