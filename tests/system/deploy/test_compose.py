@@ -60,6 +60,7 @@ def test_caddy_accepts_its_file():
     caddy = [str(tools() / "bin" / "caddy"), "adapt", "--config", str(FOLDER / "Caddyfile")]
     adapted = subprocess.run(caddy, capture_output=True, text=True, check=True).stdout
     assert '"registration:8080"' in adapted
+    assert '"fields":{"request":{"filter":"delete"}}' in adapted, "its log would have private links"
 
 
 def test_prometheus_accepts_its_file(tmp_path):

@@ -2,6 +2,7 @@
 
 import json
 import re
+import signal
 import ssl
 from email import message_from_bytes
 from email.policy import default
@@ -34,7 +35,7 @@ def caddy(directory, port, backend, certificate):
         }
     )  # fmt: skip
     options = f"admin off\nauto_https off\nstorage file_system {directory}\ndefault_bind 127.0.0.1"
-    (directory / "Caddyfile").write_text(f"{{\n{options}\n}}\n{text}")
+    (directory / "Caddyfile").write_text(changed(text, {"\n{\n": f"\n{{\n{options}\n"}))
     return [str(tools() / "bin" / "caddy"), "run", "--config", str(directory / "Caddyfile")]
 
 
@@ -132,6 +133,26 @@ async def test_a_proxy_serves_veltrix_below_a_path(tmp_path, proxy):
                 assert (limited.status_code, (await bo.get(details)).status_code) == (429, 200)
     finally:
         await platform.stop()
+
+
+@pytest.mark.parametrize("proxy", [nginx_below_path, caddy, traefik])
+def test_a_proxy_logs_no_private_link_while_veltrix_is_down(tmp_path, proxy):
+    """Error logs would name the request and its referrer."""
+    authority, port = Authority(tmp_path), free_port()
+    trusted, log = ssl.create_default_context(cafile=str(authority.file)), tmp_path / "proxy.log"
+    command = proxy(tmp_path, port, f"127.0.0.1:{free_port()}", authority.issue("proxy"))
+    url = f"https://127.0.0.1:{port}{PATH}/console/sign-in/SECRET?code=SECRET"
+
+    def has_failed():
+        try:
+            response = httpx.post(url, headers={"referer": url}, verify=trusted, trust_env=False)
+        except httpx.TransportError:
+            return False
+        return response.status_code in (502, 503)
+
+    with running(command, log, signal.SIGTERM) as it:
+        it.wait_until(has_failed, proxy.__name__)
+    assert "SECRET" not in log.read_text()
 
 
 def answers(url, trusted):

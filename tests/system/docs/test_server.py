@@ -47,7 +47,7 @@ def authority(system, engine_tools):
     shutil.copyfile(folder / "authority.pem", system / "etc" / "caddy" / "authority.pem")
     site = system / "etc" / "caddy" / "Caddyfile"
     here = "acme_ca https://127.0.0.1:14000/dir\nacme_ca_root /etc/caddy/authority.pem"
-    site.write_text(f"{{\n{here}\n}}\n{site.read_text()}")
+    site.write_text(site.read_text().replace("\n{\n", f"\n{{\n{here}\n", 1))
 
 
 @pytest.mark.slow
