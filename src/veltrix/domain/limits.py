@@ -250,6 +250,7 @@ UNPAID_PROVISIONAL_PERCENT: Final = 20  # and so many more, until they are confi
 PROVISIONAL_HOLD_S: Final = 30 * 60  # for so long: greylisting can delay a mail by a quarter of an hour
 PROVISIONAL_PROMOTED_HOLD_S: Final = 24 * 3600
 ASKED_TO_CONFIRM_HOLD_S: Final = 24 * 3600
+ASKED_TO_CONFIRM_TRANSFER_HOLD_S: Final = 4 * 24 * 3600  # a transfer takes two working days and a weekend
 UNPAID_MAILBOX_SEATS: Final = 10
 SUSPICIOUS_ORDERS: Final = 3  # so many unpaid orders of one mailbox or network are suspicious,
 SUSPICIOUS_PERCENT: Final = 20  # if they have this share of the seats,

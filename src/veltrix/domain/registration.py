@@ -72,14 +72,16 @@ class Origin:
     """Where a visitor's order comes from, as hashes under the event's key. Its unpaid tickets count for both.
 
     The network is a whole prefix, so even the key reveals no visitor's address. `provisional`: the order was
-    beyond its network's allowance, and is held only briefly. `verified`: its contact has since shown that our
-    mail arrived, so it counts only for the mailbox.
+    beyond its network's allowance, and is held only briefly. `asked`: it had the usual terms of payment until
+    the organizer made it provisional, so money may be on its way. `verified`: its contact has since shown
+    that our mail arrived, so it counts only for the mailbox.
     """
 
     network: str
     mailbox: str
     provisional: bool | UnsetType = UNSET
     verified: bool | UnsetType = UNSET
+    asked: bool | UnsetType = UNSET
 
 
 class AddOnStatus(StrEnum):

@@ -14,7 +14,7 @@ from tests.support.payments.unpaid import NO_MAIL, SALE, order, post, result
 from veltrix.domain import limits
 
 CLASS = SALE | {"pools": [{"key": "main", "capacity": 60}]}
-SMALL = SALE | {"pools": [{"key": "main", "capacity": 12}], "unpaid_limit": {"mailbox_seats": 4}}
+SMALL = SALE | {"pools": [{"key": "main", "capacity": 16}], "unpaid_limit": {"mailbox_seats": 4}}
 ROOM = SALE | {"pools": [{"key": "main", "capacity": 20}]}
 
 
@@ -140,7 +140,7 @@ async def test_the_organizer_learns_who_was_turned_away():
         await house.pause()
         await house.decide()
         await order(house, event, "Cy")
-        assert "2 orders were turned away" in await member.open(f"/console/events/{event}")
+        assert "2 attempts to order were turned away" in await member.open(f"/console/events/{event}")
 
 
 async def a_class(host, method):
@@ -152,10 +152,10 @@ async def a_class(host, method):
     return {"action": "ask_to_confirm", "people": {"suspicious": group["id"]}, "at_once": True}
 
 
-@pytest.mark.parametrize(("method", "status"), [("transfer", "held"), ("at_door", "confirmed")])
+@pytest.mark.parametrize(("method", "status", "days"), [("transfer", "held", 4), ("at_door", "confirmed", 1)])
 @in_simulated_time
-async def test_a_network_is_asked_before_it_loses_orders(method, status):
-    """Buyers have a day. Orders that wait for their confirmation are not suspicious."""
+async def test_a_network_is_asked_before_it_loses_orders(method, status, days):
+    """Buyers have a day, or as long as a transfer takes. Orders that were asked are not suspicious."""
     async with a_host(**ROOM) as host:
         house, body = host.house, await a_class(host, method)
         await host.finished((await house.organizer.post(f"{host.base}/actions", json=body)).json()["id"])
@@ -164,10 +164,37 @@ async def test_a_network_is_asked_before_it_loses_orders(method, status):
         assert (await summary(house, host.event))["registrations"] == {"held": 6, "expired": 3}
         for name in ("s0", "s1"):
             assert (await confirm(host, *await mailed_link(host, name))).is_success
-        asyncio.get_running_loop().now_s += limits.ASKED_TO_CONFIRM_HOLD_S
+        asyncio.get_running_loop().now_s += days * 24 * 3600
         await asyncio.sleep(30)
         assert (await summary(house, host.event))["registrations"] == {status: 2, "expired": 7}
         assert await mail_to(host, "s2", "address wasn’t confirmed")
+
+
+@in_simulated_time
+async def test_a_buyer_who_has_transferred_is_warned_and_keeps_the_order():
+    """The page still shows the account, and money that was sent before a weekend arrives in time."""
+    async with a_host(**ROOM) as host:
+        house, body = host.house, await a_class(host, "transfer")
+        await host.finished((await house.organizer.post(f"{host.base}/actions", json=body)).json()["id"])
+        mail = await mail_to(host, "s0", "?code=")
+        assert all(words in mail for words in ("earlier deadline", "Already sent the money?"))
+        assert "ignore" not in mail
+        link, _ = await mailed_link(host, "s0")
+        page = (await house.public.get(f"/r/{link}")).text
+        assert all(words in page for words in ("confirm your e-mail address", "even if you", "DE89 3704"))
+        asyncio.get_running_loop().now_s += 3.9 * 24 * 3600
+        await asyncio.sleep(30)
+        assert (await summary(house, host.event))["registrations"] == {"held": 6, "expired": 3}
+
+
+@in_simulated_time
+async def test_a_wrong_code_is_pointed_out():
+    """Otherwise the page would only ask again to open the link."""
+    async with a_host(**SMALL) as host:
+        made = [await order(host.house, host.event, name, payment="transfer") for name in ("Ada", "Bo")]
+        path, public = f"/r/{made[1].json()['link']}", host.house.public
+        assert "link in the latest e-mail" in (await public.get(f"{path}?code=wrong")).text
+        assert "link in the latest e-mail" not in (await public.get(path)).text
 
 
 async def test_the_list_offers_to_ask_a_network():
@@ -181,7 +208,8 @@ async def test_the_list_offers_to_ask_a_network():
         page = await member.open(f"{people}?suspicious=true")
         assert "Ask buyers to confirm" in page
         assert "Release unpaid orders" not in page
-        assert "within a day" in await member.send({"action": "ask"}, f"{people}?suspicious=true")
+        preview = await member.send({"action": "ask"}, f"{people}?suspicious=true")
+        assert all(words in preview for words in ("within a day", "Record the transfers"))
 
 
 async def test_nobody_is_asked_without_mail():

@@ -99,6 +99,17 @@ async def test_the_form_keeps_what_was_typed():
         assert all(words in page.text for words in ("mobile data", "Cy Young", "cy@example.org"))
 
 
+async def test_a_full_mailbox_is_led_to_its_orders():
+    """Somebody else may have made them, under a `+` variant."""
+    async with a_house() as house:
+        event = await house.open_event(**SALE | {"unpaid_limit": {"mailbox_seats": 4}})
+        await order(house, event, "cy")
+        form = await blank_form(house, event) | {"name": "Cy Young", "email": "cy@example.org"}
+        page = await house.public.post(f"/e/{event}", data=form | {"payment": "transfer"})
+        assert page.status_code == 409
+        assert "Find my tickets" in page.text
+
+
 async def test_bookings_and_rebooking_count_at_each_date():
     """Unpaid tickets cannot be collected at one date from the others."""
     async with a_house(NO_MAIL) as house:

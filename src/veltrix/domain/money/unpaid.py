@@ -76,18 +76,25 @@ def mailbox_allowance(spec: EventSpec, limit: UnpaidLimit) -> int:
     return max(limit.mailbox_seats, spec.seats_per_registration)
 
 
-def network_allowance(spec: EventSpec, limit: UnpaidLimit) -> int:
-    return max(spec.seats_per_registration, -(-paid_capacity(spec) * limit.network_percent // 100))
+def network_share(spec: EventSpec, limit: UnpaidLimit) -> int:
+    """How many unpaid tickets a network may have before its further orders are provisional."""
+    return -(-paid_capacity(spec) * limit.network_percent // 100)
 
 
-def provisional_allowance(spec: EventSpec) -> int:
-    """How many more a network may have in provisional orders. Within minutes these are confirmed by mail,
-    paid or expired, so a large network with real mailboxes always gets room again."""
-    return max(spec.seats_per_registration, paid_capacity(spec) * limits.UNPAID_PROVISIONAL_PERCENT // 100)
+def network_allowance(spec: EventSpec, limit: UnpaidLimit, *, provisional: bool) -> int:
+    """The most that a network may have: its share, or one full order if that is more. Provisional orders add
+    to the share. Within minutes they are confirmed by mail, paid or expired, so a large network with real
+    mailboxes gets room again."""
+    further = paid_capacity(spec) * limits.UNPAID_PROVISIONAL_PERCENT // 100 if provisional else 0
+    return max(spec.seats_per_registration, network_share(spec, limit) + further)
 
 
 def is_provisional(registration: Registration) -> bool:
     return registration.origin is not UNSET and registration.origin.provisional is True
+
+
+def was_asked_to_confirm(registration: Registration) -> bool:
+    return registration.origin is not UNSET and registration.origin.asked is True
 
 
 def asks_for_mail_code(registration: Registration) -> bool:

@@ -14,7 +14,7 @@ from veltrix.domain.codes import find_code, is_invitation_used, times_used
 from veltrix.domain.commands import Register
 from veltrix.domain.event import AccessCode, Category, EventSpec, EventStatus
 from veltrix.domain.money.pricing import ordered_minor
-from veltrix.domain.money.unpaid import mailbox_allowance, network_allowance, provisional_allowance
+from veltrix.domain.money.unpaid import mailbox_allowance, network_allowance, network_share
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.registration import Origin, PaymentMethod, Registration, Seat
 from veltrix.domain.rules.context import Context, refused
@@ -285,9 +285,14 @@ def network_refusal(
         or unpaid + more <= spec.seats_per_registration
     ):
         return None
-    allowance = network_allowance(spec, spec.unpaid_limit) + (
-        provisional_allowance(spec) if provisional else 0
-    )
-    if unpaid + more <= allowance:
+    if unpaid + more <= network_allowance(spec, spec.unpaid_limit, provisional=provisional):
         return None
     return refused(Refusal.NETWORK_UNPAID, f"this network has {unpaid} unpaid seats")
+
+
+def exceeds_network_share(context: Context, origin: Origin, more: int) -> bool:
+    """Whether so many more unpaid tickets are beyond the network's share. Its only order never is."""
+    spec, unpaid = context.event.event.spec, context.event.unpaid[origin.network]
+    if spec.unpaid_limit is None or origin.verified or more <= 0 or not unpaid:
+        return False
+    return unpaid + more > network_share(spec, spec.unpaid_limit)

@@ -23,7 +23,7 @@ from veltrix.domain.facts import (
 )
 from veltrix.domain.money.unpaid import can_be_asked_to_confirm, needs_mail_code, unpaid_tickets
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import SEATED, Origin, Registration, RegistrationStatus
+from veltrix.domain.registration import SEATED, Origin, PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.rules.admission import mailbox_refusal
 from veltrix.domain.rules.bookings import is_incomplete
 from veltrix.domain.rules.checkouts import hold_until_closed
@@ -66,12 +66,15 @@ def confirm_hold(context: Context, body: ConfirmHold) -> Decided:
 
 
 def ask_to_confirm(context: Context, registration: Registration) -> Decided:
-    """Make an unpaid order provisional for a day at most. Does nothing if its contact cannot be asked."""
+    """Make an unpaid order provisional, and shorten its hold to a day, or to the time that a transfer takes.
+    Does nothing if its contact cannot be asked."""
     if registration.origin is UNSET or not can_be_asked_to_confirm(registration):
         return accepted()
-    until_ms = context.now_ms + limits.ASKED_TO_CONFIRM_HOLD_S * 1000
+    by_transfer = payment_of(registration).method is PaymentMethod.TRANSFER
+    ttl_s = limits.ASKED_TO_CONFIRM_TRANSFER_HOLD_S if by_transfer else limits.ASKED_TO_CONFIRM_HOLD_S
+    until_ms = context.now_ms + ttl_s * 1000
     after = next_version(context, registration, status=RegistrationStatus.HELD)
-    after.origin = replace(registration.origin, provisional=True)
+    after.origin = replace(registration.origin, provisional=True, asked=True)
     until_ms = min(until_ms, registration.hold_deadline_ms or until_ms)
     set_next_deadline(after, hold_end_ms(context.event, until_ms))
     return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after, reason=SUSPICIOUS))

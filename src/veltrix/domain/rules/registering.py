@@ -42,6 +42,7 @@ from veltrix.domain.rules.admission import (
     closed_refusal,
     code_refusal,
     entries_refusal,
+    exceeds_network_share,
     form_refusal,
     invitation_refusal,
     is_paid_to_organizer,
@@ -221,10 +222,9 @@ def _limit_unpaid(context: Context, body: Register, registration: Registration) 
     priced = sum(ticket.price_minor > 0 for ticket in registration.tickets())
     if refusal := mailbox_refusal(context, origin.mailbox, priced):
         return refusal
-    if network_refusal(context, origin, priced) is None:
-        return None
-    registration.origin = replace(origin, provisional=True)
     is_quick = payment.method is PaymentMethod.ONLINE or (body.verifiable is True and body.booking is UNSET)
+    if is_quick and exceeds_network_share(context, origin, priced):
+        registration.origin = replace(origin, provisional=True)
     return network_refusal(context, origin, priced, provisional=is_quick)
 
 

@@ -15,7 +15,6 @@ from veltrix.domain.facts import APPROVED, Fact, FactKind, NumberedFact
 from veltrix.domain.money.unpaid import (
     mailbox_allowance,
     network_allowance,
-    provisional_allowance,
     unpaid_tickets,
 )
 from veltrix.domain.registration import ACTIVE, SEATED, UNDECIDED, Registration, RegistrationStatus
@@ -149,10 +148,10 @@ def _too_many_unpaid(
         return
     if origin.provisional and after.status is RegistrationStatus.CONFIRMED:
         yield "a provisional order is confirmed at once"
-    further = provisional_allowance(spec) if origin.provisional else 0
+    of_network = network_allowance(spec, limit, provisional=origin.provisional is True)
     for name, tickets, allowance in (
         ("mailbox", guests.unpaid[origin.mailbox], mailbox_allowance(spec, limit)),
-        ("network", guests.unpaid[origin.network], network_allowance(spec, limit) + further),
+        ("network", guests.unpaid[origin.network], of_network),
     ):
         if tickets > allowance:
             yield f"its {name} has {tickets} unpaid tickets, and {allowance} are allowed"

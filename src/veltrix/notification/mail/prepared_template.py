@@ -233,8 +233,8 @@ class Variant(NamedTuple):
     has_decline_note: bool = False
     has_declined: bool = False
     provisional: bool = False
-    was_application: bool = False
     """The order must be confirmed from this mail, or has expired because it was not."""
+    was_application: bool = False
     suspicious: bool = False
     is_late: bool = False
     """The reader's entry is not on the list of the draw, which had so many `entries`."""

@@ -27,7 +27,7 @@ from veltrix.domain.facts import (
 )
 from veltrix.domain.money.invoicing import other_lines
 from veltrix.domain.money.orders import buyer_link
-from veltrix.domain.money.unpaid import asks_for_mail_code, needs_mail_code
+from veltrix.domain.money.unpaid import asks_for_mail_code, needs_mail_code, was_asked_to_confirm
 from veltrix.domain.notices import (
     NoticeKind,
     changes_only_join_url,
@@ -341,7 +341,7 @@ def _variant(
     if data.fact.reason == INVITATION_DECLINED:
         variant = variant._replace(has_declined=True)
     if kind in (NoticeKind.HELD, NoticeKind.EXPIRED) and not single and asks_for_mail_code(registration):
-        variant = variant._replace(provisional=True)
+        variant = variant._replace(provisional=True, suspicious=was_asked_to_confirm(registration))
     if data.fact.reason == SUSPICIOUS and kind is NoticeKind.CANCELLED:
         variant = variant._replace(suspicious=True)
     if registration.visit:

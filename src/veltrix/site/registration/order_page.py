@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
 from veltrix.domain.event import Event
-from veltrix.domain.money.unpaid import needs_mail_code
+from veltrix.domain.money.unpaid import needs_mail_code, was_asked_to_confirm
 from veltrix.formatting.formatter import Formatter
 from veltrix.registrations.actions import RegistrationAccess
 from veltrix.site.common.cover_images import cover_svg
@@ -212,8 +212,10 @@ class OrderPageBuilder:
         link, own = self._subject.link or "", None
         at_door = payment is not None and payment.at_door
         if payment is not None and needs_mail_code(self._subject.registration):
-            online = text["pay_online"] if payment.online else ""  # a transfer would arrive too late
-            return PaymentRequest(payment.due, "", None, online, link)
+            # In the minutes that a new provisional order has, a transfer would arrive too late.
+            transfer = payment.transfer if was_asked_to_confirm(self._subject.registration) else None
+            online = text["pay_online"] if payment.online else ""
+            return PaymentRequest(payment.due, "", transfer, online, link)
         if payment is not None and payment.due:
             label = "pay_online" if payment.transfer or at_door else "pay_now"
             own = PaymentRequest(

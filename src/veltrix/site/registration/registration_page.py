@@ -359,7 +359,9 @@ class RegistrationPages:
             message = self._confirmation(request, subject) if query.get("done") in _ORDER_ACTIONS else ""
             return await self._renderer.page(request, subject, message)
         awaits_code = needs_mail_code(registration) or registration.status is RegistrationStatus.UNVERIFIED
-        if awaits_code and self._registrations.is_mail_code(subject, query.get("code", "")):
+        if awaits_code and "code" in query:
+            if not self._registrations.is_mail_code(subject, query["code"]):
+                return await self._renderer.page(request, subject, problem=Problem("wrong_mail_code"))
             return await self._renderer.mail_code_page(request, subject, query["code"])
         await self._payments.poll_soon(subject.entry.event.organizer, registration)
         if subject.is_unclaimed and can_change(registration, subject.entry.event):

@@ -104,19 +104,46 @@ def test_no_origin_exceeds_its_allowance_and_nobody_below_it_is_refused(seed):
     assert refusals
 
 
+@pytest.mark.parametrize(
+    ("capacity", "orders", "results"),
+    [
+        (20, (10, 10, 1), "normal refused refused"),
+        (12, (10, 1), "normal refused"),
+        (40, (10, 2, 9, 8), "normal normal refused provisional"),
+        (20, (3, 3, 4, 1), "normal normal provisional refused"),
+    ],
+)
+def test_a_network_gets_one_full_order_or_its_share_of_a_small_event(capacity, orders, results):
+    """Small orders still leave room for provisional ones, so that a class can buy every seat."""
+    partition, actual = under_rules(), []
+    event = partition.create(replace(SPEC, pools=(PoolSpec("main", capacity),), seats_per_registration=10))
+    for number, seats in enumerate(orders):
+        origin = Origin("network", f"mailbox {number}")
+        decision = partition.register(
+            event, *["std"] * seats, payment=PaymentMethod.TRANSFER, origin=origin, verifiable=True
+        ).decision
+        if decision.refusal in UNPAID_REFUSALS:
+            actual.append("refused")
+        else:
+            actual.append(
+                "provisional" if partition.registration(decision.subject).origin.provisional else "normal"
+            )
+    assert actual == results.split()
+
+
 def test_a_provisional_order_from_the_waitlist_has_a_day():
     """Its buyer is not at the checkout. Paying at the door does not confirm it."""
     partition = under_rules()
     event = partition.create(replace(SPEC, pools=(PoolSpec("main", 4),)))
-    first, second = (
+    first, _, second = (
         partition.registered(
             event,
-            *["std"] * 4,
+            *["std"] * seats,
             payment=PaymentMethod.AT_DOOR,
-            origin=Origin("network", name),
+            origin=Origin(network, name),
             verifiable=True,
         )
-        for name in ("ada", "bo")
+        for network, name, seats in (("home", "ada", 4), ("school", "bo", 2), ("school", "cy", 2))
     )
     partition.ask(ask.Cancel(first), event)
     assert partition.registration(second).hold_deadline_ms == partition.now_ms + limits.DAY_MS

@@ -175,6 +175,6 @@ MUTANTS = (
         "nobody exceeds the limit on unpaid seats",
         "unpaid tickets",
         Patch(_ADMISSION, "if spec.unpaid_limit is None or more <= 0:", "if True:"),
-        Patch(_ADMISSION, "or origin.verified", "or True"),
+        Patch(_ADMISSION, "or unpaid + more <= spec.seats_per_registration", "or True"),
     ),
 )
