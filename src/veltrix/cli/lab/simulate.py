@@ -213,6 +213,8 @@ def _seeds(first: int, features: list[str] | None) -> Iterable[int]:
     disasters = wanted.intersection(DISASTERS)
     if len(disasters) > 1 or (wanted & FEATURES.keys() and wanted - FEATURES.keys()):
         raise typer.BadParameter("a run with a disaster has no other feature", param_hint="--with")
+    if wanted >= {"courses", "draws"}:
+        raise typer.BadParameter("a run with courses has no draws", param_hint="--with")
     return seeds_with(features or (), first)
 
 

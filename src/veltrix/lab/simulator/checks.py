@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from bisect import bisect_left
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from math import inf
@@ -39,6 +39,7 @@ from veltrix.lab.invariants.answers import out_of_order
 from veltrix.lab.invariants.bookings import check_bookings
 from veltrix.lab.invariants.cards import check_cards
 from veltrix.lab.invariants.days import check_days
+from veltrix.lab.invariants.draws import check_draws, check_places, check_result_notices, fixed_lists, list_of
 from veltrix.lab.invariants.history import EventRules, History, PoolRow, Row, Seat
 from veltrix.lab.invariants.invoices import check_invoices, check_order_invoices, check_shared_invoices
 from veltrix.lab.invariants.join_links import leaked_join_links
@@ -52,6 +53,7 @@ from veltrix.lab.invariants.notices import (
 )
 from veltrix.lab.invariants.online import check_online, late_payments
 from veltrix.lab.invariants.seats import Count, check_seats
+from veltrix.lab.simulator.beacon import signature_of
 from veltrix.lab.simulator.cluster import SECRET, Cluster
 from veltrix.lab.simulator.exchanges import (
     Exchange,
@@ -161,7 +163,51 @@ async def check_run(
         )
     if cluster.invitees:
         complaints += await _courses(seen)
+    if lists := fixed_lists(seen.facts):
+        complaints += await _draws(seen, lists)
     return [*complaints, *await _audit(cluster)]
+
+
+async def _draws(seen: FinishedRun, lists: Mapping[str, Sequence[str]]) -> list[str]:
+    """Check the draws whose lists were fixed."""
+    facts = list(seen.facts)
+    notices = [entry.notice for entry in cast(Any, seen.cluster.engines.notices).entries]
+    complaints = [
+        *check_draws(facts, lambda round_number, signature: signature == signature_of(round_number)),
+        *check_places(facts, lists, signature_of),
+        *check_result_notices(facts, notices),
+        *wrong_lists(seen.exchanges, lists),
+    ]
+    for numbered in facts:
+        event = numbered.fact.event_after
+        if numbered.fact.kind is not FactKind.DRAW_REVEALED or event is None or event.draw is None:
+            continue
+        closing = next(
+            fact for fact in facts if fact.fact.kind is FactKind.DRAW_CLOSED and fact.fact.event == event.id
+        )
+        log = await seen.cluster.engines.log.read(closing.partition, 0, sys.maxsize, 0)
+        secret = (event.draw.secret or "").encode()
+        if any(secret in record.value for record in log if record.offset < closing.offset):
+            complaints.append(f"the secret of {event.id} was in the log before the list was fixed")
+    return complaints
+
+
+def wrong_lists(exchanges: Sequence[Exchange], lists: Mapping[str, Sequence[str]]) -> Iterator[str]:
+    """Find a mailbox that is on a list twice, and published lists that are not the fixed ones."""
+    emails = {
+        made.answer["registration"]["id"]: made.body["contact"]["email"]
+        for made in exchanges
+        if made.event in lists and link_in(made) is not None
+    }
+    for event, listed in lists.items():
+        mailboxes = Counter(emails[identity].partition("+")[0] for identity in listed)
+        for mailbox, entries in mailboxes.items():
+            if entries > 1:
+                yield f"{mailbox} has {entries} entries on the list of {event}"
+        path = f"/v1/events/{event}/draw/entries"
+        for read in exchanges:
+            if read.path == path and read.status == 200 and (read.answer or "") != list_of(listed):
+                yield f"{read.host} published another list of {event} at {read.sent_s:.3f} s"
 
 
 async def _courses(seen: FinishedRun) -> list[str]:

@@ -26,6 +26,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.registration import Registration
 from veltrix.lab.invariants.admission import Invitee
+from veltrix.lab.simulator.beacon import SimBeacon
 from veltrix.lab.simulator.chance import Chance
 from veltrix.lab.simulator.coordinator import Elections, SimCoordinator
 from veltrix.lab.simulator.engines import Engines, SimLedger, SimLog, SimNotices, SimVault
@@ -58,7 +59,10 @@ OLD_RELEASE: Final = 1
 NEW_RELEASE: Final = 2
 SECRET: Final = b"a simulated cluster's secret key"
 LINES: Final = "application/x-ndjson"
-_DECODERS: Final = {LINES.encode(): msgspec.json.Decoder().decode_lines}
+_DECODERS: Final[dict[bytes, Callable[[bytes], Any]]] = {
+    LINES.encode(): msgspec.json.Decoder().decode_lines,
+    b"text/plain; charset=utf-8": bytes.decode,
+}
 
 
 class SimClock:
@@ -205,6 +209,7 @@ class Cluster:
         self.elections = Elections(self.network, servers["coordinator"])
         self.clock = clock
         self.signer = Signer(SECRET)
+        self.beacon = SimBeacon(clock, self.chance.stream("beacon"))
 
     def add(self, name: str, kind: str) -> Host:
         """Add a host for one service. It stays down until it is started."""
@@ -310,6 +315,7 @@ class Cluster:
             notification=None,
             console=None,
             people=None,
+            beacon=self.beacon,
         )
 
     async def _processing(self, host: Host) -> ProcessingService:

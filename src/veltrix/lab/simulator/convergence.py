@@ -28,7 +28,7 @@ async def await_convergence(cluster: Cluster) -> list[str]:
 
 
 async def _converged(cluster: Cluster) -> bool:
-    """Wait until everything in the log is decided, published, planned and sent."""
+    """Wait until everything in the log is decided, published, planned and sent, and every draw is over."""
     deadline_s = cluster.loop.time() + CONVERGED_S
     while cluster.loop.time() < deadline_s:
         if await _quiet(cluster):
@@ -55,4 +55,4 @@ async def _quiet(cluster: Cluster) -> bool:
         registrations = ledger._tables.registrations.values()
         if not await cluster.shop.is_settled(cluster.clock.now_ms(), registrations):
             return False
-    return not notices.open
+    return not notices.open and not await engines.ledger.pending_draws()

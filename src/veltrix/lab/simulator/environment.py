@@ -158,6 +158,11 @@ TIGHT: Final[dict[str, tuple[float, ...]]] = {
 }
 """Limits that a run may lower, with the values it can choose: reaching the real ones would take thousands of
 requests."""
+TIGHT_IN_DRAWS: Final[dict[str, tuple[float, ...]]] = {
+    "DRAWN_PER_DECISION": (1, 1, 3, limits.DRAWN_PER_DECISION),
+    "BEACON_GIVE_UP_AFTER_MS": (1_000,),
+}
+"""Every run with draws sets these, so that a few entries take many decisions and an organizer can give up."""
 
 
 def draw_bounds(random: Random) -> dict[str, float]:

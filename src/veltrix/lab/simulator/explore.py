@@ -22,7 +22,8 @@ from veltrix.lab.simulator.conference import LISTS, Attendees
 from veltrix.lab.simulator.convergence import LOOK_S, await_convergence, hasten_notices
 from veltrix.lab.simulator.courses import Courses
 from veltrix.lab.simulator.disasters.run import DISASTER_MAX_S, DISASTERS, draw_disaster_plan, run_disaster
-from veltrix.lab.simulator.environment import bounded, draw_bounds, uncollected
+from veltrix.lab.simulator.draws import Draws
+from veltrix.lab.simulator.environment import TIGHT_IN_DRAWS, bounded, draw_bounds, uncollected
 from veltrix.lab.simulator.exchanges import Exchange, Recorder
 from veltrix.lab.simulator.faults import FAULTS, UnreliableMailbox
 from veltrix.lab.simulator.faults.processes import RollingUpgrade
@@ -48,6 +49,7 @@ FEATURES: Final = {
     "cards": 0.5,
     "rebookings": 0.5,
     "courses": 0.5,
+    "draws": 0.2,
 }
 """What some runs have, and the share of seeds that have it.
 
@@ -60,6 +62,7 @@ FEATURES: Final = {
   `cards`: they also have cards with several visits. `rebookings`: they also move tickets within a series.
 - `courses`: two more events have days, approval, invitations, guests, a link to join and a limit on unpaid
   seats. They need the newest rules, so these runs have no rolling upgrade.
+- `draws`: two more events have a draw. These runs have no courses, and no rolling upgrade either.
 
 Runs with a rolling upgrade start with the previous rules, the others with the newest."""
 _WITHIN: Final = {"online": "conference"} | dict.fromkeys(
@@ -67,7 +70,7 @@ _WITHIN: Final = {"online": "conference"} | dict.fromkeys(
 )
 DISASTERS_SHARE: Final = 0.15
 FIRST_DISASTER_SEED: Final = 10_000
-"""Lower seeds have no disaster and no courses: tests and recordings rely on what they do."""
+"""Lower seeds have no disaster, courses or draws: tests and recordings rely on what they do."""
 
 
 def features_of(seed: int) -> frozenset[str]:
@@ -77,10 +80,12 @@ def features_of(seed: int) -> frozenset[str]:
         return frozenset({"disaster", dice.choice(DISASTERS)})
     drawn = {name for name, share in FEATURES.items() if chance.dice(name).random() < share}
     if seed < FIRST_DISASTER_SEED:
-        drawn.discard("courses")
+        drawn -= {"courses", "draws"}
     for name, whole in _WITHIN.items():
         if whole not in drawn:
             drawn.discard(name)
+    if "courses" in drawn:
+        drawn.discard("draws")  # each times the start of the faults
     return frozenset(drawn)
 
 
@@ -140,7 +145,10 @@ def run(seed: int, seconds: float = 20.0, *, tracing: bool = False, faults: Coll
         if conference:
             bounds.setdefault("PAYMENT_DAY_S", 5)  # or no hold would end while somebody looks
         strikes, visits = nemesis.draw(seconds), draw_visits(seed, seconds)
-        if "courses" in features_of(seed):
+        if "draws" in features_of(seed):
+            random = cluster.chance.stream("bounds for draws")
+            bounds |= {name: random.choice(tight) for name, tight in TIGHT_IN_DRAWS.items()}
+        if features_of(seed) & {"courses", "draws"}:
             strikes = tuple(strike for strike in strikes if strike.fault != RollingUpgrade.name)
         return Plan(seed, seconds, strikes, visits, sites, tuple(bounds.items()), conference)
 
@@ -236,6 +244,9 @@ async def _whole(
     if cluster.shop is not None and "courses" in features:
         workload.courses = Courses(cluster, workload.headers, recorder.made)
         await workload.courses.publish(cluster.chance.dice("courses to publish"), workload.ask)
+    if "draws" in features:
+        workload.draws = Draws(cluster, workload.headers)
+        await workload.draws.publish(cluster.chance.dice("draws to publish"), workload.ask)
     await workload.publish(shape.randint(1, 3))
     raging = asyncio.create_task(nemesis.rage())
     await workload.run(plan.seconds)

@@ -17,6 +17,7 @@ from typing import Any, Final
 from veltrix.lab.simulator.chance import Chance, Dice
 from veltrix.lab.simulator.conference import Attendees, choose_addons, conference
 from veltrix.lab.simulator.courses import Courses
+from veltrix.lab.simulator.draws import Draws
 from veltrix.lab.simulator.environment import Buggify
 from veltrix.lab.simulator.faults import Nemesis, Strike
 from veltrix.lab.simulator.faults.nemesis import MEAN_PAUSE_S
@@ -50,6 +51,8 @@ BUYERS_SHARE: Final = 0.4
 
 COURSES_SHARE: Final = 0.5
 """The share of clients that come for a course, in runs with courses."""
+DRAWS_SHARE: Final = 0.6
+"""The share of clients that come for a draw, in runs with draws."""
 
 _DRAWN: ContextVar[Dice] = ContextVar("_DRAWN")
 
@@ -137,6 +140,7 @@ class PlannedWorkload(Workload):
     attendees: Attendees | None = None
     buyers: Buyers | None = None
     courses: Courses | None = None
+    draws: Draws | None = None
 
     @property
     def random(self) -> Dice:
@@ -185,6 +189,8 @@ class PlannedWorkload(Workload):
         drawn = self.random.random()
         if self.courses is not None and self.random.random() < COURSES_SHARE:
             await self.courses.visit(self.random)
+        elif self.draws is not None and self.random.random() < DRAWS_SHARE:
+            await self.draws.visit(self.random)
         elif self.buyers is not None and self.random.random() < BUYERS_SHARE:
             await self.buyers.visit(self.random)
         elif self.attendees is not None and self.random.random() < ATTENDEES_SHARE:

@@ -15,7 +15,7 @@ from typing import Any, Final
 from veltrix.domain import limits
 from veltrix.encoding.wire import COMMAND_VERSION
 from veltrix.lab.simulator.disasters.run import DISASTERS
-from veltrix.lab.simulator.environment import TIGHT
+from veltrix.lab.simulator.environment import TIGHT, TIGHT_IN_DRAWS
 from veltrix.lab.simulator.faults import FAULTS, Strike
 from veltrix.lab.simulator.plans import Plan, Visit
 from veltrix.ports.simulated import SITES
@@ -116,7 +116,7 @@ def from_text(text: str, *, any_python: bool = False) -> Scenario:
         strikes=tuple(read.each("strikes", _strike)),
         visits=tuple(read.each("visits", _visit)),
         sites=tuple(read.shares("sites", SITES).items()),
-        bounds=tuple(read.shares("bounds", TIGHT, most=float(limits.UNDECIDED_MAX)).items()),
+        bounds=tuple(read.shares("bounds", TIGHT | TIGHT_IN_DRAWS, most=float(limits.UNDECIDED_MAX)).items()),
         conference=read.yes("conference"),
         disaster=read.text("disaster"),
     )

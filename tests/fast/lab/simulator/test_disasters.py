@@ -33,4 +33,6 @@ def test_a_saved_restore_has_the_same_history():
 
 def test_low_seeds_keep_their_runs():
     """Recordings and other tests rely on them."""
-    assert not any({"disaster", "courses"} & features_of(seed) for seed in range(FIRST_DISASTER_SEED))
+    assert not any(
+        {"disaster", "courses", "draws"} & features_of(seed) for seed in range(FIRST_DISASTER_SEED)
+    )

@@ -3,6 +3,7 @@
 from tests.support.simulator.mutants import (
     courses,
     disasters,
+    draws,
     ledger,
     notification,
     payments,
@@ -14,6 +15,6 @@ from tests.support.simulator.mutants.planting import Mutant
 
 MUTANTS: dict[str, Mutant] = {
     mutant.name: mutant
-    for module in (disasters, ledger, processing, rules, registration, notification, payments, courses)
+    for module in (disasters, ledger, processing, rules, registration, notification, payments, courses, draws)
     for mutant in module.MUTANTS
 }

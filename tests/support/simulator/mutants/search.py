@@ -36,12 +36,12 @@ def faults_of(name: str) -> tuple[str, ...]:
 
 def seeds_of(name: str, first: int, count: int, *, helped: bool) -> Iterator[int]:
     """So many seeds from the first on; `helped`: only those whose runs have what the mutant needs. Low
-    seeds have no disaster and no courses, so what is needed is always chosen."""
+    seeds have no disaster, courses or draws, so what is needed is always chosen."""
     from veltrix.lab.simulator.disasters.run import DISASTERS
     from veltrix.lab.simulator.explore import seeds_with
 
     features = MUTANTS[name].features if name else ()
-    wanted = [feature for feature in features if helped or feature in (*DISASTERS, "courses")]
+    wanted = [feature for feature in features if helped or feature in (*DISASTERS, "courses", "draws")]
     return islice(seeds_with(wanted, first), count)
 
 

@@ -72,3 +72,10 @@ def test_an_unknown_feature_is_refused(tmp_path):
     told = veltrix(tmp_path, "simulate", "explore", "--with", "dragons")
     assert told.returncode == 2
     assert "use one of holders, guests," in " ".join(told.stderr.replace("│", "").split())
+
+
+def test_features_that_no_run_combines_are_refused(tmp_path):
+    """The search for such a seed would never end."""
+    refused = veltrix(tmp_path, "simulate", "explore", "--with", "courses", "--with", "draws")
+    assert refused.returncode == 2
+    assert "a run with courses has no draws" in " ".join(refused.stderr.replace("│", "").split())

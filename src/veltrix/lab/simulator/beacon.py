@@ -1,0 +1,37 @@
+"""The beacon of a simulated cluster. Its signatures are hashes, which cost nothing to check."""
+
+from __future__ import annotations
+
+import asyncio
+from hashlib import sha384
+from random import Random
+from typing import Final
+
+from veltrix.domain import limits
+from veltrix.domain.draw_protocol import round_time_ms
+from veltrix.ports.errors import Unavailable
+from veltrix.ports.system import Clock
+
+SILENT_SHARE: Final = 0.1
+RESPONSE_S: Final = 0.3
+
+
+def signature_of(round_number: int) -> str:
+    return sha384(b"simulated beacon %d" % round_number).hexdigest()
+
+
+class SimBeacon:
+    """Rounds appear `late_s` after quicknet's times by `clock`. Some requests get no response."""
+
+    def __init__(self, clock: Clock, random: Random) -> None:
+        self._clock = clock
+        self._random = random
+        self.late_s = 0
+
+    async def signature(self, round_number: int) -> str:
+        has_round = self._clock.now_ms() >= round_time_ms(round_number) + 1000 * self.late_s
+        is_silent = self._random.random() < SILENT_SHARE
+        await asyncio.sleep(limits.BEACON_TIMEOUT_S if is_silent else self._random.uniform(0, RESPONSE_S))
+        if is_silent or not has_round:
+            raise Unavailable(f"the beacon has no round {round_number}")
+        return signature_of(round_number)

@@ -1,0 +1,135 @@
+"""Draws in a simulated cluster: the people who enter them, their organizer, and a beacon that may fail."""
+
+from __future__ import annotations
+
+import asyncio
+from itertools import count
+from typing import Any, Final
+
+from veltrix.domain.draw_protocol import ROUND_DELAY_MS
+from veltrix.encoding.wire import rfc3339
+from veltrix.lab.simulator.chance import Dice
+from veltrix.lab.simulator.cluster import Cluster
+from veltrix.lab.simulator.conference import ONLINE, TICKET_MINOR
+from veltrix.lab.simulator.exchanges import BUYER
+from veltrix.lab.simulator.series import OrganizerAsk
+from veltrix.lab.simulator.workload import CATEGORIES, ask_until_answered
+
+DRAWS: Final = 2
+EARLY_ENTRANTS: Final = (0, 10, 20, 30)
+EARLY_CLOSING_S: Final = 4
+"""After publishing. The round of a draw that closes then appears soon after the faults begin."""
+FAULTS_BEGIN_S: Final = EARLY_CLOSING_S + ROUND_DELAY_MS // 1000 - 1
+LATE_CONFIRMATION_S: Final = 6.0
+
+
+def _event(random: Dice, slug: str, draw: dict[str, Any], *, is_paid: bool) -> dict[str, Any]:
+    prices = [0, TICKET_MINOR] if is_paid else [0]
+    return {
+        "slug": slug,
+        "title": "Final",
+        "time_zone": "UTC",
+        "starts_at": "2031-10-04T19:00",
+        "ends_at": "2031-10-04T22:00",
+        "pools": [{"key": "main", "capacity": random.choice([3, 15, 100])}],
+        "categories": [
+            {
+                "key": key,
+                "title": key,
+                "pools": ["main"],
+                "price": {"amount_minor": random.choice(prices), "currency": "EUR"},
+            }
+            for key in CATEGORIES
+        ],
+        "waitlist": {"size": random.choice([3, 1000]), "mode": random.choice(["strict", "skip"])},
+        "draw": draw | {"payment_days": 1},
+        **({"payment": ONLINE} if is_paid else {}),
+    }
+
+
+class Draws:
+    """`headers` carry the organizer's key."""
+
+    def __init__(self, cluster: Cluster, headers: dict[str, str]) -> None:
+        self._cluster = cluster
+        self._headers = headers
+        self._numbers = count(1)
+        self._entries: dict[str, list[tuple[str, Any]]] = {}
+        """The address and the response of each request to enter, by event."""
+
+    async def publish(self, random: Dice, ask: OrganizerAsk) -> None:
+        """Publish the draws and let the first people enter while everything is healthy.
+
+        A run is shorter than the wait for a round. So the first draw closes before the faults and is revealed
+        during them. The other closes during them, and is drawn at once unless it uses the beacon.
+        """
+        cluster = self._cluster
+        cluster.beacon.late_s = random.choice([0, 0, 2, 120])
+        for number in range(DRAWS):
+            terms = {"closes_at": self._in(3600), "beacon": number == 0 or random.random() < 0.25}
+            spec = _event(random, f"draw-{number}", terms, is_paid=cluster.shop is not None)
+            event = (await ask("POST", "/v1/events", spec, self._headers))["id"]
+            await ask("POST", f"/v1/events/{event}/open", None, self._headers)
+            self._entries[event] = []
+            await asyncio.gather(*(self._enter(random, event) for _ in range(random.choice(EARLY_ENTRANTS))))
+        closings_s = (EARLY_CLOSING_S, FAULTS_BEGIN_S + random.uniform(2, 7))
+        for event, closing_s in zip(self._entries, closings_s, strict=True):
+            change = {"draw": {"closes_at": self._in(closing_s)}}
+            await ask("PATCH", f"/v1/events/{event}", change, self._headers)
+        await asyncio.sleep(FAULTS_BEGIN_S)
+
+    def _in(self, seconds: float) -> str:
+        return rfc3339(round(self._cluster.clock.now_ms() / 1000 + seconds) * 1000)
+
+    async def visit(self, random: Dice) -> None:
+        """Be an entrant, somebody who checks the draw, or the organizer."""
+        event, drawn = random.choice(list(self._entries)), random.random()
+        path, entries = f"/v1/events/{event}", self._entries[event]
+        if drawn < 0.5 or not entries:
+            await self._enter(random, event, random.choice([0, 0, LATE_CONFIRMATION_S]))
+            return
+        email, made = random.choice(entries)
+        if drawn < 0.62:
+            await self._confirm(random, made)
+        elif drawn < 0.74:
+            await self._ask(random, "POST", f"/v1/registrations/{made['link']}/cancel", {})
+        elif drawn < 0.79:
+            await self._ask(random, "POST", f"{path}/erasures", {"email": email}, self._headers)
+        elif drawn < 0.87:
+            await self._ask(random, "POST", f"{path}/draw/give-up-beacon", None, self._headers)
+        elif drawn < 0.88:
+            await self._ask(random, "PATCH", path, {"draw": {"closes_at": self._in(2)}}, self._headers)
+        else:
+            published = random.choice([f"{path}/draw", f"{path}/draw/entries"])
+            await ask_until_answered(self._cluster, random, BUYER, "GET", published, None, {})
+
+    async def _enter(self, random: Dice, event: str, delay_s: float = 0.0) -> None:
+        """Some use a mailbox again, and some never confirm or do so in two tabs."""
+        number = next(self._numbers)
+        mailbox = f"fan{number}" if random.random() < 0.8 else f"twin{random.randrange(2)}+{number}"
+        email = f"{mailbox}@example.org"
+        seats = [{"category": random.choice(CATEGORIES)} for _ in range(random.choice([1, 1, 2, 3]))]
+        body = {"contact": {"name": "Fay", "email": email}, "seats": seats}
+        made = await self._ask(random, "POST", f"/v1/events/{event}/registrations", body)
+        if made is None:
+            return
+        self._entries[event].append((email, made))
+        if made["registration"]["status"] == "unverified":
+            await asyncio.sleep(random.uniform(0, delay_s))
+            tabs = range(random.choice([0, 1, 1, 1, 1, 2]))
+            await asyncio.gather(*(self._confirm(random, made) for _ in tabs))
+
+    async def _confirm(self, random: Dice, made: Any) -> None:
+        """The code is computed, so that nobody has to wait for a mail."""
+        stored = await self._cluster.engines.ledger.registration(made["registration"]["id"])
+        if stored is not None:
+            body = {"mail_code": self._cluster.signer.mail_code(stored.id, stored.holder, stored.person)}
+            await self._ask(random, "POST", f"/v1/registrations/{made['link']}/confirm", body)
+
+    async def _ask(
+        self, random: Dice, method: str, path: str, body: Any, headers: dict[str, str] | None = None
+    ) -> Any:
+        key = {"idempotency-key": f"draw-{next(self._numbers):028d}", "prefer": "wait=3"}
+        return await ask_until_answered(
+            self._cluster, random, BUYER, method, path, body, (headers or {}) | key
+        )

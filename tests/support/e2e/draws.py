@@ -1,0 +1,113 @@
+"""A draw on real processes, as its entrants see it: through HTTP and their mails."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import time
+from collections import defaultdict
+from email import message_from_bytes, policy
+from email.message import EmailMessage
+from pathlib import Path
+from typing import Any
+
+import httpx
+
+from tests.support.drand import sign
+from tests.support.e2e.running import START_TIMEOUT_S, key_of, person, until
+from veltrix.encoding.wire import rfc3339
+from veltrix.lab.invariants.draws import expected_order, list_of
+
+ENTRANTS = 16
+SEATS = 12
+EVENT_CHANGES = {"pools": [{"key": "main", "capacity": SEATS}], "draw": {"closes_at": "2031-01-01T00:00:00Z"}}
+SHORT_LEASES = {"VELTRIX_NOTIFICATION_LEASE": "3s", "VELTRIX_SMTP_TIMEOUT": "2s"}
+
+
+def dying_draw(file: Path) -> dict[str, str]:
+    """The environment of processes of which the first to reach the middle of a draw is killed."""
+    file.touch()
+    return {"PYTHONPATH": str(Path(__file__).with_name("dying_draw")), "DYING_DRAW_FILE": str(file)}
+
+
+class Entrants:
+    """The people in the draw of an event with `EVENT_CHANGES`. `url` changes when the server is restarted."""
+
+    def __init__(self, url: str, key: str, event: str, spool: Path) -> None:
+        self.url = url
+        self._organizer = {"authorization": f"Bearer {key}"}
+        self._event_path = f"/v1/events/{event}"
+        self._spool = spool
+        self._links: dict[str, str] = {}
+
+    async def enter(self) -> None:
+        """Everybody sends the form, and confirms with the code in their mail."""
+        for number in range(ENTRANTS):
+            body, headers = person(number), {"idempotency-key": key_of(number)}
+            made = await self._ask("POST", f"{self._event_path}/registrations", json=body, headers=headers)
+            self._links[body["contact"]["email"]] = made.json()["link"]
+        await until(lambda: len(self._mails("Please confirm")) == ENTRANTS, "the mails with the codes")
+        for email, (mail,) in self._mails("Please confirm").items():
+            body = {"mail_code": re.search(r"\?code=(\w+)", mail.get_body(("plain",)).get_content())[1]}
+            await self._ask("POST", f"/v1/registrations/{self._links[email]}/confirm", json=body)
+
+    async def close(self) -> dict[str, Any]:
+        """The organizer ends the time to enter. Returns the proof once the list is fixed."""
+        change = {"draw": {"closes_at": rfc3339((int(time.time()) + 3) * 1000)}}
+        await self._ask("PATCH", self._event_path, json=change, headers=self._organizer)
+        return await self._proof_when(lambda proof: proof["list_hash"] is not None)
+
+    async def check_results(self, closed: dict[str, Any]) -> None:
+        """Wait for the end. Places, seats and mails are as the proof defines, which continues `closed`."""
+        proof = await self._proof_when(lambda proof: proof["phase"] == "done")
+        assert closed["secret"] is None
+        assert proof == closed | {
+            "phase": "done",
+            "secret": proof["secret"],
+            "signature": sign(closed["round"]),
+        }
+        emails, results = {}, {}
+        for email, link in self._links.items():
+            shown = (await self._ask("GET", f"/v1/registrations/{link}")).json()["registration"]
+            emails[shown["id"]] = email
+            results[email] = (
+                shown["entry"]["place"],
+                shown["status"],
+                shown["waitlist_ahead"],
+                shown["version"],
+            )
+        assert (await self._ask("GET", f"{self._event_path}/draw/entries")).text == list_of(emails)
+        order = [emails[identity] for identity in expected_order(emails, proof["secret"], proof["signature"])]
+        winners, others = order[:SEATS], order[SEATS:]
+        version = 3  # requested, confirmed, and decided once
+        assert [results[email] for email in order] == [
+            *((1 + index, "confirmed", None, version) for index in range(len(winners))),
+            *((1 + SEATS + index, "waitlisted", index, version) for index in range(len(others))),
+        ]
+        await until(lambda: len(self._mails("You won", "Draw result")) == ENTRANTS, "the results' mails")
+        for subject, recipients in ("You won", winners), ("Draw result", others):
+            counts = {email: len(mails) for email, mails in self._mails(subject).items()}
+            assert counts == dict.fromkeys(recipients, 1)
+
+    async def _proof_when(self, condition: Any) -> dict[str, Any]:
+        async with asyncio.timeout(START_TIMEOUT_S):
+            while True:
+                proof = (await self._ask("GET", f"{self._event_path}/draw")).json()
+                if condition(proof):
+                    return proof
+                await asyncio.sleep(0.2)
+
+    async def _ask(self, method: str, path: str, **options: Any) -> httpx.Response:
+        async with httpx.AsyncClient(base_url=self.url, timeout=30, trust_env=False, verify=False) as client:
+            response = await client.request(method, path, **options)
+        assert response.status_code in (200, 201), response.text
+        return response
+
+    def _mails(self, *subjects: str) -> dict[str, list[EmailMessage]]:
+        """The spooled mails whose subject begins with one of these, by recipient."""
+        mails = defaultdict(list)
+        for file in self._spool.rglob("*.eml"):
+            mail = message_from_bytes(file.read_bytes(), policy=policy.default)
+            if mail["subject"].startswith(subjects):
+                mails[mail["to"].addresses[0].addr_spec].append(mail)
+        return mails

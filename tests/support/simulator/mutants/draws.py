@@ -1,0 +1,69 @@
+"""Bugs of draws."""
+
+from tests.support.simulator.mutants.planting import Mutant, Patch
+
+_ENTRIES = "veltrix.domain.draws.entries"
+_PROTOCOL = "veltrix.domain.draw_protocol"
+_ONCE = "each entry of a draw is decided once"
+_ORDER = "the order of a draw follows from its proof"
+
+
+def _mutant(name: str, breaks: str, complaint: str, *patches: Patch) -> Mutant:
+    return Mutant(name, breaks, patches, seeds=20, features=("draws",), complaint=complaint)
+
+
+MUTANTS = (
+    _mutant(
+        "an entry drawn twice",
+        _ONCE,
+        "drawn twice",
+        Patch(
+            _ENTRIES,
+            "        if not is_undecided:\n",
+            "        if not is_undecided and (entry.place != 2 or identity in self.mailboxes):\n",
+        ),
+        Patch(
+            _ENTRIES,
+            "        elif identity not in self.undecided:\n",
+            "        elif not is_undecided:\n"
+            "            self.mailboxes.add(identity)\n"
+            "        elif identity not in self.undecided:\n",
+        ),
+    ),
+    _mutant(
+        "the last entry left out",
+        _ONCE,
+        "the draw left out",
+        Patch(_ENTRIES, "range(1, len(order) + 1)", "range(1, len(order))"),
+    ),
+    _mutant(
+        "an order that depends on the time of entry",
+        _ORDER,
+        "the protocol gives it",
+        Patch(
+            _PROTOCOL,
+            "sha256(prefix + bytes.fromhex(entry)).digest())",
+            "sha256(prefix + bytes.fromhex(entry)).digest()[0])",  # ties stay in the order of entry
+        ),
+    ),
+    _mutant(
+        "another round than the fixed one",
+        _ORDER,
+        "the signature is not that of round",
+        Patch(
+            "veltrix.events.draw_worker",
+            "self._beacon.signature(draw.awaited_round)",
+            "self._beacon.signature(draw.awaited_round - 1)",
+        ),
+    ),
+    _mutant(
+        "two entries of one mailbox",
+        "a mailbox has one entry in a draw",
+        "entries on the list",
+        Patch(
+            "veltrix.domain.rules.draws.verification",
+            "Entry(body.mailbox, context.arrival,",
+            "Entry(body.person, context.arrival,",
+        ),
+    ),
+)

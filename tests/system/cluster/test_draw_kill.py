@@ -1,0 +1,43 @@
+"""A draw survives kill -9 of the processes of a cluster."""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+
+import pytest
+
+from tests.support.cluster.running import START_TIMEOUT_S, open_event
+from tests.support.drand import Fault, drand_double
+from tests.support.e2e.draws import ENTRANTS, EVENT_CHANGES, SHORT_LEASES, Entrants, dying_draw
+
+
+@pytest.mark.timeout(400)
+async def test_a_successor_finishes_a_draw_as_its_proof_defines(cluster):
+    """The process that closed is killed before the reveal, and the partition's owner in the middle of the
+    draw: each entry is decided and mailed once."""
+    with drand_double() as drand:
+        drand.fault = Fault.DOWN
+        dying = dying_draw(cluster.directory / "dying")
+        (registration, *_), (owner,) = await asyncio.gather(
+            cluster.start("registration", "notification", "ticker", **drand.settings, **SHORT_LEASES),
+            cluster.start("processing", **dying),
+        )
+        key = await cluster.key()
+        event = await open_event(registration.watch, key, **EVENT_CHANGES)
+        entrants = Entrants(registration.watch, key, event, cluster.directory / "spool")
+        await entrants.enter()
+        closed = await entrants.close()
+        await registration.end(signal.SIGKILL)
+
+        (registration,) = await cluster.start("registration", **drand.settings)
+        entrants.url, drand.fault = registration.watch, None
+        assert await asyncio.wait_for(owner.process.wait(), START_TIMEOUT_S) == -signal.SIGKILL
+        async with cluster.connect() as ledger:
+            undecided = await ledger.fetch("SELECT id FROM ledger.registrations WHERE status = 'entered'")
+        assert 0 < len(undecided) < ENTRANTS
+
+        await cluster.start("processing", **dying)
+        await entrants.check_results(closed)
+    code, out, err = await cluster.run("audit", "--json", **dying, **drand.settings)
+    assert code == 0, out + err

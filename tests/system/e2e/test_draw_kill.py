@@ -1,0 +1,54 @@
+"""A draw survives kill -9."""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+import sqlite3
+import time
+from contextlib import closing
+from pathlib import Path
+
+from tests.support.drand import Fault, drand_double
+from tests.support.e2e.draws import ENTRANTS, EVENT_CHANGES, SHORT_LEASES, Entrants, dying_draw
+from tests.support.e2e.running import START_TIMEOUT_S, Platform, wrong_clock
+
+AHEAD_S = 40
+"""The platform's clock after the first kill, so that the round is due."""
+
+
+async def test_a_killed_draw_goes_on_as_its_proof_defines(tmp_path: Path):
+    """Killed before the reveal and in the middle of the draw: each entry is decided and mailed once."""
+    platform = Platform(tmp_path / "data")
+    with drand_double(lambda: round(1000 * (time.time() + AHEAD_S))) as drand:
+        drand.fault = Fault.DOWN
+        platform.settings = drand.settings | SHORT_LEASES | {"VELTRIX_HTTP_PROCESSES": "2"}
+        try:
+            await platform.start()
+            key = await platform.key()
+            event = await platform.open_event(key, **EVENT_CHANGES)
+            entrants = Entrants(platform.url, key, event, platform.directory / "spool")
+            await entrants.enter()
+            closed = await entrants.close()
+            for child in platform.children():
+                child.kill()
+            await platform.kill()
+
+            (tmp_path / "offset").write_text(str(AHEAD_S), encoding="ascii")
+            platform.settings |= wrong_clock(tmp_path / "offset") | dying_draw(tmp_path / "dying")
+            platform.settings["VELTRIX_HTTP_PROCESSES"] = "0"
+            await platform.start()
+            drand.fault = None
+            assert await asyncio.wait_for(platform.process.wait(), START_TIMEOUT_S) == -signal.SIGKILL
+            with closing(sqlite3.connect(platform.directory / "ledger.db")) as ledger:
+                rows = ledger.execute("SELECT id FROM registrations WHERE status = 'entered'").fetchall()
+            assert 0 < len(rows) < ENTRANTS
+
+            drand.fault = Fault.DOWN  # the signature is in the log
+            await platform.start()
+            entrants.url = platform.url
+            await entrants.check_results(closed)
+        finally:
+            await platform.stop()
+    code, out = await platform.run("audit", "--json")
+    assert code == 0, out
