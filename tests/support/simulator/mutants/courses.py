@@ -43,8 +43,8 @@ MUTANTS = (
         "a newcomer gets seats",
         Patch(
             _APPLICATIONS,
-            "    if can_seat(event, need):\n",
-            "    if all(event.free_seats()[pool] >= count for pool, count in need):\n",
+            "    if not can_seat(event, need):\n",
+            "    if any(event.free_seats()[pool] < count for pool, count in need):\n",
         ),
     ),
     _mutant(
@@ -144,8 +144,8 @@ MUTANTS = (
         "a second reminder",
         Patch(
             "veltrix.domain.rules.events",
-            "_next_version(context, spec=spec), reason=body.day",
-            "_next_version(context, spec=spec, reminded_ms=None), reason=body.day",
+            "next_event_version(context, spec=spec), reason=body.day",
+            "next_event_version(context, spec=spec, reminded_ms=None), reason=body.day",
         ),
     ),
     _mutant(
