@@ -82,6 +82,8 @@ ENTRY_REFUSALS: Final = (
     Refusal.NOT_OPEN,
     Refusal.WINDOW_NOT_OPEN_YET,
     Refusal.WINDOW_OVER,
+    Refusal.CATEGORY_NOT_ON_SALE,
+    Refusal.ACCESS_CODE_INVALID,
     Refusal.ACCESS_CODE_USED_UP,
     Refusal.ALREADY_ENTERED,
     Refusal.ALREADY_REGISTERED,

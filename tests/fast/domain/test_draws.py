@@ -8,7 +8,7 @@ from msgspec import UNSET
 
 from tests.support.conformance.batches import gateway, rows
 from tests.support.domain.asking import ENDS_S
-from tests.support.domain.partition import category, kinds, sealed, with_capacity
+from tests.support.domain.partition import NOW_MS, category, kinds, sealed, with_capacity
 from tests.support.draws import SECRET, SIGNATURE, PartitionDraw, draw_spec
 from veltrix.adapters.memory import MemoryLedger
 from veltrix.domain import commands as ask
@@ -23,6 +23,7 @@ from veltrix.domain.event import (
     UnpaidLimit,
     Waitlist,
     WaitlistMode,
+    Window,
 )
 from veltrix.domain.facts import DRAWN, FactKind
 from veltrix.domain.outcomes import Refusal
@@ -133,6 +134,53 @@ def test_late_arrivals_stay_under_the_unpaid_limit():
     assert draw.verify(second, "box").decision.refusal is Refusal.MAILBOX_UNPAID
     late = draw.partition.register(draw.event, origin=Origin("network", "box"))
     assert late.decision.refusal is Refusal.MAILBOX_UNPAID
+
+
+def test_a_late_entry_cannot_move_around_the_unpaid_limit():
+    """It needs no mailbox of its own, unlike one on the list."""
+    categories = (category("free"), *PAID["categories"])
+    terms = PAID | {"categories": categories, "seats_per_registration": 1}
+    draw = PartitionDraw(9, **terms, unpaid_limit=UnpaidLimit(100, 1))
+    listed = draw.enter("free")
+    draw.close()
+    refusals = []
+    for entry in listed, draw.request("free"), draw.request("free"):
+        (ticket,) = draw.partition.registration(entry).seats
+        move = ask.Move(entry, ticket.number, "std", origin=Origin("network", "box"))
+        refusals.append(draw.ask(move, Actor.REGISTRANT).decision.refusal)
+    assert refusals == [None, None, Refusal.MAILBOX_UNPAID]
+
+
+def test_an_unverified_entry_does_not_keep_a_ticket_on_sale():
+    """It never expires, so it would keep an early price for months."""
+    early = replace(category("early"), window=Window(None, NOW_MS + 1_000))
+    draw = PartitionDraw(categories=(early, category("std")))
+    in_time, late = draw.request("early"), draw.request("early")
+    draw.partition.later(2)
+    assert draw.verify(in_time).decision.refusal is None
+    draw.finish()
+    assert draw.verify(late).decision.refusal is Refusal.CATEGORY_NOT_ON_SALE
+
+
+@pytest.mark.parametrize("by_category", [True, False])
+def test_an_unverified_entry_does_not_keep_a_removed_code(by_category):
+    """The organizer may have removed it because it leaked."""
+    codes = (AccessCode("leaked"), AccessCode("other"))
+    draw = PartitionDraw(access_codes=codes, codes_by_category=by_category)
+    leaked, other = (draw.request(access_code=code.hash) for code in codes)
+    draw.finish()
+    assert change(draw, access_codes=codes[1:]).decision.refusal is None
+    assert draw.verify(leaked).decision.refusal is Refusal.ACCESS_CODE_INVALID
+    assert draw.verify(other).decision.refusal is None
+
+
+def test_confirming_a_hold_gives_an_entry_no_seat():
+    """The same code from a mail confirms both, and the decider must not rely on the sender's choice."""
+    draw = PartitionDraw(**PAID)
+    entry = draw.request(origin=Origin("network", "box"))
+    assert (
+        draw.ask(ask.ConfirmHold(entry, mailbox="box"), Actor.REGISTRANT).decision.refusal is Refusal.NOT_HELD
+    )
 
 
 def test_winners_have_days_to_pay():

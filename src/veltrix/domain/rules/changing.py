@@ -75,7 +75,7 @@ def move(context: Context, body: Move) -> Decided:
     after = next_version(context, registration, seats=seats_with(registration, moved))
     record_refunded_days(context.event.event, registration, after)
     settle(context.event.event, after)
-    if registration.status not in UNDECIDED:
+    if not _is_exempt_from_unpaid_limit(registration):
         after.origin = registration.origin or body.origin
     if context.by_registrant and after.origin is not UNSET:
         counted = 0 if registration.origin is UNSET else unpaid_tickets(registration)
@@ -87,6 +87,12 @@ def move(context: Context, body: Move) -> Decided:
     grant_paid_addons(context, after)
     fact = context.fact(FactKind.REGISTRATION_MOVED, after, seat=body.seat)
     return accepted(fact, *confirm_if_paid(context, after))
+
+
+def _is_exempt_from_unpaid_limit(registration: Registration) -> bool:
+    """An application needs approval instead, and an entry on a draw's list a mailbox of its own."""
+    entry = registration.entry
+    return registration.status in UNDECIDED and (entry is UNSET or entry.listed)
 
 
 def _with_downgrade_fee(context: Context, registration: Registration, moved: Seat) -> Seat:

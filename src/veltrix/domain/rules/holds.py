@@ -84,8 +84,10 @@ def _verify_mailbox(context: Context, registration: Registration, mailbox: str) 
     """Give a provisional order the usual terms of payment. It then counts for the mailbox that confirmed it,
     or one mailbox could confirm any number of orders that were passed on to it."""
     origin = registration.origin
+    if registration.status not in SEATED:
+        return _not_held(registration)
     if origin is UNSET or not needs_mail_code(registration):
-        return accepted() if registration.status in SEATED else _not_held(registration)
+        return accepted()
     more = 0 if mailbox == origin.mailbox else unpaid_tickets(registration)
     if refusal := mailbox_refusal(context, mailbox, more):
         return refusal

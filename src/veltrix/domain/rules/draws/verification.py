@@ -6,18 +6,18 @@ from dataclasses import replace
 
 from msgspec import UNSET
 
-from veltrix.domain.commands import (
-    VerifyEntry,
-)
+from veltrix.domain.commands import VerifyEntry
 from veltrix.domain.draws.model import DrawPhase, Entry
 from veltrix.domain.facts import MAILBOX_VERIFIED, FactKind
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.rules.admission import (
+    category_refusal,
     closed_refusal,
     entries_refusal,
     mailbox_refusal,
     person_limit_refusal,
+    ticket_code,
 )
 from veltrix.domain.rules.applications import admit
 from veltrix.domain.rules.context import Context, accepted, refused
@@ -46,9 +46,25 @@ def verify_entry(context: Context, body: VerifyEntry) -> Decided:
         after.origin = after.origin and replace(after.origin, mailbox=body.mailbox, verified=True)
     if refusal := closed_refusal(context) or _verification_refusal(context, body, after):
         return refusal
+    if phase is not DrawPhase.OPEN and (refusal := _outdated_refusal(context, after)):
+        return refusal
     if phase is DrawPhase.DONE:
         return admit(context, after, MAILBOX_VERIFIED)
     return accepted(context.fact(FactKind.REGISTRATION_ENTERED, after))
+
+
+def _outdated_refusal(context: Context, registration: Registration) -> Decided | None:
+    """Why a newcomer could no longer order these tickets. Unverified entries never expire."""
+    spec, event_code = context.event.event.spec, registration.access_code
+    if event_code is not None and spec.access_codes and spec.access_code(event_code) is None:
+        return refused(Refusal.ACCESS_CODE_INVALID, "the access code is unknown")
+    for ticket in registration.tickets():
+        code = ticket_code(context, ticket)
+        if code is None and ticket.code is not UNSET:
+            return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not valid now")
+        if refusal := category_refusal(context, ticket.category, code):
+            return refusal
+    return None
 
 
 def _verification_refusal(context: Context, body: VerifyEntry, after: Registration) -> Decided | None:
