@@ -12,6 +12,7 @@ from typing import Final, TypeVar
 
 from msgspec import UNSET
 
+from veltrix.commands.registration_scan import scan_registrations
 from veltrix.domain import limits
 from veltrix.domain.registration import Registration
 from veltrix.formatting.email_addresses import stored_email_forms
@@ -68,16 +69,13 @@ async def find_registrations(
 ) -> AsyncGenerator[tuple[Registration, PersonalData, list[int]], None]:
     """The registrations in which a person is contact or attendee, in order of arrival, with their decrypted
     data and the numbers of the person's seats."""
-    while page := await queries.registrations(row_filter, after_arrival, limits.PAGE_MAX_ROWS):
+    async for page in scan_registrations(queries, row_filter, limits.PAGE_MAX_ROWS, after_arrival):
         for batch in small_batches(page):
             for registration, decrypted in zip(batch, await decrypt_registrations(vault, batch), strict=True):
                 seats = seats_of_person(registration, decrypted, matches)
                 if seats or (decrypted.person is not None and matches(decrypted.person.email)):
                     yield registration, decrypted, seats
             await asyncio.sleep(0)
-        after_arrival = page[-1].arrival
-        if len(page) < limits.PAGE_MAX_ROWS:
-            return
 
 
 def small_batches(items: Sequence[T]) -> Iterator[Sequence[T]]:

@@ -6,16 +6,15 @@ so memory use does not depend on the size of the event.
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable
 from typing import Any, Final
 
 import msgspec
 
 from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.registration_scan import scan_registrations
 from veltrix.domain import limits
 from veltrix.domain.event import EventSpec, EventStatus, QuestionScope
-from veltrix.domain.registration import Registration
 from veltrix.events.operations import load_own_event
 from veltrix.formatting.formats import language_of
 from veltrix.ports.access import Scope
@@ -221,17 +220,9 @@ class RegistrationExports:
                 )
             ]
 
-    async def pages(self, row_filter: Filter) -> AsyncIterator[list[Registration]]:
+    def pages(self, row_filter: Filter) -> RegistrationBatches:
         """All registrations that a filter selects, by arrival."""
-        after_arrival = -1
-        while True:
-            page = await self._queries.registrations(row_filter, after_arrival, _PAGE_SIZE)
-            if page:
-                yield page
-                await asyncio.sleep(0)  # yield to other requests: the queries may never suspend
-            if len(page) < _PAGE_SIZE:
-                return
-            after_arrival = page[-1].arrival
+        return scan_registrations(self._queries, row_filter, _PAGE_SIZE)
 
     async def _json_lines(
         self, cached_event: CachedEvent, pages: RegistrationBatches, by: str

@@ -1,17 +1,24 @@
 """A draw through the API, with the worker that closes and reveals it."""
 
+import asyncio
 import csv
 import io
 from datetime import timedelta
 
+import pytest
+
 from tests.support.draws import draw_body, open_draw
-from tests.support.house import EVENT, a_house, until
+from tests.support.house import EVENT, POLL_S, a_house, until
 from veltrix.domain import draw_protocol, limits
 from veltrix.encoding.public_facts import encode_public_fact
 from veltrix.events.copies import copy_request_body, shift_event
 from veltrix.ops.audit import audit
 from veltrix.ops.draw_audit import DrawAudit
+from veltrix.organizers.bulk import actions
+from veltrix.ports.queries import Filter
 from veltrix.processing.processor import Processor
+from veltrix.registrations import exports
+from veltrix.registrations.attendee_lookup import find_registrations
 from veltrix.registrations.selections import select_registration_ids
 
 NAMES = ("Ada", "Bo", "Cy", "Di", "Ed", "Fay", "Gus", "Hal")
@@ -116,6 +123,51 @@ async def test_erasing_an_entrant_leaves_the_list():
         progress = (await draw.finish()).draw
         listed = draw_protocol.list_file([entry["registration"]["entry"]["id"]])
         assert progress.list_hash == draw_protocol.list_hash(listed)
+
+
+async def test_an_unverified_entry_is_exported_and_erased():
+    """It counts for nothing, but has personal data. Once erased, it cannot enter."""
+    async with a_house() as house:
+        draw = await open_draw(house)
+        entry, address = await draw.request("Ada"), {"email": "ada@example.org"}
+        exported = await house.organizer.get("/v1/people/export", params=address)
+        assert entry["registration"]["id"] in exported.text
+        assert (await house.organizer.post(f"/v1/events/{draw.event}/erasures", json=address)).is_success
+        key = (await draw.stored(entry)).box.key_id
+        async with asyncio.timeout(30):
+            while await house.service.base.ports.vault.keys([key]):  # noqa: ASYNC110 - the relay destroys it
+                await asyncio.sleep(POLL_S)
+        assert (await draw.verify(entry)).is_error
+
+
+async def attendee_search(house, event, _ids):
+    ports = house.service.base.ports
+    async for registration, _, _ in find_registrations(ports.queries, ports.vault, Filter(event), bool):
+        yield [registration]
+
+
+def export(house, event, _ids):
+    return house.service.features.exports.pages(Filter(event))
+
+
+def selection(house, event, ids):
+    return actions.read_registrations(house.service.base.ports.queries, event, ids)
+
+
+@pytest.mark.parametrize("scan", [attendee_search, export, selection])
+async def test_a_scan_that_overlaps_the_draw_has_everybody_once(scan, monkeypatch):
+    """The draw moves rows to both sides of its position. Erasures and data exports search for attendees."""
+    async with a_house() as house:
+        draw = await open_draw(house)
+        ids = [(await draw.enter(name))["registration"]["id"] for name in NAMES]
+        for module, name in (limits, "PAGE_MAX_ROWS"), (exports, "_PAGE_SIZE"), (actions, "_PAGE"):
+            monkeypatch.setattr(module, name, 4)
+        monkeypatch.setattr(actions, "_SINGLE_READS_MAX", 0)
+        scanned = []
+        async for page in scan(house, draw.event, ids):
+            scanned += [registration.id for registration in page]
+            await draw.finish()
+        assert sorted(scanned) == sorted(ids)
 
 
 async def test_a_selection_keeps_its_order_through_a_draw():

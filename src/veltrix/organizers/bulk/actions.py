@@ -18,6 +18,7 @@ from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.gateway import CommandGateway
+from veltrix.commands.registration_scan import scan_registrations
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.commands import Approve, ReturnMoney
@@ -182,11 +183,10 @@ async def read_registrations(
             ]
             yield [registration for registration in loaded if registration is not None]
         return
-    id_set, after = set(ids), -1
-    while page := await queries.registrations(Filter(event), after, _PAGE):
+    id_set = set(ids)
+    async for page in scan_registrations(queries, Filter(event), _PAGE):
         if matching := [registration for registration in page if registration.id in id_set]:
             yield matching
-        after = page[-1].arrival
 
 
 class BulkActionOperations:

@@ -1,0 +1,43 @@
+"""Reads all registrations that a filter selects, even while a draw changes their arrival numbers."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+
+from veltrix.domain.registration import Registration
+from veltrix.ports.queries import Filter, Queries
+
+
+async def scan_registrations(
+    queries: Queries, wanted: Filter, page_size: int, after_arrival: int = -1
+) -> AsyncIterator[list[Registration]]:
+    """Pages by arrival, none of them empty. Registrations that a draw moved behind the scan come last.
+
+    A draw moves each entry once. So one that the first pass misses stays in place during the second.
+    """
+    view = await queries.event(wanted.event)
+    if view is None or not view.event.has_pending_draw:
+        async for page in _pages(queries, wanted, page_size, after_arrival):
+            yield page
+        return
+    seen: set[str] = set()
+    for _ in range(2):
+        async for page in _pages(queries, wanted, page_size, after_arrival):
+            if unseen := [registration for registration in page if registration.id not in seen]:
+                seen.update(registration.id for registration in unseen)
+                yield unseen
+        view = await queries.event(wanted.event)
+        if view is None or view.event.draw is None or view.event.draw.revealed_ms is None:
+            return
+
+
+async def _pages(
+    queries: Queries, wanted: Filter, page_size: int, after_arrival: int
+) -> AsyncIterator[list[Registration]]:
+    while page := await queries.registrations(wanted, after_arrival, page_size):
+        yield page
+        await asyncio.sleep(0)  # yield to other requests: the queries may never suspend
+        if len(page) < page_size:
+            return
+        after_arrival = page[-1].arrival
