@@ -138,7 +138,8 @@ class Pages:
         settled = await self._decisions.wait_for_decision(receipt, fingerprint, 0.0)
         if settled is None:
             position = self._submitter.gateway.progress[receipt.partition].queue_position(receipt.offset)
-            return self.page(request, "place_in_line.html", place=position)
+            is_entry = "entry" in lenient_query(request.scope)  # its position would look like its chance
+            return self.page(request, "place_in_line.html", place=position, is_entry=is_entry)
         if settled.decision.kind != "register":  # other results may belong to somebody else
             raise Problem("unknown_decision")
         return self.redirect_to_order(request, settled)

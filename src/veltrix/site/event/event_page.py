@@ -43,6 +43,7 @@ from veltrix.ports.registration import Ports
 from veltrix.registrations.register import RegisterHandler
 from veltrix.schemas.events import seats_out
 from veltrix.site.common.cover_images import cover_svg
+from veltrix.site.common.draw_view import awaits_draw
 from veltrix.site.common.event_summary import event_venue, programme
 from veltrix.site.common.event_view import (
     EventPageView,
@@ -466,7 +467,9 @@ class EventPages:
             receipt = self._links.receipt(
                 envelope.id, outcome.partition, outcome.offset, envelope.fingerprint
             )
-            return self._pages.redirect(request, f"/d/{receipt}")
+            return self._pages.redirect(
+                request, f"/d/{receipt}", "&entry=1" if awaits_draw(entry.event) else ""
+            )
         raise Problem("key_reused")
 
     async def _must_confirm(

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from tests.support.house import a_house, person, strong_key
+from tests.support.house import a_house, person, quick, strong_key
 from tests.support.site.entrants import entered, open_draw, pass_time, unverified
 from tests.support.site.outline import Outline
 from veltrix.domain.draw_protocol import entry_id, short_entry
@@ -131,3 +131,19 @@ async def test_each_result_has_its_own_place(payment):
         assert not any("data-stream" in pages[place] for place in (2, 3, 4))
         public = await page(house, f"/e/{event}")
         assert WORDS["check"] in public and "Join the waitlist" in public
+
+
+async def test_an_entrant_without_a_script_is_shown_no_place_in_line():
+    """It would look like their chance."""
+    async with a_house(quick(line_shown_after_s=0.01)) as house:
+        event = await open_draw(house)
+        form = Outline(await page(house, f"/e/{event}?seats=1&step=details")).hidden
+        await house.pause()
+        sent = await house.public.post(f"/e/{event}", data=form | {"name": "Ada", "email": "ada@example.org"})
+        waiting, words = await page(house, sent.headers["location"]), texts("en", "pages")
+        assert words["line_begin"] in waiting
+        assert not [name for name in ("line", "line_order", "in_line_soon") if words[name] in waiting]
+        reload = re.search(r'href="(\?[^"]*)"[^>]*>\s*Reload', waiting)[1].replace("&amp;", "&")
+        assert words["line_order"] not in await page(
+            house, sent.url.join(sent.headers["location"]).join(reload)
+        )
