@@ -21,6 +21,7 @@ from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.domain.identifiers import KEY
 from veltrix.door.ticket_list import DoorTicketReader
 from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
@@ -108,6 +109,11 @@ class DoorLinkOut(msgspec.Struct):
     expires_at: str
     url: str
     made_by: str | None
+
+    @property
+    def creator_name(self) -> str | None:
+        """None for a key without a name, whose id is in `made_by`."""
+        return None if self.made_by is None or self.made_by.startswith(KEY) else self.made_by
 
 
 class DoorDeviceOut(msgspec.Struct):

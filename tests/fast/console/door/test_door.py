@@ -292,3 +292,15 @@ async def test_a_code_is_checked_on_the_list_of_today():
         event = await house.open_event(check_in_lists=lists)
         page = await (await browser()).open(f"/console/events/{event}/door?show=ticket")
         assert '<option value="today" selected>' in page
+
+
+async def test_a_link_of_an_unnamed_key_shows_no_id():
+    """It means nothing to the team. The API keeps it."""
+    async with a_console() as (house, _, browser):
+        event, owner = await house.open_event(), await browser()
+        link = (await house.organizer.post(f"/v1/events/{event}/doors", json={"label": "Back door"})).json()
+        assert link["made_by"].startswith("key_")
+        for path in "/console/team", f"/console/events/{event}/door":
+            shown = await owner.open(path)
+            assert "Back door" in shown
+            assert link["made_by"] not in shown
