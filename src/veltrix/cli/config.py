@@ -162,7 +162,7 @@ def _print_verdict(verdict: Verdict, loaded: Loaded) -> None:
 
 @app.command("reference")
 def reference() -> None:
-    """Print the reference of all settings (docs/operators/configuration.md)."""
+    """Print the manual's reference of all settings."""
     from veltrix.cli.common.output import print_text
     from veltrix.config.reference import reference as rendered
 

@@ -542,9 +542,9 @@ class Draws:
 
     beacon_urls: tuple[str, ...] = setting(
         PublicUrls(limits.BEACON_RELAYS_MAX),
-        (),
-        'Relays of drand, tried in order, such as `["https://api.drand.sh", "https://drand.cloudflare.com"]`.'
-        " Without one, a draw that uses the beacon waits.",
+        ("https://api.drand.sh", "https://drand.cloudflare.com"),
+        "Relays of drand, tried in order, and only after a draw that uses the beacon has closed. Without one,"
+        " such a draw waits.",
     )
     test_beacon_key: str | None = setting(
         HexDigits(192),

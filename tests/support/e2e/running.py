@@ -75,6 +75,7 @@ class Platform:
         kept = {key: value for key, value in os.environ.items() if not key.startswith("VELTRIX_")}
         return kept | {
             "VELTRIX_DATA_DIRECTORY": str(self.directory),
+            "VELTRIX_DRAWS_BEACON_URLS": "http://127.0.0.1:9",  # no test asks a real relay
             "VELTRIX_LOGGING_FORMAT": "json",
             "VELTRIX_NOTIFICATION_LIMIT_PER_RECIPIENT": "false",  # all tests register the same few people
             "XDG_CONFIG_HOME": str(self.directory / "no-config"),

@@ -30,8 +30,6 @@ MAIL_SETTINGS = """
 [notification]
 channel = "smtp"
 sender = "tickets@example.org"
-[draws]
-beacon_urls = ["http://127.0.0.1:{port}"]  # never asked; without one, the settings of a draw warn
 [smtp]
 host = "127.0.0.1"
 port = {port}
