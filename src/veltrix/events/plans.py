@@ -88,7 +88,7 @@ class PlanOperations:
         except TaskFailed as error:
             _log.warning("prediction_failed", error=str(error))
             raise Problem("unavailable") from None
-        shown = prediction_out(prediction, format_timestamp(calibration.measured_ms))
+        shown = prediction_out(prediction, format_timestamp(calibration.measured_ms), calibration.setup)
         return json_response(PlanOut(people, situation.seats, situation.draw, status, shown))
 
     @Operation(

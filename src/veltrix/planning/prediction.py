@@ -255,8 +255,8 @@ def _alternatives(
         yield ChangeKind.TLS_ELSEWHERE, None, replace(setup, tls=Tls.NONE)
     if not setup.has_cache:
         yield ChangeKind.CACHE, None, replace(setup, has_cache=True)
-    if (cores := 2 * setup.cores) <= limits.PLAN_CORES_MAX:
-        processes = max(with_cores(setup, cores).http_processes, min(setup.http_processes, cores))
+    if setup.http_processes <= (cores := 2 * setup.cores) <= limits.PLAN_CORES_MAX:
+        processes = max(with_cores(setup, cores).http_processes, setup.http_processes)
         yield ChangeKind.CORES, cores, replace(setup, cores=cores, http_processes=processes)
     if setup.is_cluster and setup.deciders < (deciders := min(2 * setup.deciders, situation.events)):
         yield ChangeKind.DECIDERS, deciders, replace(setup, deciders=deciders)

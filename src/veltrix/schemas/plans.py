@@ -6,7 +6,7 @@ from enum import StrEnum
 
 import msgspec
 
-from veltrix.planning.inputs import DrawState
+from veltrix.planning.inputs import DrawState, Setup, Tls
 from veltrix.planning.results import ChangeKind, Prediction, Range, Resource, TroubleKind, Verdict
 
 
@@ -63,6 +63,8 @@ class PlanWithDraw(msgspec.Struct):
 class PredictionOut(msgspec.Struct):
     measured_at: str
     extrapolated: bool
+    cache: bool
+    tls: Tls
     wide_range: bool
     verdict: Verdict
     trouble: PlanTrouble | None
@@ -88,11 +90,13 @@ class PlanOut(msgspec.Struct):
     prediction: PredictionOut | None
 
 
-def prediction_out(prediction: Prediction, measured_at: str) -> PredictionOut:
+def prediction_out(prediction: Prediction, measured_at: str, setup: Setup) -> PredictionOut:
     trouble, failure, draw = prediction.trouble, prediction.failure, prediction.with_draw
     return PredictionOut(
         measured_at=measured_at,
         extrapolated=prediction.is_extrapolated,
+        cache=setup.has_cache,
+        tls=setup.tls,
         wide_range=prediction.has_wide_range,
         verdict=prediction.verdict,
         trouble=PlanTrouble(trouble.kind, trouble.share, _estimate(trouble.people)) if trouble else None,

@@ -81,6 +81,42 @@ def test_a_change_is_exactly_the_options_that_it_names(here, measurements, given
         assert (then["longest_wait_s"]["likely"], then["verdict"]) == (change["after_s"], change["verdict"])
 
 
+def test_processes_that_alone_fill_the_memory_are_named(here, measurements):
+    """More cores are not credited with what fewer processes achieve."""
+    options = ("--memory", "1", "--cores", "1", "--processes", "48")
+    printed = here("plan", "--people", "3000", "--seats", "2000", *options).stdout
+    assert "the processes alone need more memory" in printed
+    assert "(--processes 1)" in printed and "more cores" not in printed
+
+
+def test_a_time_is_stated_once_and_in_one_unit(here, measurements):
+    """A range of one value is omitted, and a change repeats the table's figure."""
+    slow = here("plan", "--people", "5000", "--seats", "9000", "--typing", "1200", "--tls", "none").stdout
+    assert slow.startswith("It holds: everybody has an answer after about 20 min.")
+    printed = here(*SALE, "--bandwidth", "50", "--memory", "16").stdout
+    (wait,) = re.findall(r"after about ([\d.]+ min)", printed)
+    assert set(re.findall(r"instead of ([\d.]+ \w+)", printed)) == {wait}
+
+
+def test_the_open_file_limit_is_named_when_people_exceed_it(here, measurements):
+    """The shell's limit is often lower than the service's."""
+    printed = " ".join(here(*SALE, "--open-files", "20000").stdout.split())
+    assert "connections per process: 17,800" in printed and "--open-files" in printed
+    assert "--open-files" not in here("plan", "--people", "9", "--seats", "9").stdout
+
+
+def test_no_seats_are_gone_already(here, measurements):
+    """Not after 0.0 s."""
+    assert re.search(r"seats gone +already", here("plan", "--people", "1", "--seats", "0").stdout)
+
+
+@pytest.mark.parametrize(("load", "warns"), [(0.5, False), (10_000.0, True)])
+def test_measuring_a_loaded_machine_warns(here, measurements, monkeypatch, load, warns):
+    """The result is kept, and would be too pessimistic from then on."""
+    monkeypatch.setattr(answer.os, "getloadavg", lambda: (load, 0.0, 0.0))
+    assert ("--calibrate" in here(*SALE).stderr) is warns
+
+
 def test_a_cluster_is_extrapolated_and_not_kept(here, measurements):
     """Half of the cores answer HTTP unless --processes says otherwise."""
     what_if = ("--cores", "32", "--deciders", "4", "--events", "8")
@@ -141,6 +177,7 @@ def test_rehearsed_times_replace_the_published_ones(here, measurements, tmp_path
         ((*SALE[1:], "--over", "5", "--like", "evt_1"), "give one of them"),
         ((*SALE[1:], "--reloads", "nan"), "--reloads"),
         ((*SALE[1:], "--deciders", "2", "--processes", "0"), "http_processes is 0"),
+        ((*SALE[1:], "--over", "2m"), "seconds"),
         ((*SALE[1:], "--keep"), "nothing to keep"),
     ],
 )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import signal
 import time
@@ -152,8 +153,13 @@ async def _current(config: Config, kept: Calibration | None, setup: Setup, *, ag
     machine = machine_name()
     if kept is not None and not again and (kept.version, kept.machine) == (__version__, machine):
         return kept
+    is_loaded = os.getloadavg()[0] > (os.cpu_count() or 1)
     costs = await _measure(config)
     if costs is not None:
+        if is_loaded:
+            warn(
+                "the machine was busy, which can double the measured costs; pass --calibrate when it is idle"
+            )
         return Calibration(
             version=__version__,
             machine=machine,
@@ -178,7 +184,9 @@ async def _measure(config: Config) -> Costs | None:
 
     if not can_measure():
         raise Failure("this system does not tell the CPU time of other processes", "run it on Linux")
-    console(stderr=True).print("Measuring this machine, for about half a minute …", style="dim")
+    console(stderr=True).print(
+        "Measuring this machine, for half a minute, or longer if it is busy …", style="dim"
+    )
     async with AsyncExitStack() as stack:
         log = (
             (await stack.enter_async_context(opened_paths(config)))[0]

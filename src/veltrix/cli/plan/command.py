@@ -31,7 +31,7 @@ def _decimal_option(text: str, metavar: str, least: float, most: float) -> Any:
         except ValueError:
             value = math.nan
         if math.isnan(value):
-            raise typer.BadParameter(f"{given!r} is not a number")
+            raise typer.BadParameter(f"{given!r} is not a number{' of seconds' if metavar == 'S' else ''}")
         if not least <= value <= most:
             raise typer.BadParameter(f"{given} is not between {least} and {most}")
         return value

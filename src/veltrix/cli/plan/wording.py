@@ -12,7 +12,7 @@ from rich.table import Table
 from veltrix.cli.common.output import print_json, print_table, print_text
 from veltrix.cli.plan.answer import Answer
 from veltrix.domain import limits
-from veltrix.planning.inputs import DrawState
+from veltrix.planning.inputs import DrawState, Situation
 from veltrix.planning.results import (
     Change,
     ChangeKind,
@@ -74,11 +74,16 @@ def print_for_people(answer: Answer) -> None:
     prediction = answer.prediction
     print_text(_verdict(answer) + "\n")
     table = Table("", "likely", "range", box=None)
-    for row in _rows(prediction, answer.situation.draw):
+    for row in _rows(prediction, answer.situation):
         table.add_row(*row)
     print_table(table)
     if prediction.trouble:
         print_text("These times assume that nobody gives up and nothing runs out.")
+    if prediction.turned_away and answer.setup.connections < limits.CONNECTIONS_MAX:
+        print_text(
+            "People retry because of the open-file limit. Without --open-files it is this shell's, "
+            "and the service's may be higher."
+        )
     if prediction.has_wide_range:
         print_text(
             "Some ranges are wide: near the server's limit, a little speed decides how long queues get."
@@ -87,7 +92,7 @@ def print_for_people(answer: Answer) -> None:
     if draw := _draw(answer):
         print_text(f"{draw}\n")
     for number, change in enumerate(prediction.changes, 1):
-        print_text(f"{number}. {_change(change, prediction.verdict)}")
+        print_text(f"{number}. {_change(change, prediction)}")
     print_text(("\n" if prediction.changes else "") + _basis(answer))
 
 
@@ -112,22 +117,28 @@ def _verdict(answer: Answer) -> str:
         is_at_once = not answer.situation.arrival.within_s
         likely, span = _estimate(prediction.all_answered_s if is_at_once else prediction.longest_wait_s)
         what = "everybody has an answer after" if is_at_once else "the longest wait is"
-        return f"It holds: {what} about {likely} ({span})."
+        return f"It holds: {what} about {likely}{'' if span == likely else f' ({span})'}."
     room = " to ".join(
         f"{float(f'{people:.2g}'):,.0f}" for people in (trouble.people.low, trouble.people.high)
     )
     reason = _TROUBLES[trouble.kind].format(room=room)
+    if trouble.kind is TroubleKind.MEMORY and trouble.people.high < 1:
+        reason = "the processes alone need more memory than there is"
     if prediction.verdict is Verdict.CLOSE:
         return f"It is close, and may not hold: {reason}."
     return f"It does not hold for about {max(1, round(100 * trouble.share))} % of the people: {reason}."
 
 
-def _rows(prediction: Prediction, draw: DrawState) -> Iterator[tuple[str, str, str]]:
+def _rows(prediction: Prediction, situation: Situation) -> Iterator[tuple[str, str, str]]:
     def timed(name: str, time_s: Range) -> tuple[str, str, str]:
         return name, *_estimate(time_s)
 
-    otherwise = ("seats gone", "at the draw" if draw is DrawState.PENDING else "never", "")
-    yield timed("seats gone", prediction.sold_out_s) if prediction.sold_out_s else otherwise
+    if situation.draw is DrawState.PENDING:
+        yield "seats gone", "at the draw", ""
+    elif situation.seats and prediction.sold_out_s:
+        yield timed("seats gone", prediction.sold_out_s)
+    else:
+        yield "seats gone", "never" if situation.seats else "already", ""
     yield timed("half have an answer", prediction.half_answered_s)
     yield timed("all have an answer", prediction.all_answered_s)
     if _estimate(prediction.longest_wait_s) != _estimate(prediction.all_answered_s):
@@ -167,14 +178,21 @@ def _failure(failure: Failure) -> str:
     )
 
 
-def _change(change: Change, verdict: Verdict) -> str:
+def _after_and_before(after_s: float, before_s: Range) -> tuple[str, str]:
+    """Return the time after a change, and the present one as the table has it."""
+    return _durations(after_s, before_s.low)[0], _estimate(before_s)[0]
+
+
+def _change(change: Change, prediction: Prediction) -> str:
     value = (change.value or 0) // (_GIB if change.kind is ChangeKind.MEMORY else 1)
     text = _CHANGES[change.kind].format(value=value, processes=change.processes)
-    after, before = _durations(change.after_s, change.before_s)
+    what, before_s = "the longest wait is", prediction.longest_wait_s
+    if change.kind is ChangeKind.MAIL_LIMIT and prediction.mailed_s:
+        what, before_s = "the last mail goes after", prediction.mailed_s
+    after, before = _after_and_before(change.after_s, before_s)
     if after != before:
-        what = "the last mail goes after" if change.kind is ChangeKind.MAIL_LIMIT else "the longest wait is"
         text += f": {what} {after} instead of {before}"
-    return f"{text}." if verdict is Verdict.HOLDS else f"{text}. {_THEN[change.verdict]}"
+    return f"{text}." if prediction.verdict is Verdict.HOLDS else f"{text}. {_THEN[change.verdict]}"
 
 
 def _draw(answer: Answer) -> str:
@@ -188,7 +206,7 @@ def _draw(answer: Answer) -> str:
         return ""
     text = "Suggest a draw to the organizer: far more people come than there are seats, and speed decides."
     if draw.longest_wait_s + 1 <= prediction.longest_wait_s.likely:
-        (after,), (before,) = _durations(draw.longest_wait_s), _durations(prediction.longest_wait_s.likely)
+        after, before = _after_and_before(draw.longest_wait_s, prediction.longest_wait_s)
         text += f" If they enter over a day, the longest wait is {after} instead of {before}."
     return text if prediction.holds else f"{text} {_THEN[draw.verdict]}"
 
@@ -197,7 +215,8 @@ def _basis(answer: Answer) -> str:
     setup, day = answer.setup, datetime.fromtimestamp(answer.calibration.measured_ms / 1000, UTC).date()
     facts = (
         f"cores: {setup.cores:,}, HTTP processes: {setup.http_processes:,}, TLS: {setup.tls}, "
-        f"cache: {'yes' if setup.has_cache else 'no'}, {setup.bandwidth_mbit:,.0f} Mbit/s"
+        f"cache: {'yes' if setup.has_cache else 'no'}, {setup.bandwidth_mbit:,.0f} Mbit/s, "
+        f"connections per process: {setup.connections:,}"
     )
     if not answer.prediction.is_extrapolated:
         return f"From measuring this machine on {day} ({facts})."

@@ -11,7 +11,7 @@ from veltrix.domain import limits
 from veltrix.formatting.formats import format_percent
 from veltrix.formatting.formatter import Formatter
 from veltrix.planning.inputs import DrawState
-from veltrix.planning.results import ChangeKind, Verdict
+from veltrix.planning.results import ChangeKind, TroubleKind, Verdict
 from veltrix.schemas.plans import (
     Estimate,
     PlanChange,
@@ -87,9 +87,7 @@ class PlanWords:
 
     def _yes(self, prediction: PredictionOut, seats: int) -> tuple[str, str]:
         words, sold_out = self._words, prediction.sold_out_s
-        wait_s = prediction.longest_wait_s.high
-        time = self.duration(wait_s, "minutes" if wait_s > _UNITS_S["minutes"] else "seconds")
-        answer = words["yes"].format(time=time)
+        answer = words["yes"].format(time=self.duration(prediction.longest_wait_s.high))
         if not seats:
             return answer, words["no_seats"]
         return answer, words["sold_out"].format(time=self.span(sold_out)) if sold_out else words["seats_left"]
@@ -98,6 +96,8 @@ class PlanWords:
         share = format_percent(max(1, round(trouble.share * 100)) * 100, self._fmt.language)
         low, high = (self._rough(people) for people in (trouble.people.low, trouble.people.high))
         answer = self._words["close" if verdict is Verdict.CLOSE else "no"].format(share=share)
+        if trouble.kind is TroubleKind.MEMORY and trouble.people.high < 1:
+            return answer, self._words["no_memory"]
         return answer, self._words["trouble"][trouble.kind].format(low=low, high=high)
 
     def _rough(self, count: float) -> str:
@@ -120,6 +120,11 @@ class PlanWords:
             yield labels["bottleneck"], self._words["resources"][prediction.bottleneck]
         low, high = self._rough(memory.low / _MIB), self._rough(memory.high / _MIB)
         yield labels["memory"], self._words["megabytes"].format(low=low, high=high)
+        assumed = (
+            self._words["cache"]["yes" if prediction.cache else "no"],
+            self._words["tls"][prediction.tls],
+        )
+        yield labels["assumed"], ", ".join(assumed)
 
     def _failure(self, failure: PlanFailure) -> str:
         if failure.node_s is None:

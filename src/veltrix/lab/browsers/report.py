@@ -97,8 +97,13 @@ def _table(first: str, *numbers: str) -> Table:
 
 def _facts(report: BrowserReport) -> Iterator[tuple[str, str]]:
     tallies = report.traffic.values()
-    yield "half saw their result after", f"{report.seen_after_s(0.5):.2f} s"
-    yield "all saw their result after", f"{report.seen_after_s(1.0):.2f} s"
+    answered = sum(bool(visit.seen_ns) for visit in report.visits)
+    for who, share in (("half", 0.5), ("all", 1.0)):
+        has_happened = answered >= share * len(report.visits)
+        yield (
+            f"{who} saw their result after",
+            f"{report.seen_after_s(share):.2f} s" if has_happened else "never",
+        )
     yield "requests a person", f"{report.per_person(sum(tally.requests for tally in tallies)):.1f}"
     yield "received a person", f"{report.per_person(sum(tally.bytes for tally in tallies)) / 1e3:.1f} KB"
     yield "generator CPU a person", f"{report.per_person(report.generator_cpu_s) * 1e3:.2f} ms"

@@ -11,14 +11,23 @@ from tests.support.house import person
 from tests.support.planning import CALIBRATION, SETUP
 from veltrix.console.event.plan_view import PlanWords
 from veltrix.formatting.formatter import Formatter
-from veltrix.planning.inputs import Tls
+from veltrix.planning.inputs import DrawState, Situation, Tls
+from veltrix.planning.prediction import predict
 from veltrix.planning.results import ChangeKind, Resource, TroubleKind
 from veltrix.planning.store import save_calibration
 from veltrix.ports.members import Role
-from veltrix.schemas.plans import Estimate
+from veltrix.schemas.plans import Estimate, MeasurementStatus, PlanOut, prediction_out
 from veltrix.texts import LANGUAGES, texts
 
 SEATS = {"pools": [{"key": "main", "capacity": 2_000}]}
+
+
+def test_processes_that_alone_fill_the_memory_are_named():
+    """It does not run out at 0 to 0 people."""
+    setup = replace(SETUP, memory_bytes=2**20)
+    prediction = prediction_out(predict(Situation(people=9, seats=9), CALIBRATION, setup), "", setup)
+    plan = PlanOut(9, 9, DrawState.POSSIBLE, MeasurementStatus.DONE, prediction)
+    assert "even without visitors" in PlanWords(Formatter("en", 0)).view(prediction, plan).detail
 
 
 async def test_the_page_answers_with_a_chart_and_changes_for_the_operator():
@@ -29,10 +38,11 @@ async def test_the_page_answers_with_a_chart_and_changes_for_the_operator():
         path = f"/console/events/{event}/plan"
         assert f'href="{path}"' in await ada.open(f"/console/events/{event}")
         text = await ada.open(f"{path}?people=100,000")
-        assert re.search(r"Yes, everyone has an answer within \d+ minutes of arriving\.", text)
+        assert re.search(r"Yes, everyone has an answer within \d+ seconds of arriving\.", text)
         assert re.search(r'aria-label="Up to 100,000 people wait at the same time, and nobody after \d', text)
         for expected in "Sold out after", "operator", "faster certificate", "wait about 3 seconds longer":
             assert expected in text
+        assert "No cache" in text and "RSA" in text
         calm = await ada.open(f"{path}?people=100&arrival=300")
         assert "There are tickets for everyone." in calm
         assert "People waiting" not in calm and "operator" not in calm

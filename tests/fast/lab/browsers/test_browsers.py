@@ -1,9 +1,12 @@
 """Simulated browsers on the real pages: they get where people get, and notice when a page lies."""
 
 import asyncio
+import copy
 import io
 import json
+import re
 from collections import Counter
+from dataclasses import replace
 
 import pytest
 from rich.console import Console
@@ -54,6 +57,11 @@ async def test_everybody_sees_what_the_ledger_has(payment, result):
     print_tables(report, console)
     assert "all saw their result after" in console.file.getvalue()
     assert json.loads(json.dumps(as_json(report)))["browsers"]["results"]["waitlist"]["count"] == 2
+    assert "never" not in console.file.getvalue()
+    unanswered = [copy.copy(person) for person in report.visits]
+    unanswered[0].seen_ns = 0
+    print_tables(replace(report, visits=unanswered), console)
+    assert re.search(r"all saw their result after +never", console.file.getvalue())
 
 
 async def test_parties_choose_among_tickets_of_several_events_over_a_time():
