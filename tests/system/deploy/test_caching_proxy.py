@@ -1,6 +1,7 @@
 """Behind nginx with its example, only orders and personal pages reach Veltrix."""
 
 import asyncio
+import time
 from contextlib import asynccontextmanager
 
 import httpx
@@ -73,6 +74,15 @@ async def test_the_files_of_a_draw_are_fetched_once(tmp_path, monkeypatch):
         visits = [client.get(path, headers={"accept-language": tag}) for path in paths for tag in LANGUAGES]
         assert {answer.status_code for answer in await asyncio.gather(*visits)} == {200}
         assert len(reached) == len(paths), reached
+
+
+async def test_the_proxy_tells_countdowns_the_time(tmp_path, monkeypatch):
+    """In milliseconds, like Veltrix, which no open tab reaches."""
+    async with behind_nginx(tmp_path, monkeypatch) as (_, client, reached):
+        before_ms = time.time_ns() // 10**6
+        answer = await client.get("/time")
+        assert before_ms <= answer.json()["now_ms"] <= time.time_ns() // 10**6
+        assert (answer.headers["cache-control"], reached) == ("no-store", [])
 
 
 async def test_languages_and_codings_are_cached_apart(tmp_path, monkeypatch):
