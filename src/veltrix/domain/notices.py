@@ -412,8 +412,8 @@ def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
         return []
     if registration.booking is not UNSET and fact.kind in _WHILE_BOOKING:
         return []
-    owes = registration.payment_state() is PaymentState.DUE
-    if fact.reason == MISTAKEN and registration.status in SEATED and not owes:
+    is_undone = fact.reason == MISTAKEN and registration.status in SEATED
+    if is_undone and registration.payment_state() is not PaymentState.DUE:
         return []  # such as a sale at the door that is undone
     if fact.reason == INVOICE_ISSUED and not _wrote_invoice(registration):
         return []  # it is that of whoever passed the registration on

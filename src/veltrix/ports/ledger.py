@@ -11,7 +11,7 @@ from msgspec import UNSET
 from veltrix.domain.event import Event
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.outcomes import Decision
-from veltrix.domain.registration import SEATED, AddOnStatus, Registration, Seat
+from veltrix.domain.registration import SEATED, AddOnStatus, Registration, RegistrationStatus, Seat
 from veltrix.domain.state import EventState, Needs, Person
 from veltrix.ports.log import LogIdentity
 
@@ -142,10 +142,17 @@ class Due:
     remind: bool = False
 
 
+SEAT_STATUSES: Final = {status: status.value for status in RegistrationStatus} | {
+    RegistrationStatus.ENTERED: RegistrationStatus.WAITLISTED.value
+}
+"""The status of a seat's row, by its registration's. The rows of entries wait from the start: a draw would
+otherwise change them in random order, and write a page for each."""
+
+
 def seat_status(registration: Registration, seat: Seat) -> str:
     """The status of a seat's row. Seats take a place if it is `held` or `confirmed`.
 
-    It is the registration's status, unless the seat has its own: `passed_on`, `cancelled`, `addon_waiting`,
+    It follows the registration's, unless the seat has its own: `passed_on`, `cancelled`, `addon_waiting`,
     `held` for an unpaid add-on, or why an add-on has no place, such as `full`.
     """
     addon = seat.addon
@@ -158,7 +165,7 @@ def seat_status(registration: Registration, seat: Seat) -> str:
             return ADDON_WAITING
         if addon.status is AddOnStatus.HELD:
             return "held"
-    return registration.status.value
+    return SEAT_STATUSES[registration.status]
 
 
 def guests_of(registrations: Iterable[Registration]) -> list[tuple[str, str, str]]:

@@ -12,7 +12,7 @@ from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.domain.registration import Registration
 from veltrix.encoding.wire import decode_stored_spec, encode_stored_spec
-from veltrix.ports.ledger import Head, Term, seat_status
+from veltrix.ports.ledger import SEAT_STATUSES, Head, Term, seat_status
 
 ACTIVE: Final = "status IN ('held', 'confirmed', 'waitlisted', 'applied', 'entered')"
 
@@ -115,7 +115,7 @@ def registration_row(registration: Registration, exclusive: bool, snapshot: byte
 
 def seat_rows(registration: Registration) -> list[tuple[Any, ...]]:
     """A registration's seats. Most of them have its status."""
-    status = registration.status._value_
+    status = SEAT_STATUSES[registration.status]
     return [
         (
             registration.event,

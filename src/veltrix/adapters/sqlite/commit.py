@@ -34,7 +34,7 @@ from veltrix.adapters.sqlite.writer import NONE, Statement, rows_statements
 from veltrix.domain.event import Event
 from veltrix.encoding.wire import decode_spec, encode_fact
 from veltrix.ports.errors import Fenced, PortError, Rejected
-from veltrix.ports.ledger import Changes, guests_of, seat_status
+from veltrix.ports.ledger import SEAT_STATUSES, Changes, guests_of, seat_status
 
 _FENCE: Final = """
 SELECT RAISE(ABORT, 'fenced') WHERE NOT EXISTS (
@@ -329,7 +329,7 @@ def _seats(changes: Changes) -> list[tuple[Any, ...]]:
             each.event,
             seat.number,
             each.id,
-            str(each.status) if seat.active and seat.addon is UNSET else seat_status(each, seat),
+            SEAT_STATUSES[each.status] if seat.active and seat.addon is UNSET else seat_status(each, seat),
             seat.category,
             seat.price_minor,
             seat.currency,

@@ -459,6 +459,22 @@ async def test_a_draw_goes_on_from_the_ledger(ledger: Subject[WholeLedger], monk
     assert (len(places), places) == (5, sorted(places))
 
 
+async def test_a_draw_changes_only_the_seat_rows_of_winners(ledger: Subject[WholeLedger]):
+    """It goes through them in random order, so each changed row costs a page on disk."""
+    at = await gateway(ledger.it)
+    await at.decide(at.ask(AdoptRules(APPROVAL)))
+    event = await at.create(draw_spec(1, beacon=False))
+    orders = [replace(at.register(event), actor=Actor.REGISTRANT) for _ in range(3)]
+    entries = (await at.decide(*orders)).registrations
+    await at.decide(*(at.ask(VerifyEntry(entry.id, entry.person, entry.person), event) for entry in entries))
+    before = await rows(ledger.it, "seats")
+    at.now_ms += OPEN_FOR_MS
+    await at.decide(
+        *(at.ask(step, event) for step in (CloseDraw(), RevealDraw(SECRET), ContinuePromotions()))
+    )
+    assert [row[1][3] for row in await rows(ledger.it, "seats") if row not in before] == ["confirmed"]
+
+
 async def test_one_registration_for_an_address_counts_from_the_verification(ledger: Subject[WholeLedger]):
     """If the organizer has dropped that rule by then, the ledger's index must not stop the draw."""
     at = await gateway(ledger.it)
