@@ -15,6 +15,7 @@ from rich.table import Table
 from benchmarks import (
     console,
     doors,
+    draw,
     growth,
     invoices,
     journey,
@@ -35,6 +36,7 @@ from veltrix.lab.load.client import ClientError
 PARTS = (
     "journey",
     "onsale",
+    "draw",
     "plan",
     "throughput",
     "crowd",
@@ -68,6 +70,7 @@ QUICK = {
     "stored": 30,
     "invoices": 10,
     "full": 60,
+    "entries": 300,
 }
 Row = tuple[str, str, str]
 
@@ -107,14 +110,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument(
         "--invoices", type=int, default=10_000, help="invoices of one event (default: 10,000)"
     )
-    parser.add_argument(
-        "--full", type=int, default=1_000_000, help="registrations of the full server (part growth)"
-    )
-    parser.add_argument(
-        "--full-data",
-        type=Path,
-        help="its data: filled if missing, kept for the next time (default: removed)",
-    )
+    _add_filled_sizes(parser)
     parser.add_argument(
         "--against",
         type=Path,
@@ -141,6 +137,19 @@ def arguments() -> argparse.Namespace:
     if chosen.quick:
         vars(chosen).update(QUICK, situations=chosen.situations or [2, 13])
     return chosen
+
+
+def _add_filled_sizes(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--full", type=int, default=1_000_000, help="registrations of the full server (part growth)"
+    )
+    parser.add_argument(
+        "--full-data",
+        type=Path,
+        help="its data: filled if missing, kept for the next time (default: removed)",
+    )
+    parser.add_argument("--entries", type=int, default=100_000, help="entries of the draw (default: 100,000)")
+    parser.add_argument("--draw-data", type=Path, help="its data, which is kept like --full-data")
 
 
 def _add_browser_sizes(parser: argparse.ArgumentParser) -> None:
@@ -173,6 +182,8 @@ def measure(chosen: argparse.Namespace, say: Callable[[str], None]) -> Iterator[
             )
     if "onsale" in parts:
         yield "onsale", onsale.measure(chosen.data, settings, chosen.fans, chosen.within, chosen.typing)
+    if "draw" in parts:
+        yield "draw", draw.measure(chosen.data, chosen.draw_data, chosen.entries, say)
     if "plan" in parts:
         cases = [plan.CASES[number - 1] for number in chosen.situations or ()] or list(plan.CASES)
         yield (

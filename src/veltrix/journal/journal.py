@@ -259,7 +259,7 @@ class Journal:
         facts, last = self._heard[partition].page_after(cursor.seq) or await self._read(partition, cursor.seq)
         batch = await self._converter.convert(partition, facts)
         await self._notify(facts, batch.rows)
-        if not await self._store.append(partition, cursor, _cursor_at(last), batch):
+        if not await self._store.append(partition, cursor, cursor_at(last), batch):
             return None
         self._on_stored(facts, batch.rows)
         self._heard[partition].drop_until(last.seq)
@@ -300,10 +300,10 @@ async def is_in_ledger(queries: Queries, partition: int, cursor: Cursor) -> bool
     """Whether the ledger has the very fact that a cursor points to."""
     if not cursor.seq:
         return True
-    return [_cursor_at(fact) for fact in await queries.facts(partition, cursor.seq - 1, 1)] == [cursor]
+    return [cursor_at(fact) for fact in await queries.facts(partition, cursor.seq - 1, 1)] == [cursor]
 
 
-def _cursor_at(fact: NumberedFact) -> Cursor:
+def cursor_at(fact: NumberedFact) -> Cursor:
     return Cursor(fact.seq, f"{fact.offset}/{fact.log_time_ms}/{fact.command}")
 
 
