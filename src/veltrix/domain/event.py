@@ -34,11 +34,17 @@ class EventStatus(StrEnum):
     """
 
     DRAFT = "draft"
+    """Visible to the organizer only. Nobody can register."""
     OPEN = "open"
+    """Takes registrations, within its windows."""
     CLOSED = "closed"
+    """Takes no registrations. It may open again."""
     ENDED = "ended"
+    """Its end has passed. It cannot change, but names and answers of registrations can."""
     CANCELLED = "cancelled"
+    """Was cancelled permanently."""
     DELETED = "deleted"
+    """Was a draft or cancelled, and nobody had registered. The API never shows it."""
 
 
 class WaitlistMode(StrEnum):

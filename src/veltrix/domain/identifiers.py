@@ -3,7 +3,7 @@ thing.
 
 An id is `prefix + hex(time 48 bit | partition 16 bit | hash 64 bit)`. The time is the decision's log time.
 The partition routes later commands without a lookup. The hash comes from the command id, so that replaying a
-command produces the same id.
+command produces the same id. Ids are not secret; links and ticket codes are.
 """
 
 from __future__ import annotations

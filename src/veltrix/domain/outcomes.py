@@ -98,10 +98,15 @@ class Outcome(StrEnum):
     """What happened to the record at an offset; every offset has exactly one outcome."""
 
     ACCEPTED = "accepted"
+    """Led to facts, or needed no change."""
     REFUSED = "refused"
+    """Was refused."""
     DUPLICATE = "duplicate"
+    """Repeats an earlier command and gets its decision."""
     KEY_REUSED = "key_reused"
+    """Is another request under a used Idempotency-Key."""
     QUARANTINED = "quarantined"
+    """Could not be decided because of an error."""
 
 
 KEY_SEPARATOR: Final = ","

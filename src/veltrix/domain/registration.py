@@ -30,16 +30,27 @@ class RegistrationStatus(StrEnum):
     counts them."""
 
     HELD = "held"
+    """Has seats until the deadline, unless somebody confirms it."""
     CONFIRMED = "confirmed"
+    """Has its seats."""
     WAITLISTED = "waitlisted"
+    """Waits for seats."""
     REFUSED = "refused"
+    """Was refused. The decision says why."""
     CANCELLED = "cancelled"
+    """Was cancelled as a whole, or its hold was released."""
     EXPIRED = "expired"
+    """Was not confirmed before its deadline."""
     DELETED = "deleted"
+    """Was made in test mode, which has ended. The API never shows it."""
     APPLIED = "applied"
+    """Waits for the organizer's approval, without seats."""
     DECLINED = "declined"
+    """Was an application that the organizer declined."""
     UNVERIFIED = "unverified"
+    """Would enter a draw once its address is confirmed. It counts for nothing."""
     ENTERED = "entered"
+    """Waits for the draw, without seats."""
 
 
 SEATED = frozenset({RegistrationStatus.HELD, RegistrationStatus.CONFIRMED})

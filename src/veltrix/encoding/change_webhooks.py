@@ -36,20 +36,36 @@ class ChangeKind(StrEnum):
     """The values are part of the published contract and never change."""
 
     INVOICE_ISSUED = "invoice.issued"
+    """An invoice or a receipt was issued, except in test mode; `data` has `invoice` and `registration`."""
     CREDIT_NOTE_ISSUED = "invoice.credited"
+    """A credit note was issued; `data` has `invoice` and `registration`."""
     REFUND_SENT = "refund.sent"
+    """A refund was sent by a provider, by a bank or manually; `data` has `refund` and `registration`."""
     REFUND_FAILED = "refund.failed"
+    """A refund failed, possibly after it was sent; `data` has `refund` and `registration`."""
     DISPUTE_OPENED = "dispute.opened"
+    """A payer disputed an online payment; `data` has `dispute`."""
     DISPUTE_CHANGED = "dispute.changed"
+    """The payer's bank took or returned money, or the dispute was withdrawn; `data` has `dispute`."""
     SERIES_CREATED = "series.created"
+    """A series was created; `data` has `series`."""
     SERIES_CHANGED = "series.changed"
+    """The calendar or the settings of a series changed; `data` has `series`."""
     SERIES_DELETED = "series.deleted"
+    """A series was dissolved; `data` has `series`."""
     OCCURRENCE_CHANGED = "series.date_changed"
+    """A date was created, changed, opened, closed, cancelled, ended or deleted; `data` has `series`,
+    `event_after` and `reason`."""
     PASS_CHANGED = "card.changed"  # noqa: S105 - a pass for several visits
+    """A visit was taken from or returned to a pass, or the pass was corrected; `data` has `registration`."""
     INVITATION_SENT = "invitation.sent"
+    """An invitation's mail was queued; `data` has `invitation`."""
     INVITATION_ACCEPTED = "invitation.accepted"
+    """An invitation was accepted, with or without its link; `data` has `invitation` and `registration`."""
     INVITATION_DECLINED = "invitation.declined"
+    """An invitation was declined, or its order was cancelled or released; `data` has `invitation`."""
     INVITATION_REOPENED = "invitation.reopened"
+    """An invitation is unanswered again, such as after its hold expired; `data` has `invitation`."""
 
 
 CHANGE_KINDS: Final = frozenset(kind.value for kind in ChangeKind)

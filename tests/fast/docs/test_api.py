@@ -6,8 +6,7 @@ import re
 
 from tests.support.console.browsing import a_console
 from tests.support.docs import pages
-from veltrix.web.authorization import Audience
-from veltrix.web.operations import Operation
+from tests.support.docs.reference import REGENERATE, kinds_page, operations_page, who
 
 METHODS = frozenset({"get", "post", "patch", "put", "delete"})
 
@@ -17,14 +16,20 @@ def manual() -> str:
     return "\n".join(pages.prose(pages.read(page)) for page in pages.api_pages())
 
 
-def who(operation: Operation) -> str:
-    """The words of the page's column `scope`."""
-    open_to = operation.open_to or Audience.NOBODY
-    if operation.scope is None or Audience.EVERYBODY in open_to:
-        return "public"
-    if "{ref}" not in operation.path or Audience.GUEST in open_to:
-        return operation.scope.value
-    return operation.scope.value + (", no guest" if Audience.CONTACT in open_to else ", no link")
+async def test_the_reference_pages_are_what_the_code_says(request):
+    """The lists of operations, statuses and kinds are generated; `pytest --regenerate` writes them anew."""
+    async with a_console() as (house, _, _browser):
+        operations = [
+            operation
+            for endpoint in house.service.app.paths.endpoints
+            for operation in endpoint.operations.values()
+            if operation.documented
+        ]
+    for name, text in (("operations.md", operations_page(operations)), ("kinds.md", kinds_page())):
+        page = pages.DOCS / "api" / name
+        if request.config.getoption("--regenerate"):
+            page.write_text(text, encoding="utf-8")
+        assert page.read_text(encoding="utf-8") == text, REGENERATE
 
 
 async def test_the_tables_say_who_may_call_an_operation():

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from tests.support.docs import pages
-from veltrix.encoding.change_webhooks import CHANGE_KINDS, ChangeEvent
-from veltrix.encoding.public_facts import MEDIA_TYPE, PING, PUBLIC_KINDS, CloudEvent, Ping
+from tests.support.docs.meanings import meanings_of
+from tests.support.docs.reference import public_facts
+from veltrix.encoding.change_webhooks import CHANGE_KINDS, ChangeEvent, ChangeKind
+from veltrix.encoding.public_facts import MEDIA_TYPE, PING, CloudEvent, Ping
 from veltrix.encoding.wire import FACT_VERSION
 from veltrix.server.openapi_schemas import schemas_of
 
@@ -42,17 +43,12 @@ _HEADERS: dict[str, Any] = {
 
 
 def types() -> dict[str, str]:
-    """Every type that is posted, with what it means, in the order of the vocabulary."""
-    table = pages.section(pages.read(pages.DOCS / "contributors/glossary.md"), "Facts")
-    meanings = {pages.code(row[0]): row[1].partition(";")[0].rstrip(".") + "." for row in pages.rows(table)}
-    found = {
-        f"veltrix.{kind}.v{FACT_VERSION}": meaning
-        for kind, meaning in meanings.items()
-        if kind in {each.value for each in PUBLIC_KINDS}
+    """Every type that is posted, with its meaning up to the first semicolon, in the code's order."""
+    summaries = {
+        f"veltrix.{kind}.v{FACT_VERSION}": meaning.partition(";")[0].rstrip(".") + "."
+        for kind, meaning in (public_facts() | meanings_of(ChangeKind)).items()
     }
-    table = pages.section(pages.read(pages.DOCS / "api/webhooks.md"), "Money and series")
-    found |= {f"veltrix.{pages.code(row[0])}.v{FACT_VERSION}": row[1] for row in pages.rows(table)}
-    return found | {PING: "An organizer requested a test."}
+    return summaries | {PING: "An organizer requested a test."}
 
 
 def document() -> dict[str, Any]:

@@ -3,8 +3,7 @@
 The outcome of an attempt is only unknown if the connection is lost after the whole message left this process
 and before its answer arrived. To keep that time short, the message is sent after the server accepted the
 recipient (354), even if the commands before it were sent as one group (PIPELINING). With BDAT it would be
-sent together with them, and every lost connection would have an unknown outcome
-(docs/contributors/decisions.md).
+sent together with them, and every lost connection would have an unknown outcome.
 """
 
 from __future__ import annotations

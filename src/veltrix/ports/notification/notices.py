@@ -54,13 +54,21 @@ class NoticeStatus(StrEnum):
     next attempt, or without one for an operator."""
 
     PENDING = "pending"
+    """Waits for its first or next attempt."""
     ATTEMPTING = "attempting"
+    """Is being delivered by a process that has a lease on it."""
     ACCEPTED = "accepted"
+    """Was accepted by the mail server or endpoint."""
     REFUSED = "refused"
+    """Was permanently refused by the mail server."""
     UNKNOWN = "unknown"
+    """Was sent, but the response was lost. It is retried under the same id, or held."""
     SUPPRESSED = "suppressed"
+    """Must not be sent: the person was erased, the address suppressed, or the endpoint deleted."""
     DEAD = "dead"
+    """Has used up its attempts, or its endpoint is disabled. It can be sent again."""
     EXPIRED = "expired"
+    """Came too late, such as a reminder after the event began."""
 
 
 OPEN: Final = frozenset({NoticeStatus.PENDING, NoticeStatus.ATTEMPTING, NoticeStatus.UNKNOWN})
