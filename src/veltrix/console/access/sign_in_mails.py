@@ -22,6 +22,7 @@ from veltrix.ports.members import Member
 from veltrix.ports.notification.accounts import MailState
 from veltrix.ports.notification.notices import INVITATION, SIGN_IN
 from veltrix.ports.registration import NotificationPorts
+from veltrix.records.brandings import BrandingStore
 from veltrix.web.problems import Problem
 from veltrix.web.rate_limits import RateLimiter, client_network
 from veltrix.web.requests import HttpRequest
@@ -59,7 +60,9 @@ class SignInMails:
         sign_ins: SignIns,
         attempts: Attempts,
         mail_states: MailStates,
+        brandings: BrandingStore,
     ) -> None:
+        self._brandings = brandings
         self._mail_states = mail_states
         self._settings = settings
         self._code_guesses = code_guesses
@@ -96,7 +99,8 @@ class SignInMails:
         if not self.possible:
             return
         token = await self._sign_ins.link(member.id, limits.INVITATION_S)
-        await self.tell(member, INVITATION, InvitationMail(language, self._url(token), member.organizer))
+        organizer = (await self._brandings.find(member.organizer)).name or member.organizer
+        await self.tell(member, INVITATION, InvitationMail(language, self._url(token), organizer))
 
     async def forget(self, member: Member) -> None:
         """Delete the mails to a member who was removed."""

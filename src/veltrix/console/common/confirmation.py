@@ -60,7 +60,8 @@ def ask(  # noqa: PLR0913 - each is a part of the page that some question has
     words = visitor.text["questions"]
     own_promise = words[name].get("mailed")
     told = own_promise or words["mails"].format(count=people)
-    told = visitor.promise(told) if people or own_promise else told
+    if people or own_promise:
+        told = visitor.promise(f"{told} {words[name].get('mail_content', '')}".strip())
     return visitor.page(
         "confirmation.html",
         event=event,

@@ -7,7 +7,7 @@ price changes.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 from operator import attrgetter
 from typing import Final, NamedTuple
@@ -102,6 +102,14 @@ def house_pool(event: EventOut) -> str:
     """The pool that all tickets share, such as the hall; empty if there is none."""
     tickets = [category for category in event.categories if category.addon_to is None]
     return next((pool.key for pool in event.pools if all(pool.key in ticket.pools for ticket in tickets)), "")
+
+
+def seat_limit(event: EventOut, ticket: TicketType, listed: Sequence[TicketType]) -> int:
+    """How many there are of a ticket or extra; 0 if it only shares all seats with other `listed` tickets."""
+    capacities = {pool.key: pool.capacity for pool in event.pools}
+    limit = min((capacities[pool] for pool in ticket.last.pools), default=0)
+    is_shared = not ticket.is_extra and sum(not other.is_extra for other in listed) > 1
+    return 0 if is_shared and limit == capacities.get(house_pool(event)) else limit
 
 
 def step_pool(step: CategoryOut, last: CategoryOut) -> str:

@@ -16,7 +16,7 @@ from veltrix.console.common.events import is_paid, read_event, summary_of, text_
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.common.sale_status import Room, room_of
-from veltrix.console.common.ticket_types import is_over, ticket_types
+from veltrix.console.common.ticket_types import is_over, seat_limit, ticket_types
 from veltrix.console.event.checklist import checklist_of
 from veltrix.console.event.draw import draw_card
 from veltrix.console.event.event_list import all_events, earlier_dates
@@ -45,7 +45,7 @@ _PATIENCE_S: Final = 0.7
 
 
 class Sold(NamedTuple):
-    """A ticket's line. `most` is 0 unless a capacity limits only this one. `category` filters People,
+    """A ticket's line. `most` is its `seat_limit`, or 0 if it has none. `category` filters People,
     which takes only one: it is empty for a ticket with several prices."""
 
     category: str
@@ -177,15 +177,14 @@ async def _seats(visitor: Visitor, event: EventOut) -> tuple[Seats, Room]:
 def _sold(visitor: Visitor, event: EventOut, totals: EventSummary) -> list[Sold]:
     """Tickets and extras with all their prices, except those whose sale ended without a ticket."""
     titles, lines = titles_of(visitor, msgspec.to_builtins(event)), []
-    for ticket in ticket_types(event):
+    types = ticket_types(event)
+    for ticket in types:
         counts, last = [row for row in totals.tickets if row.category in ticket.keys], ticket.last
         taken, waiting = sum(row.taken for row in counts), sum(row.waiting for row in counts)
         if not (counts and (taken or waiting or not is_over(last.closes_at, visitor.fmt.now_ms))):
             continue
-        shared = {pool for other in event.categories if other.key not in ticket.keys for pool in other.pools}
-        own = [pool.capacity for pool in event.pools if pool.key in set(last.pools) - shared]
         price = visitor.fmt.price(last.price.amount_minor, last.price.currency)
-        most = 0 if event.status == "cancelled" else min(own, default=0)
+        most = 0 if event.status == "cancelled" else seat_limit(event, ticket, types)
         lines.append(
             Sold("" if ticket.steps else ticket.key, titles[ticket.key], price, taken, waiting, most)
         )

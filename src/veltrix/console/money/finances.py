@@ -7,7 +7,7 @@ from functools import partial
 from typing import Final
 
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.console.common.uploads import read_upload
+from veltrix.console.common.uploads import Upload, read_upload
 from veltrix.console.money.questions import transfer_question
 from veltrix.console.money.statement_import import import_statement
 from veltrix.console.money.unaccounted_payments import count_unaccounted
@@ -41,6 +41,8 @@ class FinancePages:
         if media_type(visitor.call.headers.get(b"content-type", b"")) == "multipart/form-data":
             return await import_statement(visitor, await read_upload(visitor))
         fields = await visitor.form()
+        if "payment" not in fields:
+            return await import_statement(visitor, Upload(fields, "", b""))
         try:
             await answer_question(visitor, fields)
         except Problem as problem:

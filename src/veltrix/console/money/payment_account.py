@@ -60,7 +60,8 @@ class PaymentAccountPages:
                 if account is not None and not confirmed(fields):
                     return await _ask_before_removing(visitor, account)
                 await visitor.api.ask("DELETE", _ACCOUNT)
-                return visitor.go(_PAGE, "deleted")
+                was_practice = account is not None and account.provider == "practice"
+                return visitor.go(_PAGE, "practice_ended" if was_practice else "deleted")
             is_test_key = _TEST_KEY.match(parse_secret(fields.get("secret", "")))
             if (
                 is_test_key

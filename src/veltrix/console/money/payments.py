@@ -130,20 +130,21 @@ async def _figures(visitor: Visitor, event: EventOut, plain_sums: dict[str, Any]
     if len(sums.received) == 1:
         sources = words["sources"][next(iter(sums.received))]
     figures = [Figure(words["received"], money(sums.paid_minor + sums.returned_minor), sources)]
-    refund_minor, undecided = sums.refund_minor, ""
+    label, refund_minor, undecided = words["to_return"], sums.refund_minor, ""
     if event.status == "cancelled":
         refund_minor = sums.paid_minor - sums.fee_minor - plain_sums["disputed_minor"]
     else:
         figures.append(Figure(words["still_owed"], money(sums.due_minor), link=people("due")))
         if undecided_minor := min(sums.undecided_minor, refund_minor):
-            refund_minor -= undecided_minor
-            undecided = words["undecided_part"].format(amount=money(undecided_minor))
+            label = words["open_refunds"]
+            if undecided_minor < refund_minor:
+                undecided = words["undecided_part"].format(amount=money(undecided_minor))
     owed = await visitor.api.read(
         TransferRefundPage, f"/v1/events/{event.id}/transfer-refunds", limit=_LISTED
     )
     by_bank = Link(words["by_bank"], f"{payments_page(visitor)}/refunds")
     way = by_bank if owed.items or owed.next_cursor else people("refund_owed")
-    figures.append(Figure(words["to_return"], money(refund_minor), undecided, way))
+    figures.append(Figure(label, money(refund_minor), undecided, way))
     return [*figures, Figure(words["returned"], money(sums.returned_minor))]
 
 

@@ -79,7 +79,8 @@ async def import_statement(visitor: Visitor, upload: Upload) -> HttpResponse:
             stored = await post_file(visitor, f"{_api_path(visitor)}/uploads", upload)
             return visitor.go(f"{payments_page(visitor)}/files/{stored['id']}")
     except Problem as problem:
-        return await _dialog(visitor, problem, fault_texts=fault_texts(visitor, problem))
+        faults = fault_texts(visitor, problem) if upload.content else [visitor.text["files"]["missing"]]
+        return await _dialog(visitor, problem, fault_texts=faults)
     return await _dialog(visitor, report=report)
 
 

@@ -18,6 +18,7 @@ from veltrix.console.common.ticket_types import (
     house_pool,
     is_over,
     key_of,
+    seat_limit,
     step_pool,
     ticket_types,
     vat_rate,
@@ -191,17 +192,11 @@ class TicketsView:
             self.names[ticket.key],
             " · ".join(self._details(ticket)),
             sum(self._sales.taken.get(key, 0) for key in ticket.keys),
-            self._limit(ticket),
+            seat_limit(self._event, ticket, self._types),
             self._price(last),
             list(self._badges(ticket)),
             is_over(last.closes_at, self._fmt.now_ms),
         )
-
-    def _limit(self, ticket: TicketType) -> int:
-        """How many there are; 0 if it only shares all seats with other tickets."""
-        most = min((self._capacities[pool] for pool in ticket.last.pools), default=0)
-        is_shared = not ticket.is_extra and sum(not other.is_extra for other in self._types) > 1
-        return 0 if is_shared and most == self._capacities.get(house_pool(self._event)) else most
 
     def _badges(self, ticket: TicketType) -> Iterator[Badge]:
         if ticket.last.needs_approval:

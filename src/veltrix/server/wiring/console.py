@@ -170,6 +170,7 @@ def _sign_in_mails(base: Foundation, sign_ins: SignIns, mailer: _Mailer) -> Sign
         sign_ins,
         Attempts(base.ports.documents, base.ports.clock, base.ports.entropy, base.signer),
         base.mail_states,
+        base.stores.brandings,
     )
 
 

@@ -247,3 +247,16 @@ async def test_links_that_a_former_owner_made_for_others_sign_nobody_in():
         await house.organizer.patch(f"/v1/members/{first}", json={"role": "manager"})
         await stranger.send({})
         assert (stranger.page.status_code, stranger.page.url.path) == (410, path)
+
+
+@pytest.mark.parametrize("language", ["en", "de", "fr"])
+async def test_an_invitation_has_the_name_of_the_organization(language):
+    """The short name is only for URLs."""
+    async with a_console() as (house, _, browser):
+        await house.organizer.put("/v1/branding", json={"name": "River Club"})
+        owner = await browser()
+        await owner.open(f"/console/team?lang={language}")
+        await owner.send(GRACE | {"lang": language})
+        ((_, mail),) = mails(house)
+        assert mail["subject"].endswith(" River Club")
+        assert "acme" not in mail.get_body(("plain",)).get_content()

@@ -218,8 +218,8 @@ async def test_money_tells_decided_refunds_from_undecided_ones():
         await house.organizer.post(f"{path}/payments", json={"amount_minor": 18000})
         await house.organizer.post(f"/v1/events/{event}/days/day-3/cancel", json={"refund": True})
         await house.organizer.post(f"{path}/cancel", json={})
-        figures = words(await ada.open(f"/console/events/{event}/payments")).partition("To refund")[2]
-        assert "€22.50" in figures.partition("€157.50 undecided")[0][:200]
+        page = words(await ada.open(f"/console/events/{event}/payments"))
+        assert "To refund or decide</dt> <dd> <strong>€180</strong> Including €157.50 undecided" in page
 
 
 async def test_adding_a_guest_to_a_full_event_says_so_first():

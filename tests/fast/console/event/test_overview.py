@@ -245,3 +245,16 @@ async def test_an_early_price_counts_as_its_ticket():
         await house.register(event, person(category="early"))
         text = plain(await (await browser()).open(f"/console/events/{event}"))
         assert "Regular €10 1 of 3" in text and "Early bird" not in text
+
+
+async def test_tickets_that_share_all_seats_have_no_limit_of_their_own():
+    """As on the tab Tickets, a ticket's own pool counts only if it is smaller than the hall."""
+    async with a_console() as (house, _, browser):
+        pools = {"main": 20, "member": 20, "student": 5}
+        event = await house.open_event(
+            pools=[{"key": key, "capacity": capacity} for key, capacity in pools.items()],
+            categories=[{"key": key, "pools": sorted({"main", key})} for key in pools],
+        )
+        page = await (await browser()).open(f"/console/events/{event}")
+        counts = re.findall(r'<div class="sold end">\s*(<b>[^\n]*)', page)
+        assert [plain(count).strip() for count in counts] == ["0", "0", "0 of 5"]

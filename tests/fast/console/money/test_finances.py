@@ -7,8 +7,10 @@ import re
 from tests.support.console.browsing import a_console
 from tests.support.console.money import figures
 from tests.support.payments.questions import Treasurer, statement
+from tests.support.payments.refund_files import Office
 from tests.support.payments.transfers import TERMS, paid_by_transfer
 from veltrix.ports.members import Role
+from veltrix.texts import LANGUAGES, texts
 
 PAGE = "/console/finances"
 
@@ -135,3 +137,35 @@ async def test_the_page_adds_up_all_events_and_lists_a_month():
             False,
             False,
         )
+
+
+async def test_recording_payments_without_a_file_asks_for_one():
+    """Whether the form has an empty file or none at all."""
+    async with a_console() as (_, _, browser):
+        owner = await browser()
+        await owner.open(PAGE)
+        fields = {"csrf": owner.hidden()["csrf"], "action": "record"}
+        for files in (None, {"file": ("", b"")}):
+            response = await owner.client.post(PAGE, data=fields, files=files)
+            assert response.status_code == 422
+            assert texts("en", "console")["files"]["missing"] in response.text
+
+
+async def test_an_event_shows_the_same_open_refunds_as_finances():
+    """Undecided money counts on both pages. The event names it if it is only a part."""
+    async with a_console() as (house, _, browser):
+        office, owner = Office(house, await house.open_event(**TERMS)), await browser()
+        for name, paid_minor, total, note in (("Ada", 2500, "€25", False), ("Bob", 3300, "€58", True)):
+            order = await paid_by_transfer(house, office.event, name)
+            await office.pay(order, paid_minor)
+            await office.cancel(order)
+            page = await owner.open(f"/console/events/{office.event}/payments")
+            assert figures(page).get("To refund or decide") == total
+            assert ("Including €50 undecided" in page) == note
+
+
+def test_the_link_to_a_refund_file_is_named_like_its_button():
+    """In every language."""
+    for language in LANGUAGES:
+        words = texts(language, "console")
+        assert words["asks"]["bank_file"] == words["bank_refunds"]["make"], language

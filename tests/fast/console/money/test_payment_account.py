@@ -125,3 +125,12 @@ async def test_connecting_from_a_checklist_asks_for_the_webhook_and_leads_back()
         assert 'name="notice_secret"' in await owner.send({"secret": "rk_test_1"}, path)
         await owner.send({"notice_secret": "whsec_1"}, path)
         assert owner.page.url.path == event
+
+
+async def test_ending_test_mode_is_confirmed_as_such():
+    """There may have been nothing to delete."""
+    async with a_console() as (house, _, browser):
+        owner = await browser()
+        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        await owner.open("/console/payment-account")
+        assert "Test mode has ended." in await owner.send({"action": "remove"})

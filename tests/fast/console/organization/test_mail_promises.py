@@ -1,5 +1,7 @@
 """What the console says about mails while mail does not work, and once it does again."""
 
+import pytest
+
 from tests.support.console.browsing import a_console
 from tests.support.house import person, quick
 from tests.support.imports.files import send
@@ -51,3 +53,15 @@ async def test_catching_up_asks_first_and_leaves_out_people_who_were_imported_wi
         assert "1 person gets an e-mail." in owner.asked
         await until(office.sent)
         assert [mail[1] for mail in office.server.accepted] == [["ada@example.org"]]
+
+
+@pytest.mark.parametrize("mail_leaves", [True, False])
+async def test_a_question_describes_a_mail_only_if_it_is_sent(mail_leaves):
+    """Here the mail about a moved event."""
+    async with a_console(quick(mail_leaves=mail_leaves)) as (house, _, browser):
+        event, member = await house.open_event(), await browser()
+        await house.register(event, person("Ada"))
+        await member.open(f"/console/events/{event}/settings/venue")
+        await member.send({"venue": "Old Boathouse"})
+        assert member.asked.startswith("Tell people about the new time or place?")
+        assert ("It has the new time and place." in member.asked) == mail_leaves

@@ -134,12 +134,12 @@ async def test_the_console_asks_the_organizer():
         assert "2 refunds may have been sent" in overview
         assert "Import your bank files since then again" in overview
         page = await owner.open(f"/console/events/{office.event}/payments/refunds")
-        assert ("Were these refunds already sent?" in page, "Create bank file" in page) == (True, False)
+        assert ("Were these refunds already sent?" in page, "Create refund file" in page) == (True, False)
         assert "Refunds to send" not in page
         await owner.send({"action": "were_sent", "registrations": ada["id"], "money": "€25.00"})
         assert owner.asked.startswith("Did the bank send €25.00?")
         page = await owner.send({"action": "were_not_sent"})
-        assert ("Were these refunds already sent?" in page, "Create bank file" in page) == (False, True)
+        assert ("Were these refunds already sent?" in page, "Create refund file" in page) == (False, True)
         assert "Refunds to send" in page
         assert await office.owed() == [("Bo", 2500, IBAN, None)]
 
