@@ -85,7 +85,7 @@ class PublicEntry(msgspec.Struct):
 class PublicRegistration(msgspec.Struct):
     """The registration after the fact. `version` rises with each change. `url` is its address in the API.
     `booked_with` is the registration of the pass that paid for this occurrence. `practice`: it was bought in
-    practice mode, so no money has moved, whatever the amounts say."""
+    test mode, so no money has moved, whatever the amounts say."""
 
     id: str
     status: str

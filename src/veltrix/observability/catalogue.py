@@ -333,7 +333,7 @@ WEBHOOKS_REFUSING = gauge(
     "Organizers with a refused webhook in the last 15 to 30 minutes. All registration processes report the "
     "same.",
 )
-REFUNDS_FAILED = counter("refunds_failed", MONEY, "Online refunds that failed, without practice mode.")
+REFUNDS_FAILED = counter("refunds_failed", MONEY, "Online refunds that failed, without test mode.")
 REFUNDS_UNRESOLVED = gauge(
     "refunds_unresolved",
     MONEY,

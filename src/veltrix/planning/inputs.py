@@ -196,7 +196,7 @@ class Costs:
 class Recovery:
     """The longest pause of a cluster after losing a process or a node, as `make rehearse` measures it.
 
-    The defaults are the published times of docs/operators/cluster.md.
+    The defaults are the published times of docs/operators/recovery.md.
     """
 
     process_s: float = 3.8

@@ -169,7 +169,7 @@ class EntryOut(msgspec.Struct):
 class RegistrationOut(msgspec.Struct, kw_only=True):
     """A registration. `arrival` is its position in the order of arrival: log generation and offset. In a
     search by e-mail address, `matching_seats` are that person's seats. `note` and `tags` are the organizer's,
-    and appear in lists. `practice`: the tickets were bought in practice mode and are not valid at the
+    and appear in lists. `practice`: the tickets were bought in test mode and are not valid at the
     door. Organizers see the id of the present holder's `order`."""
 
     id: str

@@ -7,12 +7,13 @@ import re
 import pytest
 
 from tests.support.docs import pages
+from tests.support.docs.log_messages import logged
 from tests.support.observability import promql
 from veltrix.observability.rules.alerts import alerts
 
 RUNBOOKS = pages.DOCS / "runbooks.md"
 NAMES = sorted({alert.name for alert in alerts()})
-PARTS = ["Means", "Affects", "Check", "Fix"]
+PARTS = ["Check", "Fix"]
 
 
 def sections() -> dict[str, str]:
@@ -28,8 +29,8 @@ def test_each_alert_has_its_section_and_no_other_is_there():
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_a_section_says_what_where_and_what_to_do(name):
-    """Each section has its four parts in order, and each of them says something."""
+def test_a_section_says_where_to_look_and_what_to_do(name):
+    """Each section has its parts in order, and each of them says something."""
     found = re.findall(r"^- \*\*(.+?)\*\*: (.+)", sections()[name], re.MULTILINE)
     assert [part for part, _ in found] == PARTS
     assert all(len(text) > 10 for _, text in found)
@@ -40,6 +41,15 @@ def test_what_a_section_asks_prometheus_exists(name):
     """Metrics and labels that a section names are exposed."""
     asked = [text for text in re.findall(r"`([^`]+)`", sections()[name]) if "veltrix_" in text]
     assert [it for text in asked for it in promql.wrong(text)] == []
+
+
+def test_the_log_messages_to_check_exist():
+    """A name that a check looks for in a log is a message of the source."""
+    checks = re.findall(r"\*\*Check\*\*: (.+?)\*\*Fix", pages.read(RUNBOOKS), re.DOTALL)
+    in_logs = " ".join(check for check in checks if re.search(r"\blogs?\b", check))
+    named = set(re.findall(r"`(?!veltrix_)([a-z]+_[a-z_]+)`", in_logs))
+    assert "appends_fail" in named
+    assert named - logged().keys() <= {"notice_not_delivered"}  # logged at a level that varies
 
 
 def test_the_links_of_alerts_lead_to_headings():

@@ -1,7 +1,7 @@
-"""The table of failures in docs/operators/troubleshooting.md: each tool says the words that stand there.
+"""`/readyz`, `veltrix doctor` and `veltrix top` explain each failure with the words in failures.toml.
 
 A failure is what the tools would read of it: errors of engines, results of inspections, metrics. Code that
-turns them into words is the real one. A new row of the table needs a case here.
+turns them into words is the real one.
 """
 
 from __future__ import annotations
@@ -10,9 +10,9 @@ import asyncio
 import errno
 import json
 import os
-import re
 import tempfile
 import time
+import tomllib
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -20,8 +20,6 @@ from typing import Any
 
 import pytest
 
-from tests.support.docs import pages
-from tests.support.docs.log_messages import logged
 from tests.support.house import a_house, quick
 from tests.support.preflight.fitting import configured
 from tests.support.preflight.kafka import cluster_of
@@ -45,7 +43,6 @@ from veltrix.jobs.stalls import Stall, WorkKind
 from veltrix.observability import catalogue
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.metrics import Metrics
-from veltrix.observability.rules.alerts import alerts
 from veltrix.ops.canary import told
 from veltrix.ops.doctor import judge_expiry, judge_owners, judge_service, judge_terms
 from veltrix.ops.findings import CheckResult, Finding, of_findings
@@ -58,17 +55,10 @@ from veltrix.ports.client_statistics import BrokerFigures, ClientFigures
 from veltrix.ports.documents import Document
 from veltrix.ports.errors import TermsBehind, Unavailable
 
-HEADING = "What the tools say"
-COLUMNS = ("readyz", "doctor", "top")
+EXPECTED = tomllib.loads(Path(__file__).with_name("failures.toml").read_text(encoding="utf-8"))
 TERMS = "etcd was restored or replaced: the ledger has newer terms. Run: veltrix cluster epoch raise --to 2"
 DELETED = "the topic veltrix.commands no longer exists. Stop, restore log and ledger from the same time"
 SHORT = "partition 0: the ledger is at offset 9, but the log ends at 4; restore both from the same time"
-
-
-def rows() -> dict[str, list[str]]:
-    """The table by failure."""
-    text = pages.section(pages.read(pages.DOCS / "operators/troubleshooting.md"), HEADING)
-    return {row[0]: row[1:] for row in pages.rows(text)}
 
 
 @dataclass
@@ -207,7 +197,7 @@ async def failures(monkeypatch: pytest.MonkeyPatch) -> dict[str, Failure]:
         "no partition for replies": Failure(no_slot=True),
         "an engine at the start": Failure(waits=await a_wait()),
         "the disk is full (one machine)": Failure(disk=full_disk(monkeypatch)),
-        "[a record that stops a partition](#when-a-partition-is-stuck)": Failure(
+        "a record that stops a partition": Failure(
             stuck=True,
             stopped={0: "record 4 cannot be decided: refused. Repair what this names"},
             results=judge_progress([Standing(0, 4, 9)]),
@@ -320,24 +310,18 @@ async def said(failure: Failure) -> tuple[int, dict[str, str]]:
     }
 
 
-@pytest.mark.parametrize("name", rows())
-async def test_each_tool_says_what_the_table_has(name: str, monkeypatch: pytest.MonkeyPatch):
-    """`/readyz` has the status and the words of its cell; `doctor` and `top` say theirs, with what to do."""
-    cells = dict(zip(COLUMNS, rows()[name], strict=False))
+@pytest.mark.parametrize("name", EXPECTED)
+async def test_each_tool_explains_the_failure(name: str, monkeypatch: pytest.MonkeyPatch):
+    """`/readyz` has the expected status and words; `doctor` and `top` say theirs, with what to do."""
+    expected = EXPECTED[name]
     code, texts = await said((await failures(monkeypatch))[name])
-    assert str(code) == cells["readyz"][:3], texts
-    for tool, cell in cells.items():
-        for words in re.findall(r"`([^`]+)`", cell):
-            assert words in texts[tool], f"{tool}: {texts[tool]}"
-    assert "`" in cells["doctor"] and "`" in cells["top"], "both tools must show every failure"
+    assert code == expected["status"], texts
+    for tool, text in texts.items():
+        for words in expected[tool]:
+            assert words in text, f"{tool}: {text}"
+    assert expected["doctor"] and expected["top"], "both tools must show every failure"
 
 
-async def test_alerts_and_messages_of_the_table_exist(monkeypatch: pytest.MonkeyPatch):
-    """Each row names an alert that is shipped and messages that are logged, and each case has a row."""
-    table = rows()
-    assert table.keys() == (await failures(monkeypatch)).keys()
-    known, messages = {alert.name for alert in alerts()}, logged()
-    for name, (*_, alert, log) in table.items():
-        named = re.findall(r"\[(\w+)\]", alert)
-        assert named and set(named) <= known, name
-        assert set(re.findall(r"`(\w+)`", log)) <= messages.keys(), name
+async def test_each_failure_has_expected_words(monkeypatch: pytest.MonkeyPatch):
+    """No case is left out of failures.toml."""
+    assert EXPECTED.keys() == (await failures(monkeypatch)).keys()

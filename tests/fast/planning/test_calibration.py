@@ -51,7 +51,7 @@ async def test_everyday_use_does_not_prevent_it():
 
 def test_the_published_times_are_the_longest_of_the_manual():
     """Change `Recovery` when the table is measured again."""
-    manual = (ROOT / "docs/operators/cluster.md").read_text("utf-8")
+    manual = (ROOT / "docs/operators/recovery.md").read_text("utf-8")
 
     def longest_s(faults):
         rows = [

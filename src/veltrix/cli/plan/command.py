@@ -9,7 +9,7 @@ from typing import Annotated, Any, Final
 import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, of_platform
+from veltrix.cli.common.options import ConfigFile, DataDirectory, of_platform
 from veltrix.domain import limits
 from veltrix.planning.inputs import Payment, Tls
 
@@ -114,6 +114,16 @@ Keep = Annotated[
 ]
 Calibrate = Annotated[bool, typer.Option("--calibrate", help="Measure this machine again.")]
 Rehearsed = Annotated[Path, typer.Option(metavar="DIR", help="Directory of `veltrix cluster rehearse`.")]
+PlanJson = Annotated[
+    bool,
+    typer.Option(
+        "--json",
+        help="Print JSON for programs: the API's `PredictionOut` (see /openapi.json), with `series`, "
+        "`is_extrapolated` and `has_wide_range` for its `curve`, `extrapolated` and `wide_range`. It adds "
+        "`holds`, the `busy` share of each resource, the accepted `orders`, the people `turned_away` to a "
+        "page that retries, and the inputs `situation`, `setup` and `calibration`.",
+    ),
+]
 
 
 def plan(  # noqa: PLR0913 - an argument an option
@@ -145,7 +155,7 @@ def plan(  # noqa: PLR0913 - an argument an option
     rehearsed: Rehearsed = _REHEARSALS,
     file: ConfigFile = None,
     data: DataDirectory = None,
-    as_json: Json = False,
+    as_json: PlanJson = False,
 ) -> None:
     """Predict an on-sale: whether it holds, how long people wait, and what to change.
 

@@ -160,7 +160,7 @@ def print_table(results: Sequence[Result], console: Console) -> None:
 
 
 def markdown(results: Sequence[Result], remark: str) -> str:
-    """Return the table for docs/operators/cluster.md."""
+    """Return the table for docs/operators/recovery.md."""
     days = sorted({datetime.fromtimestamp(each.at_unix_s, UTC).strftime("%Y-%m-%d") for each in results})
     when = days[0] if len(days) == 1 else f"{days[0]} to {days[-1]}" if days else ""
     commands = sum(each.commands for each in results)
