@@ -551,6 +551,11 @@ class Registration:
     """Set if it was made while its event's draw was unfinished."""
 
     @property
+    def has_fixed_address(self) -> bool:
+        """Whether only the organizer may change the contact's address."""
+        return bool(self.approved) or self.status is RegistrationStatus.ENTERED
+
+    @property
     def is_application(self) -> bool:
         """Whether it is an application, or has ended as one."""
         return self.approved is False

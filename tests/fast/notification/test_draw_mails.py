@@ -15,6 +15,7 @@ from veltrix.domain.commands import (
     ChangeEvent,
     CloseDraw,
     ContinuePromotions,
+    GiveUpBeacon,
     RevealDraw,
     VerifyEntry,
 )
@@ -32,7 +33,7 @@ async def a_draw(**changes):
     """A stage with a draw for one seat."""
     stage = await Stage().begin()
     await stage.ask(AdoptRules(limits.NEWEST_RULES))
-    spec = event_spec(draw=DRAW, waitlist=Waitlist(10), **changes)
+    spec = event_spec(**{"draw": DRAW, "waitlist": Waitlist(10), **changes})
     pools = tuple(PoolSpec(pool.key, 1) for pool in spec.pools)
     return stage, await stage.event(replace(spec, pools=pools))
 
@@ -165,3 +166,23 @@ def test_templates_for_ticket_holders_are_not_sent_to_entrants(kind, is_used):
     entry = registration(RegistrationStatus.ENTERED, entry=Entry("mailbox", 1, listed=True))
     text = mail_text(kind, entry, event(draw=DRAW), NOW_MS, "Ours: {{ commitment }} {{ entry_id }}")
     assert (text == f"Ours: {DRAW.commitment} {draw_protocol.entry_id(entry.id)}") is is_used
+
+
+async def test_results_say_that_the_beacon_was_given_up():
+    """A late arrival is not told that the waitlist goes by the order of joining."""
+    commitment = draw_protocol.commitment(SECRET, draw_protocol.QUICKNET.chain_hash)
+    stage, event_id = await a_draw(draw=replace(DRAW, beacon=True, commitment=commitment))
+    for name in ("Ada", "Bob"):
+        await enter(stage, event_id, name)
+    stage.clock.ms = DRAW.closes_ms
+    await stage.ask(CloseDraw(), event_id, actor=Actor.SYSTEM)
+    await stage.register(event_id, "Cy")
+    await new_mails(stage)
+    stage.clock.ms += 2 * limits.BEACON_GIVE_UP_AFTER_MS
+    await stage.ask(GiveUpBeacon(), event_id)
+    await draw(stage, event_id)
+    stage.clock.ms += 3 * limits.DRAW_RESULT_GAP_MS
+    mails = [" ".join(mail.split()) for mail in await new_mails(stage)]
+    assert len(mails) == 3 and sum("gave up waiting" in mail for mail in mails) == 2
+    assert sum("too few tickets were left" in mail for mail in mails) == 1
+    assert not any("order they joined" in mail for mail in mails)

@@ -102,9 +102,10 @@ class EventSentences:
         payment = self._event.payment
         if payment is None:
             return ""
+        transfer = "by_transfer" if self._event.draw else "transfer"  # winners have the draw's days to pay
         methods = (
             self.say("online") if payment.online else "",
-            self.say("transfer", count=payment.transfer.days) if payment.transfer else "",
+            self.say(transfer, count=payment.transfer.days) if payment.transfer else "",
             self.say("at_door") if payment.at_door else "",
         )
         return _sentence(filter(None, methods))

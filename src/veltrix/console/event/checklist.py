@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Final, Literal
 
 import msgspec
@@ -59,8 +60,8 @@ class Checklist:
 
 
 async def checklist_of(visitor: Visitor, event: EventOut) -> Checklist:
-    steps = _Steps(visitor, event)
     sale = sale_of(msgspec.structs.replace(event, status=EventStatus.OPEN), visitor.fmt.now_ms)
+    steps = _Steps(visitor, event, sale.opens_ms or visitor.fmt.now_ms)
     opens = visitor.fmt.when(sale.opens_ms, event.time_zone) if sale.opens_ms else ""
     return Checklist(event, [step async for step in steps.all()], opens, steps.is_test, new_key(visitor))
 
@@ -72,8 +73,9 @@ async def missing_seller_details(visitor: Visitor, event_id: str) -> list[str]:
 
 
 class _Steps:
-    def __init__(self, visitor: Visitor, event: EventOut) -> None:
+    def __init__(self, visitor: Visitor, event: EventOut, opens_ms: int) -> None:
         self._visitor = visitor
+        self._opens_ms = opens_ms
         self._event = event
         self._says = EventSentences(visitor, event)
         self._words = visitor.text["checklist"]
@@ -84,6 +86,8 @@ class _Steps:
         says = self._says
         tickets = f"{says.tickets()} · {self._seats()}"
         yield self._step("tickets", tickets, f"{self._base}/tickets", dialog=False)
+        if draw := self._draw():
+            yield draw
         if questions := [text_of(question.label, self._visitor) for question in self._event.form.questions]:
             yield self._step(
                 "questions", ", ".join(questions), f"{self._base}/settings/questions", dialog=False
@@ -122,6 +126,20 @@ class _Steps:
         counted = set(counted_pools(ticket.pools for ticket in event.categories if ticket.addon_to is None))
         seats = sum(pool.capacity for pool in event.pools if pool.key in counted)
         return str(self._visitor.text["new_event"]["seat_count"].format(count=seats))
+
+    def _draw(self) -> Step | None:
+        """A draw that nobody can enter would leave the tickets to the fastest."""
+        draw, href = self._event.draw, f"{self._base}/settings/draw?from=overview"
+        if draw is None:
+            return None
+        if datetime.fromisoformat(draw.closes_at).timestamp() * 1000 <= self._opens_ms:
+            return self._step("draw", self._words["draw_too_early"], href, "to_do")
+        if draw.beacon and not self._visitor.console.settings.current.has_beacon_relays:
+            return self._step("draw", self._visitor.text["draw"]["no_relays"], href, "warning")
+        detail = self._says.allocation()
+        if self._says.is_paid:
+            detail += " · " + self._words["winners_pay"].format(count=draw.payment_days)
+        return self._step("draw", detail, href)
 
     async def _account(self) -> Step | None:
         """What is wrong with online payment, if the member may know."""
@@ -171,5 +189,9 @@ class _Steps:
         href = "" if visitor.member.events else "/console/mail-account"
         if state is MailState.WORKING:
             return self._step("mail", "", href, action="test", dialog=False)
+        if self._event.draw:
+            return self._step(
+                "no_mail", self._words["draw_needs_mail"], href, "to_do", "set_up", dialog=False
+            )
         detail = visitor.text["mail"]["consequence"][state.value]
         return self._step("no_mail", detail, href, "warning", "set_up", dialog=False)

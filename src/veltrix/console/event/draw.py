@@ -15,6 +15,7 @@ from veltrix.registrations.summaries import EventSummary
 from veltrix.schemas.draw_proof import DrawProof
 from veltrix.schemas.events import EventOut
 from veltrix.site.common.draw_paths import draw_page_path
+from veltrix.site.common.draw_view import is_beacon_overdue
 from veltrix.web.requests import HttpResponse
 
 
@@ -35,12 +36,6 @@ class DrawCard(NamedTuple):
     proof_path: str
     is_done: bool
     is_running: bool
-
-
-def is_beacon_overdue(event: Event, now_ms: int) -> bool:
-    """Whether the organizer may give up on the beacon."""
-    from_ms = event.draw.give_up_from_ms if event.draw and event.has_pending_draw else None
-    return from_ms is not None and from_ms <= now_ms
 
 
 def draw_card(

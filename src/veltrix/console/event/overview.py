@@ -90,7 +90,7 @@ class OverviewPages:
             raise Problem("not_found")
         if not confirmed(fields):
             shown = await read_event(visitor)
-            if action == "open" and shown.status == "draft" and is_paid(shown):
+            if action == "open" and shown.status == "draft" and (is_paid(shown) or shown.draw):
                 return visitor.go(f"/console/events/{event}/opening")
             if action == "cancel":
                 return await _ask_to_cancel(visitor, shown, fields, self.console.clock.now_ms())

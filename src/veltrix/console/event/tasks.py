@@ -12,7 +12,6 @@ from veltrix.console.common.pages import Visitor
 from veltrix.console.common.provider_limits import refused_price_text
 from veltrix.console.common.sale_status import sale_of
 from veltrix.console.common.ticket_types import ticket_types
-from veltrix.console.event.draw import is_beacon_overdue
 from veltrix.console.money.unaccounted_payments import UNACCOUNTED_PAGE, count_unaccounted
 from veltrix.console.people.applications import takes_answers
 from veltrix.domain.event import Event, EventSpec
@@ -30,6 +29,7 @@ from veltrix.ports.documents import Documents
 from veltrix.ports.notification.accounts import MailState
 from veltrix.registrations.summaries import EventSummary
 from veltrix.schemas.events import EventOut
+from veltrix.site.common.draw_view import is_beacon_overdue
 
 _ACCOUNT: Final = "/console/payment-account"
 _MAIL_ACCOUNT: Final = "/console/mail-account"

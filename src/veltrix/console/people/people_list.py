@@ -143,7 +143,7 @@ def shortcuts_of(
         (words["due"], payments.get("due", 0), {"payment": "due"}),
         (words["refund"], payments.get("refund_owed", 0), {"payment": "refund_owed"}),
         (words["waitlist"], waiting, {"status": "waitlisted"}),
-        (statuses["entered"], entered, {"status": "entered"}),
+        (visitor.text["draw"]["entries"], totals.registrations.get("entered", 0), {"status": "entered"}),
         (statuses["unverified"], totals.registrations.get("unverified", 0), {"status": "unverified"}),
         (words["returned"], totals.returned_mails, {"mail": "returned"}),
         (words["twice"], totals.registered_twice, {"twice": "true"}),

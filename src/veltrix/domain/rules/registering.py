@@ -162,7 +162,7 @@ def _enter(context: Context, body: Register) -> Decided:
     if is_late:
         refusal = refusal or person_limit_refusal(context, body.person, len(body.categories))
     if not could_ever_fit(event, need):
-        refusal = refusal or refused(Refusal.FULL, "the party is larger than the event")
+        refusal = refusal or refused(Refusal.PARTY_TOO_LARGE, "the party is larger than the event")
     refusal = refusal or entries_refusal(context)
     if is_late:
         refusal = refusal or _limit_unpaid(context, body, registration)

@@ -239,6 +239,7 @@ class Variant(NamedTuple):
     is_late: bool = False
     """The reader's entry is not on the list of the draw, which had so many `entries`."""
     entries: int = 0
+    beacon_given_up: bool = False
 
 
 @dataclass(slots=True)
@@ -422,6 +423,7 @@ class PreparedTemplate:
             "commitment": spec.draw.commitment if spec.draw else "",
             "entries": self._fmt.count(variant.entries) if variant.entries else "",
             "is_late": variant.is_late,
+            "beacon_given_up": variant.beacon_given_up,
         }
 
     def _card_values(self, variant: Variant) -> dict[str, object]:

@@ -332,9 +332,11 @@ def _variant(
             approved=data.fact.reason == APPROVED, has_decline_note=bool(person.decline_note)
         )
     if registration.entry:
-        entries = data.event.draw.entries if data.event.draw else 0
+        draw = data.event.draw
         variant = variant._replace(
-            is_late=registration.status in ACTIVE and not registration.entry.listed, entries=entries
+            is_late=registration.status in ACTIVE and not registration.entry.listed,
+            entries=draw.entries if draw else 0,
+            beacon_given_up=draw is not None and draw.given_up_ms is not None,
         )
     if kind is NoticeKind.EXPIRED and registration.approved:
         variant = variant._replace(was_application=True)

@@ -28,14 +28,14 @@ class DrawView(NamedTuple):
 
 class EntryView(NamedTuple):
     """An order's part in a draw. `code` is empty unless it is on the list, `time` once entries have closed,
-    and `place` before the draw. `last_seated` says how far the tickets went."""
+    and `place` before the draw. `why_seated` and `why_waiting` explain its result."""
 
     code: str
     time: str
     place: str
     entries: str
-    last_seated: str
-    has_won: bool
+    why_seated: str
+    why_waiting: str
     is_drawn: bool
 
 
@@ -59,20 +59,31 @@ def awaits_draw(event: Event) -> bool:
     return event.spec.draw is not None and (event.draw is None or event.draw.finished_ms is None)
 
 
+def is_beacon_overdue(event: Event, now_ms: int) -> bool:
+    """Whether the organizer may give up on the beacon."""
+    from_ms = event.draw.give_up_from_ms if event.draw and event.has_pending_draw else None
+    return from_ms is not None and from_ms <= now_ms
+
+
 def entry_view(registration: Registration, event: Event, fmt: Formatter) -> EntryView | None:
     draw, entry, progress = event.spec.draw, registration.entry, event.draw
     if draw is None or not entry or event.status is EventStatus.CANCELLED:
         return None
     is_open, place = event.draw_phase(fmt.now_ms) is DrawPhase.OPEN, drawn_place(registration)
-    last_place = progress.last_seated_place if progress and progress.finished_ms else 0
-    last_seated = texts(fmt.language, "pages")["entry"]["last_seated"]
+    words, why_seated, why_waiting = texts(fmt.language, "pages")["entry"], "", ""
+    last_place = (progress.last_seated_place or 0) if progress and progress.finished_ms else place
+    if place and registration.status in SEATED:
+        why_seated = words["won" if place <= last_place else "moved_up"]
+    elif place and registration.status is RegistrationStatus.WAITLISTED:
+        has_run_out = 0 < last_place < place
+        why_waiting = words["last_seated" if has_run_out else "too_few"].format(place=fmt.count(last_place))
     return EntryView(
         code=short_entry(entry_id(registration.id)) if entry.listed else "",
         time=event_moment(draw.closes_ms, event.spec, fmt) if is_open else "",
         place=fmt.count(place) if place and registration.status in ACTIVE else "",
         entries=fmt.count(progress.entries) if progress else "",
-        last_seated=last_seated.format(place=fmt.count(last_place)) if last_place else "",
-        has_won=registration.status in SEATED and 0 < place <= (last_place or place),
+        why_seated=why_seated,
+        why_waiting=why_waiting,
         is_drawn=progress is not None and progress.revealed_ms is not None,
     )
 
@@ -100,6 +111,8 @@ def entry_status(registration: Registration, event: Event, fmt: Formatter) -> tu
         return words["late"], words["late_lead"]
     if phase is DrawPhase.OPEN:
         return words["entered"], ""
+    if is_beacon_overdue(event, fmt.now_ms):
+        return words["entered"], words["overdue_lead"]
     has_given_up = event.draw is not None and event.draw.given_up_ms is not None
     awaits_beacon = phase is DrawPhase.CLOSED and draw is not None and draw.beacon and not has_given_up
     return words["entered"], words["beacon_lead" if awaits_beacon else "drawing_lead"]

@@ -403,7 +403,8 @@ class RegistrationViewBuilder:
             key = "lead_held_unpaid" if self._awaits_payment() else lead
             return status, heading, text[key].format(deadline=deadline)
         if status is RegistrationStatus.WAITLISTED:
-            return status, heading, text["lead_waitlisted"].format(count=(self._waitlist_ahead or 0) + 1)
+            lead = "lead_party_waitlisted" if len(registration.tickets()) > 1 else "lead_waitlisted"
+            return status, heading, text[lead].format(count=(self._waitlist_ahead or 0) + 1)
         if status is RegistrationStatus.CANCELLED and all(
             seat.passed_on is not UNSET for seat in registration.seats
         ):

@@ -124,7 +124,8 @@ def _view(
     is_from_drand = proof.signature is not None and "test_beacon" not in weaknesses
     if proof.secret is not None and not caveats:
         caveats = [words["limit"]]
-    sentences = ("sealed", "listed", *(("beacon", "both") if proof.chain_hash else ("no_beacon", "alone")))
+    source = "given_up" if proof.given_up_at else "beacon" if proof.chain_hash else "no_beacon"
+    sentences = ("sealed", "listed", source, "both" if source == "beacon" else "alone")
     return DrawView(
         event_title=event.spec.title.best(fmt.language),
         back=back,
@@ -151,7 +152,8 @@ def _weaknesses(event: Event, proof: DrawProof) -> list[str]:
     applies = {
         "no_beacon": proof.chain_hash is None and proof.secret is not None,
         "given_up": proof.given_up_at is not None,
-        "test_beacon": proof.public_key not in (None, draw_protocol.QUICKNET.public_key),
+        "test_beacon": proof.given_up_at is None
+        and proof.public_key not in (None, draw_protocol.QUICKNET.public_key),
         "late": late_ms >= draw_protocol.ROUND_DELAY_MS,
     }
     return [weakness for weakness, holds in applies.items() if holds]

@@ -321,7 +321,7 @@ class EmailChangeOperations:
             raise invalid_body(*faults)
         if registration.status not in ACTIVE:
             raise Problem(Refusal.NOT_ACTIVE.value)
-        if registration.approved and subject.seat is None:
+        if registration.has_fixed_address and subject.seat is None:
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
         person = await self._person(registration, subject.seat)
         wait_s = self._rate_limits.take(

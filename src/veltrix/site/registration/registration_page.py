@@ -296,8 +296,7 @@ class RegistrationRenderer:
         parts = {name: await part(request, subject) for name, part in self._parts.items()}
         fmt, done = self._pages.formatter(request), lenient_query(request.scope).get("done", "")
         registration = subject.registration
-        is_fixed = registration.approved or registration.status is RegistrationStatus.ENTERED
-        changes_address = view.may_change and not (is_fixed and subject.seat is None)
+        changes_address = view.may_change and not (registration.has_fixed_address and subject.seat is None)
         page = OrderPageBuilder(subject, event, view, parts, fmt).build(
             request.branding.colour, translated.validity
         )

@@ -9,10 +9,11 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from tests.support.console.browsing import a_console
-from tests.support.draws import open_draw
-from tests.support.house import QUICK
+from tests.support.draws import OPEN_FOR_MS, draw_body, open_draw
+from tests.support.house import EVENT, QUICK
 from tests.support.planning import CALIBRATION
 from veltrix.domain.draw_protocol import short_entry
+from veltrix.encoding.wire import rfc3339
 from veltrix.planning.store import save_calibration
 from veltrix.ports.members import Role
 from veltrix.texts import LANGUAGES, texts
@@ -108,7 +109,7 @@ async def test_the_pages_follow_a_draw_through_its_phases():
         unverified = (await draw.request("Edna"))["registration"]
         assert "Entries 4 Tickets asked for 5 E-mail not confirmed 1" in words_of(await ada.open(base))
         people = words_of(await ada.open(f"{base}/people"))
-        assert "Everybody 5 In the draw 5 E-mail not confirmed 1" in people
+        assert "Everybody 5 Entries 4 E-mail not confirmed 1" in people
         assert people.count("in the draw") == 4 and "Edna" not in people
         assert "Edna" in await ada.open(f"{base}/people?status=unverified")
         assert "counts only once" in await ada.open(f"{base}/people/{unverified['id']}")
@@ -183,3 +184,49 @@ async def test_the_planner_suggests_a_draw_only_to_an_event_that_could_have_one(
         assert ["A draw would be fairer" in page for page in pages] == [True, False, False]
         assert "If they enter over a day, the longest wait is 1 second instead of" in pages[0]
         assert "Tickets are drawn" in pages[2] and "Sold out" not in pages[2]
+
+
+async def a_draft(house, **changes):
+    await house.adopted()
+    free = {"categories": [{"key": "std", "title": "Standard"}], "draw": draw_body(house)}
+    made = await house.organizer.post("/v1/events", json=EVENT | free | changes)
+    assert made.status_code == 201, made.text
+    return made.json()["id"]
+
+
+@pytest.mark.parametrize("reason", ["passed", "before the sale"])
+async def test_a_draft_opens_only_with_time_to_enter_its_draw(reason):
+    """Otherwise the draw would be empty, and the fastest would get the tickets."""
+    async with a_console() as (house, _, browser):
+        opens_at = rfc3339((house.clock.now_ms() + 2 * OPEN_FOR_MS) // 1000 * 1000)
+        event = await a_draft(house, **({} if reason == "passed" else {"windows": [{"opens_at": opens_at}]}))
+        if reason == "passed":
+            now_ms = house.clock.now_ms
+            house.clock.now_ms = lambda: now_ms() + OPEN_FOR_MS
+        base, ada = f"/console/events/{event}", await browser()
+        for path in f"{base}/opening", base:
+            assert "Nobody could enter" in await ada.open(base)
+            await ada.send({"action": "open"}, path)
+            assert (await event_of(house, event))["status"] == "draft"
+        await ada.open(f"{base}/settings/draw")
+        await ada.send({"draw": "1", "draw_closes": (await in_hours(house, event, 2))[0], "draw_beacon": "1"})
+        assert "Draw on" in await ada.open(base)
+        await ada.send({}, f"{base}/opening")
+        assert (await event_of(house, event))["status"] == "open"
+
+
+async def test_the_checklist_of_a_draw_needs_mail_and_has_the_winners_time_to_pay():
+    """Entrants confirm by mail, and the days of a bank transfer do not apply to them."""
+    async with a_console(replace(QUICK, mail_leaves=False)) as (house, _, browser):
+        event, ada = await a_draft(house), await browser()
+        base = f"/console/events/{event}"
+        assert "Nobody can enter the draw" in await ada.open(base)
+        await ada.send({}, f"{base}/opening")
+        assert (await event_of(house, event))["status"] == "draft"
+        paid = {
+            "categories": [EVENT["categories"][0] | {"price": {"amount_minor": 900, "currency": "EUR"}}],
+            "payment": {"transfer": {"account_holder": "Acme", "iban": "DE89370400440532013000"}},
+        }
+        assert (await house.organizer.patch(f"/v1/events/{event}", json=paid)).is_success
+        page = await ada.open(base)
+        assert "Winners have 3 days to pay" in page and "14 days" not in page

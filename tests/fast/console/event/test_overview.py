@@ -229,7 +229,7 @@ async def test_the_waitlist_counts_people():
         event = await house.open_event(**PRICED, waitlist={"size": 9})
         await house.register(event, person("Ada", seats=3))
         await house.register(event, person("Bo", seats=2))
-        assert "Waitlist 2 Show" in plain(await (await browser()).open(f"/console/events/{event}"))
+        assert "Waitlist 2 in 1 order" in plain(await (await browser()).open(f"/console/events/{event}"))
 
 
 async def test_an_early_price_counts_as_its_ticket():

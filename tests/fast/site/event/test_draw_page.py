@@ -69,3 +69,14 @@ async def test_an_event_without_a_draw_has_no_such_pages():
         link = (await house.register(event)).json()["link"]
         for path in ("/e/acme/plain/draw", f"/r/{link}/draw"):
             assert (await house.public.get(path)).status_code == 404
+
+
+async def test_after_giving_up_nothing_describes_the_beacon_as_used():
+    """Not even a beacon for tests."""
+    async with a_house(quick(beacon_public_key="a" * 192)) as house:
+        draw = await open_draw(house)
+        await draw.make_beacon_overdue()
+        assert (await house.organizer.post(f"/v1/events/{draw.event}/draw/give-up-beacon")).is_success
+        page = (await house.public.get(draw_page_path(await draw.finish()))).text
+    assert "gave up waiting" in page and "The secret number shuffles" in page
+    assert not re.search("Both numbers|Only then|test source", page)

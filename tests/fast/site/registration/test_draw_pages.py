@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 
 import pytest
 
+from tests.support import draws
 from tests.support.house import a_house, person, quick, strong_key
 from tests.support.site.entrants import entered, open_draw, pass_time, unverified
 from tests.support.site.outline import Outline
 from veltrix.domain.draw_protocol import entry_id, short_entry
+from veltrix.formatting.formatter import Formatter
+from veltrix.site.common.draw_view import entry_view
 from veltrix.texts import LANGUAGES, texts
 
 WORDS = texts("en", "pages")["entry"]
@@ -123,10 +127,11 @@ async def test_each_result_has_its_own_place(payment):
         for path in paths:
             html = await page(house, path)
             pages[int(re.search(r"Your place in the draw (\d) of 4", seen(html))[1])] = html
-            assert WORDS["check"] in html and "went to place 1." in html
+            assert WORDS["check"] in html
             for language in LANGUAGES:
                 await page(house, f"{path}?lang={language}")
         assert ("Please transfer" if payment else "You’re going") in pages[1]
+        assert ["went to place 1." in pages[place] for place in (1, 2, 3, 4)] == [False, True, True, True]
         assert "next in line" in pages[2] and "number 3 in line" in pages[4]
         assert not any("data-stream" in pages[place] for place in (2, 3, 4))
         public = await page(house, f"/e/{event}")
@@ -147,3 +152,49 @@ async def test_an_entrant_without_a_script_is_shown_no_place_in_line():
         assert words["line_order"] not in await page(
             house, sent.url.join(sent.headers["location"]).join(reload)
         )
+
+
+async def test_a_party_that_did_not_fit_reads_why():
+    """It is not promised the next tickets, nor told of places behind it that won."""
+    async with a_house() as house:
+        draw = await draws.open_draw(house, beacon=False)
+        entries = [await draw.enter(name, seats=2) for name in ("Ada", "Bob")]
+        event = await draw.finish()
+        [waiting] = [entry for entry in entries if (await draw.stored(entry)).status == "waitlisted"]
+        text = await page(house, f"/r/{waiting['link']}")
+        assert "next in line" not in text and "number 1 in line. Smaller orders may" in text
+        overtaken = replace(event, draw=replace(event.draw, last_seated_place=3))
+        view = entry_view(await draw.stored(waiting), overtaken, Formatter("en", house.clock.now_ms()))
+        assert view.why_waiting == WORDS["too_few"]
+
+
+async def test_who_moved_up_reads_why_they_pay():
+    """And no longer that the tickets ran out before their place."""
+    async with a_house() as house:
+        event = await open_draw(house, payment={"transfer": PAID["transfer"]})
+        paths = [await entered(house, event, name) for name in ("Ada", "Bob")]
+        await pass_time(house, event, "finished_ms")
+        winner, other = paths if WORDS["won"] in await page(house, paths[0]) else reversed(paths)
+        await house.public.post(f"{winner}/cancel", data={"key": strong_key()})
+        text = await page(house, other)
+        assert WORDS["moved_up"] in text and WORDS["won"] not in text and "went to place" not in text
+
+
+async def test_an_entrant_reads_that_the_beacon_is_overdue():
+    """Until then, waiting for it is normal."""
+    async with a_house() as house:
+        draw = await draws.open_draw(house)
+        path = f"/r/{(await draw.enter())['link']}"
+        await draw.make_beacon_overdue()
+        assert WORDS["overdue_lead"] in await page(house, path)
+
+
+async def test_what_an_entry_cannot_do_is_refused_at_once():
+    """More tickets than the event has are not "sold out", and no useless link goes to a new address."""
+    async with a_house() as house:
+        draw = await draws.open_draw(house)
+        assert "party_too_large" in (await house.register(draw.event, person("Bob", seats=4))).text
+        link = (await draw.enter())["link"]
+        moved = await house.public.post(f"/v1/registrations/{link}/address", json={"email": "b@example.org"})
+        assert "organizer_must_change" in moved.text
+        assert "Keep everything" not in await page(house, f"/r/{link}/cancel")

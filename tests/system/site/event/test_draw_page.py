@@ -60,10 +60,10 @@ async def test_an_entrant_checks_the_draw(tmp_path):
             swap.update(old=b"", down=True)
             await tab.open(url + draw_page_path(event))
             await shown(tab, "ready")
-            await tab.click("Check the draw")
+            await tab.click("Start the check")
             assert "didn’t load" in await shown(tab, "unreachable")
             swap.clear()
-            await tab.click("Check the draw")
+            await tab.click("Start the check")
             assert "The closed list is unchanged" in await shown(tab, "passed")
 
             await tab.open(f"{url}/r/{only['link']}/draw")
