@@ -12,7 +12,7 @@ import pytest
 from tests.support.domain.account_laws import JournalSums
 from tests.support.released import rules_sources as sources
 from tests.support.released.rules_comparison import compare, recorded_logs
-from tests.support.released.rules_replay import decide, recorded_versions
+from tests.support.released.rules_replay import decide
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.state import PartitionState
 from veltrix.encoding.wire import decode_fact
@@ -27,7 +27,7 @@ SEEDS = [
 ]
 
 
-@pytest.mark.parametrize("version", recorded_versions())
+@pytest.mark.parametrize("version", range(1, LAST_LEGACY_RULES + 1))
 def test_recorded_commands_are_decided_alike(version: int):
     """The commands of each recording get the same results under both versions."""
     assert sum(compare(log, LAST_LEGACY_RULES) for log in recorded_logs(version)) > 500

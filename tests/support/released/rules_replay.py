@@ -14,6 +14,7 @@ from typing import Any, Final
 import msgspec
 
 from tests.support.paths import RELEASED
+from tests.support.released.parts import read_parts
 from veltrix.domain.state import PartitionState
 from veltrix.encoding.wire import encode_fact
 from veltrix.ports.ledger import Term
@@ -77,7 +78,7 @@ def recorded_versions() -> list[int]:
 
 def read_recording(path: Path) -> Recording:
     """Read a recording."""
-    return msgspec.json.decode(lzma.decompress(path.read_bytes()), type=Recording)
+    return msgspec.json.decode(lzma.decompress(read_parts(path)), type=Recording)
 
 
 def compress(recording: Recording) -> bytes:

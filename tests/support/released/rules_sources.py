@@ -23,6 +23,7 @@ from tests.support.domain.partition import (
     under_rules,
     with_capacity,
 )
+from tests.support.draws import PartitionDraw
 from veltrix.adapters.memory import MemoryLog
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor, Envelope
@@ -40,6 +41,12 @@ WALK_STEPS: Final = 100
 ADDED_COMMANDS: Final = 12
 DAY_MS: Final = 86_400_000
 PAUSES_MS: Final = (*[0] * 12, 1_000, 60_000, 3_600_000, DAY_MS, 15 * DAY_MS, 120 * DAY_MS, 2_000 * DAY_MS)
+ABOUT_EVENTS: Final = (
+    *(commands.CancelEvent(), commands.EndEvent(), commands.DeleteEvent()) * 2,
+    commands.CancelDay("day-2", refund=True),
+    commands.GiveUpBeacon(),
+    commands.MarkRestored(NOW_MS, skip_seats=100),
+)
 
 
 @dataclass(frozen=True)
@@ -176,7 +183,16 @@ def unusual_records(rules_version: int) -> Log:
 
 def logs_at_limits(rules_version: int) -> list[Log]:
     """Return logs that exceed the limits which random commands do not reach."""
-    return [_long_waitlist(rules_version), _crowded_registration(rules_version)]
+    logs = [_long_waitlist(rules_version), _crowded_registration(rules_version)]
+    return [*logs, _large_draw()] if commands.CloseDraw in RULES[rules_version].steps else logs
+
+
+def _large_draw() -> Log:
+    draw = PartitionDraw()
+    for _ in range(limits.DRAWN_PER_DECISION + 1):
+        draw.enter()
+    draw.finish()
+    return _log_of("more entries than fit into a decision", draw.partition)
 
 
 def _long_waitlist(rules_version: int) -> Log:
@@ -273,7 +289,7 @@ def _varied(envelope: Envelope, random: Random) -> Envelope:
     """Return the command itself or another one about the same subject, perhaps from another sender."""
     body: Any = envelope.body
     if random.random() < 0.05:
-        body = random.choice([commands.CancelEvent(), commands.EndEvent(), commands.DeleteEvent()])
+        body = random.choice(ABOUT_EVENTS)
     elif getattr(body, "registration", "") and random.random() < 0.5:
         body = _command_about(body.registration, envelope, random)
     senders: list[dict[str, Any]] = [
@@ -292,10 +308,12 @@ def _command_about(registration: str, envelope: Envelope, random: Random) -> com
     return random.choice(
         [
             commands.AddTicket(registration, category_key),
+            commands.Approve(registration),
             commands.Cancel(registration, random.choice([None, seat])),
             commands.ChangeAnswers(registration, person, box, 1),
             commands.ConfirmHold(registration),
             commands.CorrectCard(registration, random.choice([-1, 1])),
+            commands.Decline(registration, person),
             commands.EndPractice(registration),
             commands.ExpireHold(registration, random.randint(1, 2)),
             commands.ExtendHold(registration, 600),
@@ -304,11 +322,14 @@ def _command_about(registration: str, envelope: Envelope, random: Random) -> com
             commands.OpenPayment(registration, "payment-1"),
             commands.QuestionPayment(registration, "question-1", answered=random.random() < 0.3),
             commands.RecordPayment(registration, person, random.choice([-1_000, 100, 2_500, 20_000])),
+            commands.RefundDay(registration, "day-2"),
             commands.ReleaseHold(registration),
             commands.RemoveAttendee(registration, person, box, seat),
             commands.ReturnMoney(registration, percent=random.choice([UNSET, 50])),
             commands.ReturnVisit(registration, "visit-1"),
+            commands.SettleAccount(registration),
             commands.Transfer(registration, "person-2", box, random.choice([None, seat])),
+            commands.VerifyEntry(registration, person, person),
             commands.Withdraw(registration),
         ]
     )

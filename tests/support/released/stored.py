@@ -20,6 +20,8 @@ from tests.support.filling.platform import Question
 from tests.support.filling.served import Connect
 from tests.support.paths import RELEASED
 from tests.support.released.contents import content_of
+from tests.support.released.parts import read_parts
+from veltrix import __version__
 from veltrix.ports.log import LogRecord
 
 ORGANIZER = "acme"
@@ -89,9 +91,7 @@ class Release:
         return lzma.decompress(self._read(f"{database}.sql.xz")).decode()
 
     def _read(self, name: str) -> bytes:
-        """A file, with the parts `NAME.part2` … that follow if it is large."""
-        parts = [self.folder / name, *sorted(self.folder.glob(f"{name}.part*"))]
-        return b"".join(part.read_bytes() for part in parts)
+        return read_parts(self.folder / name)
 
     def _lines(self, name: str) -> Iterator[Any]:
         with lzma.open(io.BytesIO(self._read(f"{name}.jsonl.xz")), "rt", encoding="utf-8") as lines:
@@ -103,6 +103,8 @@ RELEASES = sorted(
     key=lambda release: release.time_ms("embedded"),
 )
 """The oldest first."""
+PREVIOUS_RELEASE = next(release for release in reversed(RELEASES) if release.folder.name != __version__)
+"""The one from which operators update to this version."""
 
 
 async def answers_to(

@@ -43,6 +43,7 @@ from tests.support.filling.served import (
 from tests.support.moving.prepared import Cluster
 from tests.support.paths import RELEASED
 from tests.support.released.offered import offered
+from tests.support.released.parts import write_parts
 from tests.support.released.questions import (
     get_operations,
     is_refusal,
@@ -58,7 +59,6 @@ from veltrix.domain import limits
 from veltrix.lab.cluster.tools import Tools
 
 PARTITIONS = 12
-FILE_MAX_BYTES = 480_000
 ORGANIZERS = ("acme", "beta", MERCHANT)
 ADVANCE_SALE_MS = 32 * limits.DAY_MS
 """How long ago the first invoices were written: in an earlier month, whatever the day."""
@@ -204,24 +204,19 @@ def dumped(cluster: Cluster, database: str) -> bytes:
     return b"".join(line for line in text.splitlines(keepends=True) if not line.startswith(for_psql))
 
 
-def split_large_files(folder: Path) -> None:
-    """Keep every file within `FILE_MAX_BYTES`: the rest goes into `NAME.part2` and so on."""
-    for file in list(folder.iterdir()):
-        content = file.read_bytes()
-        for number, start in enumerate(range(0, len(content), FILE_MAX_BYTES), 1):
-            assert number < 10, "parts are read in the order of their names"
-            part = file if number == 1 else file.with_name(f"{file.name}.part{number}")
-            part.write_bytes(content[start : start + FILE_MAX_BYTES])
-
-
 def main(name: str) -> None:
     """Write all of it."""
     folder = RELEASED / name
-    folder.mkdir()
+    if folder.exists():
+        raise SystemExit(f"{name} is released, and its recording never changes.")
     with tempfile.TemporaryDirectory() as directory, hosting() as engines:
-        asyncio.run(write_embedded(folder, Path(directory)))
-        asyncio.run(write_cluster(folder, Path(directory), engines))
-    split_large_files(folder)
+        unfinished = Path(directory) / "recording"
+        unfinished.mkdir()
+        asyncio.run(write_embedded(unfinished, Path(directory)))
+        asyncio.run(write_cluster(unfinished, Path(directory), engines))
+        folder.mkdir()
+        for file in unfinished.iterdir():
+            write_parts(folder / file.name, file.read_bytes())
     before = {
         line for file in folder.parent.glob("*/offered.txt") for line in file.read_text("utf-8").splitlines()
     }

@@ -21,6 +21,7 @@ from typing import Any, Final
 import msgspec
 
 from tests.support.released import rules_sources as sources
+from tests.support.released.parts import write_parts
 from tests.support.released.rules_replay import (
     RECORDINGS,
     RecordedLog,
@@ -36,7 +37,7 @@ from tests.support.released.rules_sources import Log
 from veltrix import domain
 from veltrix.domain.decider import RULES
 from veltrix.domain.state import PartitionState
-from veltrix.lab.simulator.explore import features_of, seeds_with
+from veltrix.lab.simulator.explore import FIRST_DISASTER_SEED, features_of, seeds_with
 from veltrix.processing.batch import Poisoned
 
 API_TESTS: Final = (
@@ -51,6 +52,14 @@ API_TESTS: Final = (
     "tests/fast/payments/online/test_payment_races.py",
     "tests/fast/payments/test_refunds.py",
     "tests/fast/series/bookings/test_replaced_occurrences.py",
+    "tests/fast/series/test_rebooking.py",
+    "tests/fast/series/test_restores.py",
+    "tests/fast/events/test_days.py",
+    "tests/fast/events/test_draws.py",
+    "tests/fast/events/test_join_url.py",
+    "tests/fast/imports/test_moving_in.py",
+    "tests/fast/notification/test_day_mails.py",
+    "tests/fast/notification/test_ticket_mails.py",
 )
 TESTS: Final = (
     "tests/fast/domain",
@@ -61,6 +70,8 @@ TESTS: Final = (
 
 CONFERENCE_RULES: Final = 7
 """The simulator's conferences need this rules version."""
+COURSE_RULES: Final = 11
+"""So do its courses."""
 
 SEEDS_OF_A_KIND: Final = 3
 SIMULATED_RECORDS: Final = 300
@@ -131,11 +142,11 @@ def _results(log: Log) -> Iterator[Result]:
             return
 
 
-def measure(log: Log, rules_version: int) -> Candidate:
+def measure(log: Log, rules_version: int, max_records: int | None = LOG_MAX_RECORDS) -> Candidate:
     """Decide a log up to a record that would be quarantined, and note what it covers under this version."""
     state, results = PartitionState(log.partition), list[Result]()
     features: dict[Hashable, int] = {}
-    for append_ms, value in log.records[:LOG_MAX_RECORDS]:
+    for append_ms, value in log.records[:max_records]:
         is_under_version = state.rules_version == rules_version
         try:
             result, covered = _traced(state, append_ms, value)
@@ -203,6 +214,8 @@ def _simulated(rules_version: int) -> list[Candidate]:
     ]
     if rules_version >= CONFERENCE_RULES:
         kinds.append(seeds_with({"invoices", "bookings", "cards"}, 100 * rules_version))
+    if rules_version >= COURSE_RULES:
+        kinds.append(seeds_with({"courses", "rebookings"}, FIRST_DISASTER_SEED))
     seeds = [seed for kind in kinds for seed in itertools.islice(kind, SEEDS_OF_A_KIND)]
     logs = [log for seed in seeds for log in sources.simulated_logs(rules_version, seed)]
     return [measure(log, rules_version) for log in logs]
@@ -235,7 +248,7 @@ def record(rules_version: int, release: str, test_logs: Sequence[Log]) -> Record
     simulated = _simulated(rules_version)
     chosen = list(_simulated_sample(simulated, covered))
     for log in (sources.unusual_records(rules_version), *sources.logs_at_limits(rules_version)):
-        chosen.append(measure(sources.adopting(log, rules_version), rules_version))
+        chosen.append(measure(sources.adopting(log, rules_version), rules_version, max_records=None))
         covered.update(chosen[-1].features)
     logs = _other_logs(rules_version, test_logs, random)
     chosen += choose([*simulated, *(measure_with_neighbours(log, rules_version) for log in logs)], covered)
@@ -282,9 +295,10 @@ def main(arguments: Sequence[str], folder: Path = RECORDINGS) -> None:
     folder.mkdir(exist_ok=True)
     for version in versions:
         recording, path = record(version, options.release, test_logs), path_of(version, folder)
-        path.write_bytes(compress(recording))
+        content = compress(recording)
+        write_parts(path, content)
         records = sum(len(log.steps) for log in recording.logs)
-        sys.stdout.write(f"{path.name}: {records:,} records, {path.stat().st_size:,} bytes\n")
+        sys.stdout.write(f"{path.name}: {records:,} records, {len(content):,} bytes\n")
 
 
 if __name__ == "__main__":

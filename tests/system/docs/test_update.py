@@ -7,14 +7,16 @@ import zipfile
 
 import pytest
 
+from tests.support.cluster.releases import RELEASES
 from tests.support.docs import pages
 from tests.support.docs.server.commands import commands
 from tests.support.docs.server.machine import build_wheel, needs_root, run_as_root
 from tests.support.engines import unavailable
 from tests.support.paths import ROOT
-from tests.support.released.stored import RELEASES, Asked, unexplained
+from tests.support.released.stored import PREVIOUS_RELEASE, Asked, unexplained
+from veltrix import __version__
 
-RELEASE = "af5e7c82"  # 0.7.0
+PREVIOUS = PREVIOUS_RELEASE.folder.name
 SETTINGS = """
 [data]
 directory = "/var/lib/veltrix"
@@ -28,10 +30,10 @@ stripe_url = "http://127.0.0.1:1"  # the release's data has an account; no provi
 
 def released(folder):
     """The files of the last release."""
-    command = ["git", "archive", "--format=zip", RELEASE]
+    command = ["git", "archive", "--format=zip", RELEASES[PREVIOUS]]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
     if done.returncode:
-        unavailable(f"the update from {RELEASE} needs a checkout with history: git fetch --unshallow")
+        unavailable(f"the update from {PREVIOUS} needs a checkout with history: git fetch --unshallow")
     with zipfile.ZipFile(io.BytesIO(done.stdout)) as archive:
         archive.extractall(folder)
 
@@ -60,7 +62,7 @@ def test_the_last_release_is_updated_and_put_back(tmp_path):
     (tmp_path / "veltrix.toml").write_text(SETTINGS)
     data = tmp_path / "machine" / "lib" / "veltrix"
     data.mkdir(parents=True)
-    RELEASES[-1].unpack_embedded(data)
+    PREVIOUS_RELEASE.unpack_embedded(data)
     update, back = commands("operators/updating.md", new.name, "Update one machine")
     ask = "/opt/veltrix/bin/veltrix --version; $TOOLS/python-with-tests -m tests.support.docs.server.ask"
     steps = [
@@ -75,10 +77,10 @@ def test_the_last_release_is_updated_and_put_back(tmp_path):
     said = run_as_root(tmp_path, "\n".join(steps))
     before, after, back = [answers(tmp_path / f"{name}.json") for name in ("before", "after", "back")]
     assert [line.split()[1] for line in said.splitlines() if line.startswith("veltrix 0")] == [
-        "0.7.0",
-        "0.8.0.dev0",  # the last step of the update
-        "0.8.0.dev0",
-        "0.7.0",
+        PREVIOUS,
+        __version__,  # the last step of the update
+        __version__,
+        PREVIOUS,
     ]
     assert "PASS" in said
     assert sum(answer.get("pages", []) != [] for answer in before.values() if isinstance(answer, dict)) > 0

@@ -20,7 +20,7 @@ CONNECTIONS = 50
 SHORT_S = 20.0
 FORM = {"Content-Type": "application/x-www-form-urlencoded"}
 REFRESH = re.compile(r'http-equiv="refresh" content="(\d+);url=([^"]+)"')
-WAITS = re.compile(r"about (\d+) (seconds|minutes)")
+WAITS = re.compile(r"about (\d+) (second|minute)")
 
 
 class Browsers:
@@ -68,7 +68,7 @@ async def buys(browsers, double, event, number):
         if following.startswith(double.url):
             break
         if found := WAITS.search(page.body.decode()):
-            told_s = told_s or int(found[1]) * (60 if found[2] == "minutes" else 1)
+            told_s = told_s or int(found[1]) * (60 if found[2] == "minute" else 1)
         await asyncio.sleep(int(after_s))
         page = await browsers.ask("GET", following)
     took_s, waited_s = time.monotonic() - began_s, time.monotonic() - shown_s

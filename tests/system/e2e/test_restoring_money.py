@@ -11,7 +11,8 @@ import pytest
 from tests.support.e2e.buyers import Buyer
 from tests.support.e2e.running import Platform, person, until
 from tests.support.filling.provider import Provider, restored_provider
-from tests.support.released.stored import RELEASES
+from tests.support.paths import RELEASED
+from tests.support.released.stored import Release
 
 ONLINE = {"payment": {"online": {}}, "refund_steps": [{"hours": 24, "percent": 80}]}
 
@@ -85,9 +86,9 @@ async def test_the_restore_passes_only_once_the_money_is_settled(platform: Platf
 
 @pytest.mark.alike
 @pytest.mark.parametrize("rules_version", ["10", "11"])
-async def test_the_data_of_the_last_release_is_compared(tmp_path, rules_version) -> None:
+async def test_the_data_of_an_earlier_release_is_compared(tmp_path, rules_version) -> None:
     """Its payments and refunds are recognized, and a refund that it lacks is taken over."""
-    release, platform = RELEASES[-1], Platform(tmp_path / "data")
+    release, platform = Release(RELEASED / "0.7.0"), Platform(tmp_path / "data")
     platform.directory.mkdir(mode=0o700)
     release.unpack_embedded(platform.directory)
     platform.settings["VELTRIX_PROCESSING_RULES_VERSION"] = rules_version

@@ -1,6 +1,6 @@
 """Writes what a released version's platform shows of events, people and documents into the file $1.
 
-It runs on port 8080 with the data of the last release, as `tests/released` keeps them.
+It runs on port 8080 with the data of the previous release, as `tests/released` keeps them.
 """
 
 from __future__ import annotations
@@ -16,9 +16,8 @@ import httpx
 import pypdfium2
 
 from tests.support.filling.platform import Question
-from tests.support.released.stored import RELEASES, answers_to
+from tests.support.released.stored import PREVIOUS_RELEASE, answers_to
 
-RELEASE = RELEASES[-1]
 SHOWN = ("/v1/events", "/v1/registrations", "/v1/members", "/v1/website", "/v1/branding", "/v1/templates")
 CHANGES_BY_ITSELF = re.compile(
     r"/(history|messages|doors|stream|report|answer-list)\b|/refund-files/|^/v1/registrations/[^/]+/export"
@@ -36,10 +35,10 @@ async def shown() -> list[list[Any]]:
     """Who saw what where."""
     questions = [
         Question(*asked, [])
-        for asked in RELEASE.answers("embedded")
+        for asked in PREVIOUS_RELEASE.answers("embedded")
         if asked.path.startswith(SHOWN) and not CHANGES_BY_ITSELF.search(asked.path)
     ]
-    answers = await answers_to(connect, RELEASE.users("embedded"), questions)
+    answers = await answers_to(connect, PREVIOUS_RELEASE.users("embedded"), questions)
     for answer in answers.values():
         if isinstance(answer, dict):
             answer.pop("as_of", None)  # the position in the log, which grows without any request
