@@ -11,6 +11,7 @@ from typing import Any
 from tests.support.filling.organizers import PICTURE, picture, team
 from tests.support.filling.platform import Platform, cookies_of, send
 from tests.support.house import strong_key
+from tests.support.payments.questions import statement
 
 QUESTIONS: list[dict[str, Any]] = [
     {
@@ -203,6 +204,7 @@ async def conference(platform: Platform) -> str:
     await platform.api("acme", "PUT", f"/v1/events/{made}/short-address", {"word": "devdays"})
     await team(platform, made)
     ben = await _payments(platform, made)
+    await _bank_problems(platform)
     door = await _codes(platform, made)
     await _changes(platform, made, ben, door)
     await _at_the_door(platform, made, door)
@@ -302,6 +304,30 @@ async def _payments(platform: Platform, event: str) -> dict[str, Any]:
     platform.example("", ref=ada["link"])
     platform.ask("", f"/r/{ada['link']}", has=["Dev Days", "Ada Lovelace", "Byron King"])
     return ben
+
+
+async def _bank_problems(platform: Platform) -> None:
+    """A refund to the account that paid, which the bank returned, and a dismissed payment question."""
+    categories = [{"key": "seat", "title": "Seat", "price": _euros(2500)}]
+    event = await platform.event("acme", "bank", categories=categories, payment={"transfer": TRANSFER})
+    buyer = await platform.guest(event, "Rolf Returned", payment="transfer")
+    day = datetime.now(UTC).date()
+    rows = [
+        f"{day},25.00,Rolf Returned,DE78370400440000000111,{buyer['payment']['reference']}",
+        f"{day},7.77,Gerd Gift,DE31370400440000000666,a gift",
+    ]
+    file = {"content": statement(*rows), "content_type": "text/csv"}
+    await platform.api("acme", "POST", "/v1/bank-statements", **file)
+    questions = (await platform.api("acme", "GET", "/v1/payment-questions"))["items"]
+    (gift,) = [question["id"] for question in questions if question["amount_minor"] == 777]
+    await platform.api("acme", "POST", f"/v1/payment-questions/{gift}/dismiss")
+    platform.ask("acme", "/v1/payment-questions?dismissed=true")
+    await platform.act(buyer["id"], "cancel", who="acme")
+    await platform.act(buyer["id"], "money-returns", who="acme")
+    files = f"/v1/events/{event}/refund-files"
+    path = f"{files}/{(await platform.api('acme', 'POST', files))['id']}"
+    await platform.api("acme", "POST", f"{path}/sent")
+    await platform.api("acme", "POST", f"{path}/returned", {"transfer": 1})
 
 
 async def _codes(platform: Platform, event: str) -> dict[str, Any]:

@@ -10,10 +10,10 @@ from email.policy import default
 from urllib.parse import urlsplit
 from zoneinfo import ZoneInfo
 
+from tests.support.filling.admission import admit, confirm_by_mail
 from tests.support.filling.conference import conference
 from tests.support.filling.organizers import organize
 from tests.support.filling.platform import Platform
-from tests.support.site.mailed_codes import mailed_code
 
 END_S = 125
 """After this time the shortest event has ended, and holds have expired."""
@@ -64,6 +64,7 @@ async def fill(platform: Platform) -> None:
     event = await conference(platform)
     others = await _other_events(platform)
     await _tokyo(platform)
+    await admit(platform)
     draw = await _draw(platform)
     await platform.later(END_S)
     await _drawn(platform, draw)
@@ -177,23 +178,18 @@ async def _applications(platform: Platform) -> None:
 
 
 async def _draw(platform: Platform) -> str:
-    """A draw for one seat that closes within `END_S`. Two people confirm their entries, and one does not."""
-    closes_at = (datetime.now(UTC) + timedelta(seconds=END_S - 5)).isoformat(timespec="seconds")
-    terms, pools = {"closes_at": closes_at, "beacon": False}, [{"key": "room", "capacity": 1}]
+    """A draw for one seat that is about to close. Two people confirm their entries, and one does not.
+
+    It closes within seconds, because a cluster's log time follows Kafka's clock, which cannot be moved.
+    """
+    terms, pools = {"closes_at": "2031-05-01T08:00:00Z", "beacon": False}, [{"key": "room", "capacity": 1}]
     event = await platform.event("acme", "raffle", title="Raffle", draw=terms, pools=pools)
     _, *entries = [await platform.guest(event, f"{name} Enters") for name in ("Edda", "Emil", "Enzo")]
-
-    def codes() -> list[str | None]:
-        mails = [mail for mail in platform.mails().values() if " Enters" in mail]
-        return [mailed_code(mails, entry["link"]) for entry in entries]
-
-    async def are_mailed() -> bool:
-        return all(codes())
-
-    await platform.until(are_mailed)
-    for entry, code in zip(entries, codes(), strict=True):
-        await platform.act(entry["link"], "confirm", {"mail_code": code})
+    for entry in entries:
+        await confirm_by_mail(platform, entry)
         platform.ask("", f"/r/{entry['link']}", f"/r/{entry['link']}/draw")
+    soon = (datetime.now(UTC) + timedelta(seconds=10)).isoformat(timespec="seconds")
+    await platform.api("acme", "PATCH", f"/v1/events/{event}", {"draw": {"closes_at": soon}})
     return event
 
 

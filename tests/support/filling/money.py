@@ -73,10 +73,12 @@ class Merchant:
         await self._platform.act(self._early_buyer["id"], "money-returns", who=MERCHANT)
         await self._refund_online()
         await self._refund_by_transfer()
+        await self._reverse_mistake()
         await self._pass_ticket_on()
         await self._sell_course()
         await self._sell_dates_and_pass()
         self._provider.pay_out("EUR")
+        await self._refund_without_balance()
         books = await self._api("POST", "/v1/invoice-books", {"month": self._advance_month})
         assert (await self._platform.job(MERCHANT, books))["status"] == "done"
 
@@ -124,6 +126,24 @@ class Merchant:
         await self._platform.until(is_disputed)
         undecided = await self._platform.guest(self._concert, "Opal Open", payment="online")
         await self._open_payment(undecided["link"])
+
+    async def _refund_without_balance(self) -> None:
+        """A refund that waits at the provider until the organizer tops up."""
+        buyer, payment = await self._buy_online(self._concert, "Quinn Queued")
+        self._provider.has_balance = False
+        refund = {"payment": payment, "amount_minor": 300, "accept_less": True}
+        await self._platform.act(buyer["id"], "refunds", refund, who=MERCHANT)
+
+        async def is_waiting() -> bool:
+            return bool((await self._api("GET", "/v1/waiting-refunds"))["sums"])
+
+        await self._platform.until(is_waiting)
+
+    async def _reverse_mistake(self) -> None:
+        """A payment that was recorded by mistake, and reversed."""
+        buyer = await self._buy_by_transfer("Mia Mistake")
+        mistake = {"amount_minor": -PRICE_MINOR, "mistaken": True}
+        await self._platform.act(buyer["id"], "payments", mistake, who=MERCHANT)
 
     async def _refund_by_transfer(self) -> None:
         """Refund files that were sent, discarded, and are on their way to the bank."""

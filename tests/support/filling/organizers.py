@@ -18,6 +18,7 @@ from PIL import Image
 
 from tests.support.console.browsing import Browser
 from tests.support.filling.platform import Platform, send
+from tests.support.house import strong_key
 
 PICTURE = {"content_type": "image/png"}
 MAIL = "Dear {{ name }},\n\n{{ seats }}\n\n{{ link }}\n\n{% if has_unsubscribe %}{{ unsubscribe }}{% endif %}"
@@ -39,7 +40,8 @@ async def organize(platform: Platform) -> list[str]:
     pages = {name: f"https://www.example.org/{name}" for name in ("imprint", "privacy")}
     look = {"name": "Acme e.V.", "colour": "#0a7d5a", "contact": "events@example.org", "logo": logo["id"]}
     await platform.api("acme", "PUT", "/v1/branding", look | pages)
-    await platform.api("acme", "PATCH", "/v1/legal-texts", {"terms": {"text": "# Refunds\n\nAsk **us**."}})
+    terms = {"terms": {"text": "# Refunds\n\nAsk **us**."}}
+    await platform.api("acme", "PATCH", "/v1/legal-texts", terms, idempotency_key=strong_key())
     await platform.api("beta", "PUT", "/v1/branding", {"name": "Beta GmbH", "colour": "#883355"})
     await owner.open("/console/events/new")
     begun = {"title": "Begun, not created", "venue": "Somewhere", "later": "1"}

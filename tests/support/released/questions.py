@@ -14,7 +14,7 @@ Json = dict[str, Any]
 REPRESENTATIONS = ("format", "by")
 """Optional parameters that choose the form of an answer. Every value is requested."""
 TEXT_FORMATS = ("json", "ndjson", "csv")
-TEXT_TYPES = {"application/json", "application/x-ndjson", "text/csv", "text/event-stream"}
+TEXT_TYPES = {"application/json", "application/x-ndjson", "text/csv", "text/plain", "text/event-stream"}
 EVENTS_WITH_DOCUMENTS = ("devdays", "concert")
 """The events that have most data. Their names need none of the fonts that differ between machines."""
 LISTS = {

@@ -111,7 +111,6 @@ async def _seen(full: bool) -> tuple[Pages, set[str]]:
     with tempfile.TemporaryDirectory() as directory:
         async with to_fill(Path(directory)) as (platform, _):
             await fill(platform)
-            await _add_course(platform)
             router = platform.connect.router
             console, public = Crawler(router, ("/console",)), Crawler(router, PUBLIC)
             found: Pages = {}
@@ -145,15 +144,6 @@ async def _compare_visitors(platform: Platform, pages: Pages) -> None:
                 compared.public.append(path)
                 if answers[0].content != answers[1].content or any(answer.cookies for answer in answers):
                     compared.broken.append(f"{path} is public, but not the same for everybody")
-
-
-async def _add_course(platform: Platform) -> None:
-    """An online event with days, of which one is cancelled."""
-    days = {"starts_at": "2031-06-10T09:00", "ends_at": "2031-06-10T17:00", "rule": "FREQ=WEEKLY;COUNT=3"}
-    fields = {"days": days, "ends_at": "2031-06-24T17:00", "join_url": "https://meet.example.org/clay"}
-    event = await platform.event("acme", "clay", **fields)
-    await platform.guest(event, "Cleo Clay")
-    await platform.api("acme", "POST", f"/v1/events/{event}/days/day-2/cancel", {})
 
 
 async def _lost(client: httpx.AsyncClient) -> Seen:

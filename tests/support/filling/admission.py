@@ -1,0 +1,114 @@
+"""Ways to a seat other than ordering it: invitations, added guests, provisional orders, and an open draw."""
+
+from __future__ import annotations
+
+import re
+from typing import Any
+
+from tests.support.filling.conference import TRANSFER
+from tests.support.filling.platform import Platform
+from tests.support.notification.mail_server import MailServer, serving
+from tests.support.site.mailed_codes import mailed_code
+
+PAID: dict[str, Any] = {
+    "categories": [{"key": "seat", "title": "Seat", "price": {"amount_minor": 6000, "currency": "EUR"}}],
+    "payment": {"transfer": TRANSFER},
+}
+
+
+async def admit(platform: Platform) -> None:
+    await _course(platform)
+    await _invited_only(platform)
+    await _unpaid_limit(platform)
+    await _open_draw(platform)
+
+
+async def _course(platform: Platform) -> None:
+    """An online event with days: one is moved, and one is cancelled with a refund. Some guests were added."""
+    days = {"starts_at": "2031-06-10T09:00", "ends_at": "2031-06-10T17:00", "rule": "FREQ=WEEKLY;COUNT=4"}
+    fields = {"days": days, "ends_at": "2031-07-01T17:00", "join_url": "https://meet.example.org/clay"}
+    event = await platform.event("acme", "clay", **PAID, **fields)
+    cleo = await platform.guest(event, "Cleo Clay", payment="transfer")
+    await platform.act(cleo["id"], "payments", {"amount_minor": 6000}, who="acme")
+    for name, arrangement in {"Fritz": "free", "Elsa": "paid_elsewhere", "Lars": "pay_later"}.items():
+        await platform.guest(event, f"{name} Added", who="acme", arrangement=arrangement)
+    path = f"/v1/events/{event}/days"
+    moved = {"starts_at": "2031-06-25T09:00", "ends_at": "2031-06-25T17:00"}
+    await platform.api("acme", "POST", f"{path}/day-3/move", moved)
+    await platform.api("acme", "POST", f"{path}/day-2/cancel", {"refund": True})
+
+    async def is_refunded() -> bool:
+        shown = await platform.api("acme", "GET", f"/v1/registrations/{cleo['id']}")
+        return shown["registration"]["payment"]["due_minor"] < 0
+
+    await platform.until(is_refunded)
+    platform.example("acme", event=event, day="day-4")
+    platform.example("acme", event=event, email="cleo@example.org")
+    platform.example("", ref=cleo["link"])
+    platform.ask("", f"/r/{cleo['link']}", has=["Cleo Clay"])
+
+
+async def _invited_only(platform: Platform) -> None:
+    """One invitation was accepted, and one revoked."""
+    event = await platform.event("acme", "reception", invited_only=True)
+    path = f"/v1/events/{event}/invitations"
+    await platform.api("acme", "POST", path, {"addresses": "revoked@example.org, ilse@example.org"})
+    newest, oldest = (await platform.api("acme", "GET", path))["items"]
+    invitation = newest["url"].rpartition("/")[2]
+    await platform.guest(event, "Ilse Invited", invitation=invitation)
+    await platform.api("acme", "DELETE", f"{path}/{oldest['number']}")
+    platform.example("", invitation=invitation)
+
+
+async def _unpaid_limit(platform: Platform) -> None:
+    """Two orders exceed their network's share, and one of them is confirmed by mail.
+
+    That needs working mail, so their organizer saves a mail account.
+    """
+    limit = {"unpaid_limit": {"network_percent": 5}, "seats_per_registration": 1}
+    event = await platform.event("beta", "limited", **PAID, **limit)
+    async with serving(MailServer()) as server:
+        account = {"host": "127.0.0.1", "port": server.port, "security": "none", "username": ""}
+        await platform.api("beta", "PUT", "/v1/mail-account", account | {"sender": "beta@example.org"})
+        orders = [
+            await platform.guest(event, f"{name} Unpaid", payment="transfer") for name in ("Udo", "Uli", "Uz")
+        ]
+        assert [order.get("needs_mail_code", False) for order in orders] == [False, True, True]
+        await confirm_by_mail(platform, orders[1], server)
+
+        async def are_all_sent() -> bool:
+            notices = (await platform.api("beta", "GET", f"/v1/notices?event={event}"))["items"]
+            return sum(notice["status"] == "accepted" for notice in notices) > len(orders)
+
+        await platform.until(are_all_sent)
+
+
+async def _open_draw(platform: Platform) -> None:
+    """A draw with the beacon. One entry is confirmed, one withdrawn, and one unverified."""
+    event = await platform.event("acme", "final", **PAID, draw={"closes_at": "2031-05-01T08:00:00Z"})
+    entries = [
+        await platform.guest(event, f"{name} Hopes", payment="transfer") for name in ("Hana", "Heidi", "Henk")
+    ]
+    for entry in entries[:2]:
+        await confirm_by_mail(platform, entry)
+    await platform.act(entries[1]["link"], "cancel")
+    for entry in entries:
+        platform.example("", ref=entry["link"])
+    platform.ask("", "/e/acme/final", "/e/acme/final/draw", has=["Final evening"])
+
+
+async def confirm_by_mail(
+    platform: Platform, registration: dict[str, Any], server: MailServer | None = None
+) -> None:
+    """Wait for the mail with the registration's code, at this server or in the spool, and send the code."""
+    code = None
+
+    async def is_mailed() -> bool:
+        nonlocal code
+        mails = [sent[2].decode() for sent in server.accepted] if server else platform.mails().values()
+        with_code = [mail for mail in mails if "?code" in re.sub(r"=\r?\n", "", mail)]  # parsing is slow
+        code = mailed_code(with_code, registration["link"])
+        return code is not None
+
+    await platform.until(is_mailed)
+    await platform.act(registration["link"], "confirm", {"mail_code": code})
