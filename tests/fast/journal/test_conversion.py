@@ -103,8 +103,14 @@ async def test_a_change_to_a_free_ticket_ends_the_charge():
 
 @pytest.mark.parametrize("version", recorded_versions())
 async def test_the_recorded_logs_of_every_rules_version_balance(version):
-    """They come without the records of their rebookings, so only those may leave money in transit."""
+    """They come without the records of their rebookings, or with only one of their two commands.
+
+    So only rebookings may leave money in transit.
+    """
     for log in read_recording(path_of(version)).logs:
         facts = [decode_fact(bytes(fact)) for step in log.steps for fact in step.result.facts]
         problems = await audit_problems(FactList(facts, log.partition), partitions=log.partition + 1)
+        kinds = {step.result.decision["kind"] for step in log.steps}
+        if kinds & {"leave_occurrence", "join_occurrence"}:
+            problems = [problem for problem in problems if "stuck in transit" not in problem]
         assert [problem for problem in problems if " of job_" not in problem] == [], log.source

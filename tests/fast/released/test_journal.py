@@ -43,6 +43,7 @@ async def test_balances_stay_the_same(release, tmp_path, monkeypatch):
     monkeypatch.setattr(limits, "JOURNAL_CHECKS_AT_ONCE", limits.JOURNAL_UNCHECKED_MAX)
     config, data = config_of(tmp_path), tmp_path / "data"
     release.unpack_embedded(data)
+    (data / "journal.db").unlink(missing_ok=True)  # newer releases have one; here it is built
     async with AsyncExitStack() as stack:
         ledger = await SqliteLedger.open(data / "ledger.db", read_only=True)
         store = SqlJournal(await JournalFile.open(data / "journal.db", synchronous="OFF"))
