@@ -56,7 +56,7 @@ def _fitted(lines: list[str]) -> dict:
     return {"lines": lines, "entries": len(lines), "list_hash": sha256(file_of(lines).encode()).hexdigest()}
 
 
-_GIVEN_UP = {"given_up_at": "2023-08-23T16:30:00.000Z", "signature": None}
+_GIVEN_UP = {"given_up_at": "2023-08-23T16:04:24.000Z", "signature": None}
 _NO_BEACON = dict.fromkeys(("chain_hash", "public_key", "round", "signature"))
 _ALONE = _NO_BEACON | {"commitment": VALUES["commitment without a beacon"]}
 CASES = {
@@ -64,6 +64,7 @@ CASES = {
     "no entries": _case(**_fitted([])),
     "no beacon": _case(weakness="no_beacon", **_ALONE),
     "given up": _case(weakness="given_up", **_GIVEN_UP),
+    "given up early": _case("round", "given_up", **_GIVEN_UP | {"given_up_at": "2023-08-23T16:04:23.999Z"}),
     "almost late": _case(closes_at="2023-08-23T15:58:23.251Z"),
     "late": _case(weakness="late", closes_at="2023-08-23T15:58:23.250Z"),
     "early": _case("round", closes_at="2023-08-23T15:58:53.251Z"),

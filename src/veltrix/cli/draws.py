@@ -56,7 +56,7 @@ def verify(
     from veltrix.ops import draw_verification as draws
 
     try:
-        proof, entries = draws.read_proof(proof_file), draws.read_list(list_file)
+        proof, (entries, file_hash) = draws.read_proof(proof_file), draws.read_list(list_file)
         matches = [] if entry is None else draws.find_entries(entry, entries)
     except draws.UnusableInput as error:
         remedy = "give the proof first and the list second, as the page “Check the draw” offers them"
@@ -66,9 +66,11 @@ def verify(
     verdict = _verdict(result, is_missing=entry is not None and not matches)
     if as_json:
         findings = {"passed": result.passed, "failures": result.failures, "weaknesses": result.weaknesses}
-        print_json({"verdict": verdict, **findings, "seed": result.seed, "places": places})
+        print_json(
+            {"verdict": verdict, **findings, "seed": result.seed, "places": places, "file_hash": file_hash}
+        )
     else:
-        _print(proof, result, places, verdict)
+        _print(proof, result, places, verdict, file_hash)
     raise typer.Exit(ExitCode.OK if verdict in ("pass", "weaker") else ExitCode.NEGATIVE)
 
 
@@ -82,7 +84,9 @@ def _verdict(result: Verification, *, is_missing: bool) -> str:
     return "weaker" if result.weaknesses else "pass"
 
 
-def _print(proof: DrawProof, result: Verification, places: dict[str, int | None], verdict: str) -> None:
+def _print(
+    proof: DrawProof, result: Verification, places: dict[str, int | None], verdict: str, file_hash: str
+) -> None:
     from veltrix.cli.common.output import print_text
     from veltrix.domain.draw_protocol import short_entry
 
@@ -95,6 +99,8 @@ def _print(proof: DrawProof, result: Verification, places: dict[str, int | None]
     }
     for check in result.passed:
         print_text(f"ok      {check}: {passed[check]}")
+        if check == "list" and file_hash != proof.list_hash:
+            print_text(f"NOTE    saving has changed the file's form, so its own hash is {file_hash}")
     for check, reason in result.failures.items():
         print_text(f"FAILED  {check}: {reason}")
     for weakness in result.weaknesses:

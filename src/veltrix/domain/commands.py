@@ -301,6 +301,8 @@ class Transfer:
     order: str | UnsetType = UNSET
     invoiced: bool | UnsetType = UNSET
     """The order has an invoice, which another of its registrations holds."""
+    mailbox: str | UnsetType = UNSET
+    """The hash of the corrected address's mailbox, for an entry in a draw."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,6 +14,8 @@ from typing import Final
 PROTOCOL: Final = "veltrix-draw-1"
 ROUND_DELAY_MS: Final = 30_000
 """The least time between fixing the list and the round that decides. Part of the protocol, not a limit."""
+GIVE_UP_DELAY_MS: Final = 300_000
+"""The least time between that round and giving up on it."""
 
 _ZERO: Final = bytes(32)
 _SHORT_ALPHABET: Final = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"  # Crockford's base 32

@@ -439,6 +439,8 @@ def check_entered_draw(event: Event, new: EventSpec, now_ms: int) -> list[Fault]
         return [Fault("draw.beacon", "draw_fixed")]
     if after.closes_ms != before.closes_ms and event.draw_phase(now_ms) is not DrawPhase.OPEN:
         return [Fault("draw.closes_ms", "draw_closed")]
+    if after.closes_ms < before.closes_ms:  # unverified entries hear of no change
+        return [Fault("draw.closes_ms", "draw_earlier")]
     return []
 
 

@@ -126,6 +126,9 @@ DRAW_TIME: Final = "draw.closes_at"
 ENTRY_WITHDRAWN: Final = "entry_withdrawn"
 """The reason of a cancellation that ended an undecided entry."""
 
+ENTRY_REFUSED: Final = "entry_refused"
+"""The reason of a cancellation because the entry's confirmation was refused. It leads to no notice."""
+
 INVITATION_DECLINED: Final = "invitation_declined"
 """The reason of a cancellation by a no to the invitation."""
 

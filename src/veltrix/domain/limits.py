@@ -117,6 +117,7 @@ DATABASE_FREE_BYTES: Final = 64 * 1024  # SQLite's shared memory has 32 KiB for 
 # -- deciding ------------------------------------------------------------------------------------
 PROMOTIONS_PER_DECISION: Final = 64
 DRAWN_PER_DECISION: Final = 256
+ENTRIES_PER_ERASURE: Final = DRAWN_PER_DECISION - 1  # erasing again withdraws more
 FACTS_PER_DECISION: Final = PROMOTIONS_PER_DECISION + DRAWN_PER_DECISION  # more than any other command has
 SKIPPED_SHOWN: Final = 16
 DETAIL_MAX_CHARS: Final = 500
@@ -221,7 +222,7 @@ DRAW_POLL_S: Final = 10.0  # while one is pending, in case the clock is set
 DRAW_CONTINUE_AFTER_MS: Final = 10_000  # then its continuation may have been lost with a restore
 DRAW_RETRY_S: Final = 1.0  # between attempts to close, to fetch the round or to reveal; it doubles
 DRAW_RETRY_MAX_S: Final = 15.0
-BEACON_GIVE_UP_AFTER_MS: Final = 5 * 60_000  # after the round was due
+BEACON_GIVE_UP_AFTER_MS: Final = 5 * 60_000  # after the round was due; the protocol allows no less
 APPLICATIONS_MAX: Final = 20_000  # that are open in one event
 APPLICATIONS_REPLACED_MAX: Final = 20  # of one address, by accepting its invitation
 APPROVAL_DAYS: Final = 7  # to pay; stored events omit it, so it never changes

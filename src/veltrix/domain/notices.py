@@ -39,6 +39,7 @@ from veltrix.domain.facts import (
     DAY_REFUND,
     DRAW_TIME,
     DRAWN,
+    ENTRY_REFUSED,
     ENTRY_WITHDRAWN,
     ERASURE,
     FORMER_HOLDER_CORRECTED,
@@ -221,6 +222,7 @@ _STANDING: Final = {
 _SILENT: Final = frozenset(
     {
         APPLICATION_REPLACED,
+        ENTRY_REFUSED,
         ERASURE,
         FORMER_HOLDER_CORRECTED,
         PAYMENT_QUESTION,

@@ -174,7 +174,9 @@ class Checker:
                 seqs = {
                     notice.seq
                     for notice, *_ in noticed
-                    if notice.partition == numbered.partition or notice.is_delayed_request
+                    if notice.partition == numbered.partition
+                    or notice.is_delayed_request
+                    or notice.is_delayed_result
                 }
                 missing = numbered.seq not in seqs and await self._is_of_this_release(numbered)
                 self._found(

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from itertools import pairwise
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -58,10 +58,18 @@ class Verification:
     order: list[str] = field(default_factory=list)
 
 
+class SavedList(NamedTuple):
+    """The entries in the order of the file. `file_hash` is not the list's if saving has changed the bytes."""
+
+    entries: list[str]
+    file_hash: str
+
+
 def read_proof(path: Path) -> DrawProof:
     """Raises `UnusableInput`."""
+    _, text = _read(path, limits.DRAW_PROOF_MAX_BYTES)
     try:
-        document = msgspec.json.decode(_read_text(path, limits.DRAW_PROOF_MAX_BYTES))
+        document = msgspec.json.decode(text)
     except (msgspec.DecodeError, RecursionError):
         raise UnusableInput(f"{path} is not the proof of a draw: it is not JSON") from None
     if not isinstance(document, dict) or "protocol" not in document:
@@ -80,28 +88,30 @@ def read_proof(path: Path) -> DrawProof:
     return proof
 
 
-def read_list(path: Path) -> list[str]:
-    """The entries in the order of the file. Raises `UnusableInput`."""
+def read_list(path: Path) -> SavedList:
+    """Raises `UnusableInput`."""
+    saved, text = _read(path, limits.DRAW_LIST_MAX_BYTES)
     entries = []
-    for number, line in enumerate(io.StringIO(_read_text(path, limits.DRAW_LIST_MAX_BYTES), None), 1):
+    for number, line in enumerate(io.StringIO(text, None), 1):
         if _ENTRY.fullmatch(entry := line.strip()):
             entries.append(entry)
         elif entry:
             raise UnusableInput(f"{path} is not a list of entries: line {number:,} is not 64 hex digits")
-    return entries
+    return SavedList(entries, protocol.list_hash(saved))
 
 
-def _read_text(path: Path, max_bytes: int) -> str:
-    """Undoes what saving does to a download: compression, a byte order mark, PowerShell's UTF-16."""
+def _read(path: Path, max_bytes: int) -> tuple[bytes, str]:
+    """The file's bytes, and its text without what saving does to a download: compression, a byte order mark,
+    PowerShell's UTF-16."""
     try:
         with path.open("rb") as file:
-            content = file.read(max_bytes + 1)
+            saved = content = file.read(max_bytes + 1)
         if content.startswith(_GZIP) and len(content) <= max_bytes:
             content = gzip.GzipFile(fileobj=io.BytesIO(content)).read(max_bytes + 1)
         if len(content) > max_bytes:
             raise UnusableInput(f"{path} has more than {max_bytes:,} bytes, which is too much for this file")
         is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-        return content.decode("utf-16" if is_utf16 else "utf-8-sig")
+        return saved, content.decode("utf-16" if is_utf16 else "utf-8-sig")
     except (gzip.BadGzipFile, EOFError, zlib.error, UnicodeDecodeError):
         raise UnusableInput(f"{path} is damaged, or not a text file") from None
     except OSError as error:
@@ -173,6 +183,9 @@ def _round_fault(proof: DrawProof, closes_ms: int, closed_ms: int) -> str:
         return "the beacon is not drand's quicknet"
     if proof.round != (expected := protocol.round_after(closed_ms)):
         return f"round {expected} had to decide, not round {proof.round}"
+    given_up_ms = parse_instant(proof.given_up_at or "")
+    if given_up_ms is not None and given_up_ms < protocol.round_time_ms(expected) + protocol.GIVE_UP_DELAY_MS:
+        return f"the beacon was given up before round {expected} was five minutes overdue"
     return ""
 
 

@@ -27,7 +27,7 @@ from veltrix.domain.registration import EncryptedPayload, Registration
 from veltrix.domain.rules.bridge.versions import GUEST_ADDRESS_RULES, TICKET_CLAIM_RULES
 from veltrix.encoding.encryption import NONCE_BYTES, Attendee, Person, encrypt_person
 from veltrix.encoding.encryption import Answer as FormAnswer
-from veltrix.formatting.email_addresses import canonical_email, cleaned_email, same_email
+from veltrix.formatting.email_addresses import canonical_email, cleaned_email, mailbox_of, same_email
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
@@ -177,6 +177,7 @@ class CorrectionOperations:
             "too_many_mails",
             Refusal.ORGANIZER_MUST_CHANGE,
             Refusal.FORM_VERSION_OUTDATED,
+            Refusal.ALREADY_ENTERED,
             Refusal.ALREADY_REGISTERED,
             Refusal.SEATS_PER_PERSON,
             "upgrade_in_progress",
@@ -232,12 +233,14 @@ class CorrectionOperations:
         occurrence = BookedOccurrence(subject.registration, subject.entry.event)
         in_any_status = request.actor is Actor.ORGANIZER and not occurrence.is_active
         person.listed = occurrence.is_event_cancelled  # it gets the new link, and no confirmation
+        mailbox = subject.entry.hashes.origin(mailbox_of(person.email))
         return Transfer(
             subject.registration.id,
             subject.entry.hashes.person(canonical_email(person.email) or ""),
             await self._encrypt(person, version, subject, request),
             corrects=True,
             follows=in_any_status or UNSET,
+            mailbox=mailbox if subject.registration.entry else UNSET,
         )
 
     async def _build_former_holder_command(

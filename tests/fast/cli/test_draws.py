@@ -2,6 +2,7 @@
 
 import gzip
 import json
+from hashlib import sha256
 
 import pytest
 
@@ -87,8 +88,10 @@ def test_before_the_draw_only_the_list_is_checked(verify):
     ids=["notepad", "powershell", "no last line feed", "blank lines", "still compressed"],
 )
 def test_files_are_read_as_people_save_them(verify, saved):
-    """The list's hash is that of its entries as they were published."""
-    assert verify(proof=saved(PROOF_TEXT), entries=saved(LIST_TEXT)).returncode == 0
+    """The list's hash is that of its entries as they were published. The output admits the difference."""
+    ended = verify(proof=saved(PROOF_TEXT), entries=(file := saved(LIST_TEXT)))
+    assert (ended.returncode, sha256(file).hexdigest() in ended.stdout) == (0, True)
+    assert "NOTE" in ended.stdout and "NOTE" not in verify().stdout
 
 
 UNUSABLE = {

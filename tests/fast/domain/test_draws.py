@@ -26,6 +26,7 @@ from veltrix.domain.event import (
     Window,
 )
 from veltrix.domain.facts import DRAWN, FactKind
+from veltrix.domain.notices import addressees
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import Origin
 from veltrix.domain.rules.bridge.versions import oldest_rules_for
@@ -87,8 +88,41 @@ def test_a_mailbox_enters_once_and_again_after_withdrawing():
     assert draw.verify(second, "box").decision.refusal is Refusal.ALREADY_ENTERED
     draw.ask(ask.Cancel(first), Actor.REGISTRANT)
     assert entries_listed(draw.partition.of(draw.event).code_uses) == 0
-    assert kinds(draw.verify(second, "box")) == [FactKind.REGISTRATION_ENTERED]
+    assert kinds(draw.verify(draw.request(), "box")) == [FactKind.REGISTRATION_ENTERED]
     assert draw.close().facts[0].event_after.draw.entries == 1
+
+
+def test_a_refused_confirmation_ends_the_entry():
+    """Without a notice, and its link does not join the waitlist later. A closed sale only postpones it."""
+    draw = PartitionDraw()
+    first, second = draw.request(), draw.request()
+    draw.ask(ask.CloseEvent())
+    assert draw.verify(first, "box").decision.refusal is Refusal.NOT_OPEN
+    draw.ask(ask.OpenEvent())
+    assert draw.verify(first, "box").decision.refusal is None
+    (ended,) = draw.verify(second, "box").facts
+    assert (ended.registration.status, addressees(ended)) == ("cancelled", [])
+    draw.finish()
+    again = draw.verify(second, "box")
+    assert (again.decision.refusal, again.facts) == (Refusal.ALREADY_ENTERED, [])
+
+
+def test_erasing_ends_an_entry_without_seats():
+    """Before closing, after it, and on the waitlist. Winners and people outside the draw stay."""
+    draw = PartitionDraw(1, waitlist=Waitlist(9))
+    early, *listed = (draw.enter() for _ in range(5))
+    skipped, winner, waiting, last = published_order(listed)
+
+    def erase(entry):
+        draw.ask(ask.ErasePerson(draw.partition.registration(entry).person), Actor.ORGANIZER)
+        return draw.partition.registration(entry).status
+
+    assert erase(early) == "cancelled"
+    assert draw.close().facts[0].event_after.draw.entries == 4
+    assert erase(skipped) == "cancelled"
+    assert [result.entry.place for result in drawn(draw.finish())] == [2, 3, 4]
+    assert list(map(erase, (winner, waiting, draw.request()))) == ["confirmed", "cancelled", "waitlisted"]
+    assert draw.ask(ask.Cancel(winner)).facts[1].registration.id == last
 
 
 def test_a_code_is_used_by_verifying():
@@ -249,17 +283,24 @@ def test_after_giving_up_the_round_is_not_used():
 
 
 def test_the_terms_are_fixed_by_the_first_entry():
-    """The time can be moved until it has passed."""
+    """The time can only move later, because mails have named it, and only until it has passed."""
     draw = PartitionDraw()
     terms = draw.partition.event(draw.event).spec.draw
     other = draw_spec(beacon=False).draw
     assert [change(draw, draw=value).decision.refusal for value in (None, other, terms)] == [None] * 3
     draw.request()
     assert {change(draw, draw=value).decision.refusal for value in (None, other)} == {Refusal.INVALID_CHANGE}
-    later = replace(terms, closes_ms=terms.closes_ms + 1_000)
+    earlier, later = (replace(terms, closes_ms=terms.closes_ms + shift_ms) for shift_ms in (-1_000, 1_000))
+    assert change(draw, draw=earlier).decision.refusal is Refusal.INVALID_CHANGE
     assert change(draw, draw=later).facts[0].reason == "draw,draw.closes_at"
     draw.partition.later(601)
-    assert change(draw, draw=terms).decision.refusal is Refusal.INVALID_CHANGE
+    too_late = replace(terms, closes_ms=terms.closes_ms + 60_000)
+    assert change(draw, draw=too_late).decision.refusal is Refusal.INVALID_CHANGE
+
+
+def test_giving_up_is_not_allowed_before_verifiers_accept_it():
+    """The limit may only be stricter than the protocol."""
+    assert limits.BEACON_GIVE_UP_AFTER_MS >= draw_protocol.GIVE_UP_DELAY_MS
 
 
 def test_a_secret_serves_one_draw():

@@ -27,7 +27,7 @@ async def verified(house, event, directory, public_key=draw_protocol.QUICKNET.pu
     proof.write_bytes((await house.public.get(f"/v1/events/{event}/draw")).content)
     entries.write_bytes((await house.public.get(f"/v1/events/{event}/draw/entries")).content)
     return draw_verification.verify(
-        draw_verification.read_proof(proof), draw_verification.read_list(entries), public_key
+        draw_verification.read_proof(proof), draw_verification.read_list(entries).entries, public_key
     )
 
 

@@ -111,15 +111,32 @@ async def test_a_new_process_finds_a_draw_whose_continuation_is_lost(monkeypatch
         assert (await draw.stored(entry)).status == "confirmed"
 
 
-async def test_erasing_an_entrant_leaves_the_list():
-    """The list has nothing of the person."""
+async def test_a_corrected_entry_counts_for_its_new_mailbox():
+    """The old one is free again, and one that has an entry is refused."""
+    async with a_house() as house:
+        draw = await open_draw(house)
+        entry, _ = await draw.enter("Ada"), await draw.enter("Bo")
+        path = f"/v1/registrations/{entry['registration']['id']}"
+        taken = await house.organizer.patch(path, json={"contact": {"email": "bo+2@example.org"}})
+        assert (taken.status_code, "already_entered" in taken.text) == (409, True)
+        for email in "ada+2@example.org", "cy@example.org":
+            assert (await house.organizer.patch(path, json={"contact": {"email": email}})).is_success
+        assert "already_entered" in (await draw.verify(await draw.request("Cy"))).text
+        await draw.enter("Ada")
+
+
+async def test_erasing_an_entrant_leaves_a_fixed_list():
+    """The list has nothing of the person. The entry is skipped."""
     async with a_house() as house:
         draw = await open_draw(house)
         entry = await draw.enter("Ada")
+        await draw.make_beacon_overdue()
         erased = await house.organizer.post(
             f"/v1/events/{draw.event}/erasures", json={"email": "ada@example.org"}
         )
         assert erased.status_code == 200, erased.text
+        assert (await draw.stored(entry)).status == "cancelled"
+        house.beacon.is_down = False
         progress = (await draw.finish()).draw
         listed = draw_protocol.list_file([entry["registration"]["entry"]["id"]])
         assert progress.list_hash == draw_protocol.list_hash(listed)

@@ -142,7 +142,7 @@ async def test_entrants_hear_once_of_each_change():
     await change(stage, event_id, draw=replace(DRAW, closes_ms=DRAW.closes_ms + 60_000))
     [moved] = await new_mails(stage)
     assert moved.startswith("New time for the draw")
-    await change(stage, event_id, draw=DRAW, venue=None)
+    await change(stage, event_id, draw=replace(DRAW, closes_ms=DRAW.closes_ms + 120_000), venue=None)
     [changed] = await new_mails(stage)
     assert "Your entry stays" in changed and "The draw is on" in changed
     await stage.ask(Cancel(ada.id), event_id, actor=Actor.REGISTRANT)

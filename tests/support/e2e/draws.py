@@ -20,6 +20,7 @@ from veltrix.lab.invariants.draws import expected_order, list_of
 
 ENTRANTS = 16
 SEATS = 12
+ENTERING_S = 20
 EVENT_CHANGES = {"pools": [{"key": "main", "capacity": SEATS}], "draw": {"closes_at": "2031-01-01T00:00:00Z"}}
 SHORT_LEASES = {"VELTRIX_NOTIFICATION_LEASE": "3s", "VELTRIX_SMTP_TIMEOUT": "2s"}
 
@@ -41,7 +42,12 @@ class Entrants:
         self._links: dict[str, str] = {}
 
     async def enter(self) -> None:
-        """Everybody sends the form, and confirms with the code in their mail."""
+        """Everybody sends the form, and confirms with the code in their mail.
+
+        The time of the draw is set first, because it can only move later from then on.
+        """
+        change = {"draw": {"closes_at": rfc3339((int(time.time()) + ENTERING_S) * 1000)}}
+        await self._ask("PATCH", self._event_path, json=change, headers=self._organizer)
         for number in range(ENTRANTS):
             body, headers = person(number), {"idempotency-key": key_of(number)}
             made = await self._ask("POST", f"{self._event_path}/registrations", json=body, headers=headers)
@@ -52,9 +58,7 @@ class Entrants:
             await self._ask("POST", f"/v1/registrations/{self._links[email]}/confirm", json=body)
 
     async def close(self) -> dict[str, Any]:
-        """The organizer ends the time to enter. Returns the proof once the list is fixed."""
-        change = {"draw": {"closes_at": rfc3339((int(time.time()) + 3) * 1000)}}
-        await self._ask("PATCH", self._event_path, json=change, headers=self._organizer)
+        """The proof, once the time to enter is over and the list is fixed."""
         return await self._proof_when(lambda proof: proof["list_hash"] is not None)
 
     async def check_results(self, closed: dict[str, Any]) -> None:

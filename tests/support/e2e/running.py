@@ -67,6 +67,8 @@ class Platform:
         self.settings: dict[str, str] = {}
         self.url = ""
         self.tail: deque[str] = deque(maxlen=200)
+        self.errors: list[str] = []
+        """The lines that were logged as errors, since the first start."""
         self.process: Process | None = None
         self._reader: asyncio.Task[None] | None = None
 
@@ -98,6 +100,8 @@ class Platform:
         async for raw in self.process.stdout:
             line = raw.decode(errors="replace").rstrip()
             self.tail.append(line)
+            if re.search(r'"level": ?"(error|critical)"', line):
+                self.errors.append(line)
             if not serving.done() and '"serving"' in line:
                 serving.set_result(json.loads(line)["url"])
         if not serving.done():
@@ -141,6 +145,15 @@ class Platform:
         if self.process.returncode is None:
             self._signal(signal.SIGTERM)
         return await self._gone()
+
+    async def wait_for_checker(self) -> None:
+        """Wait for a round of the live checker that begins after this call."""
+        counts: set[str] = set()
+        async with self.public() as http, asyncio.timeout(START_TIMEOUT_S):
+            while len(counts) < 3:
+                page = (await http.get("/metrics")).text
+                counts.update(re.findall(r"^veltrix_invariant_check_seconds_count (.+)", page, re.MULTILINE))
+                await asyncio.sleep(0.5)
 
     async def run(self, *arguments: str) -> tuple[int, str]:
         """Run `veltrix ARGUMENTS` on the same directory; (exit code, standard output)."""

@@ -38,11 +38,12 @@ async def entered(house: House, event: str, name: str) -> str:
 
 
 async def pass_time(house: House, event: str, until: str) -> None:
-    """Skip an hour, and wait until the draw's progress has the field `until`."""
+    """Skip an hour, and wait until the draw's progress has the field `until` in the cache of pages."""
     now_ms = house.clock.now_ms
     house.clock.now_ms = lambda: now_ms() + HOUR_MS
     woken = await house.organizer.patch(f"/v1/events/{event}", json={"description": strong_key()})
     assert woken.is_success, woken.text
+    cache = house.service.base.event_cache
     async with asyncio.timeout(60):
-        while not getattr((await house.ledger.event(event)).event.draw, until, None):  # noqa: ASYNC110 - polls
+        while not getattr((await cache.find(event)).event.draw, until, None):  # noqa: ASYNC110 - polls
             await asyncio.sleep(POLL_S)

@@ -18,7 +18,8 @@ AHEAD_S = 40
 
 
 async def test_a_killed_draw_goes_on_as_its_proof_defines(tmp_path: Path):
-    """Killed before the reveal and in the middle of the draw: each entry is decided and mailed once."""
+    """Killed before the reveal and in the middle of the draw: each entry is decided and mailed once,
+    and no error is logged."""
     platform = Platform(tmp_path / "data")
     with drand_double(lambda: round(1000 * (time.time() + AHEAD_S))) as drand:
         drand.fault = Fault.DOWN
@@ -48,7 +49,9 @@ async def test_a_killed_draw_goes_on_as_its_proof_defines(tmp_path: Path):
             await platform.start()
             entrants.url = platform.url
             await entrants.check_results(closed)
+            await platform.wait_for_checker()
         finally:
             await platform.stop()
+    assert platform.errors == []
     code, out = await platform.run("audit", "--json")
     assert code == 0, out

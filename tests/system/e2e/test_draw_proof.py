@@ -34,11 +34,9 @@ async def test_the_published_files_give_the_places_that_people_were_told(tmp_pat
         await platform.start()
         try:
             key = await platform.key()
-            event = await platform.open_event(key, draw={"closes_at": _in(hours=1)})
-            async with platform.public() as public, platform.organizer(key) as organizer:
+            event = await platform.open_event(key, draw={"closes_at": _in(seconds=15)})
+            async with platform.public() as public:
                 entries = [await enter(platform, public, event, number) for number in range(3)]
-                soon = {"draw": {"closes_at": _in(seconds=5)}}
-                (await organizer.patch(f"/v1/events/{event}", json=soon)).raise_for_status()
                 path = f"/v1/events/{event}/draw"
                 while (proof := await public.get(path)).json()["phase"] != "done":  # noqa: ASYNC110 - no signal
                     await asyncio.sleep(0.5)
@@ -47,6 +45,7 @@ async def test_the_published_files_give_the_places_that_people_were_told(tmp_pat
                 told = (await public.get(entries[0])).json()["registration"]["entry"]
         finally:
             await platform.stop()
+    assert platform.errors == []
 
     verify = ("draw", "verify", str(tmp_path / "proof"), str(tmp_path / "list"))
     code, out = await platform.run(*verify, "--entry", told["id"], "--test-beacon-key", PUBLIC_KEY, "--json")

@@ -30,18 +30,18 @@ class Entries:
         self.mailboxes: set[str] = set()
         """Those of the listed entries."""
         self.undecided: set[str] = set()
-        self._listed: dict[str, int] = {}
+        self._listed: dict[str, Entry] = {}
         self._late: list[tuple[int, str]] = []
         self._turns: Iterator[Turn] | None = None
         self._turn: Turn | None = None
 
     def put(self, identity: str, entry: Entry, *, is_undecided: bool) -> None:
         """Add a registration's entry, or its next version."""
+        if (before := self._listed.pop(identity, None)) is not None:
+            self.mailboxes.discard(before.mailbox)
         if entry.listed:
-            self._listed[identity] = entry.arrival
+            self._listed[identity] = entry
             self.mailboxes.add(entry.mailbox)
-        elif self._listed.pop(identity, None) is not None:
-            self.mailboxes.remove(entry.mailbox)
         if not is_undecided:
             self.undecided.discard(identity)
         elif identity not in self.undecided:
@@ -75,5 +75,5 @@ class Entries:
         order = draw_protocol.drawn_order(
             draw_protocol.seed(draw.secret, draw.list_hash, draw.signature), owners
         )
-        arrivals = sorted(self._listed.values())
+        arrivals = sorted(entry.arrival for entry in self._listed.values())
         return map(Turn, [owners[entry] for entry in order], arrivals, range(1, len(order) + 1))

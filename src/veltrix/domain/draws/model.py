@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
+from msgspec import UNSET, UnsetType
+
 from veltrix.domain import limits
 from veltrix.domain.draw_protocol import QUICKNET, round_time_ms
 
@@ -66,16 +68,19 @@ class DrawProgress:
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A registration's part in a draw. `mailbox` is the hash of the one that confirmed it, if one did.
+    """A registration's part in a draw. `mailbox` is the hash of the one that confirmed it, if one did,
+    or of the one to which the organizer corrected it on the open list.
 
     `arrival` is the arrival number of the command by which it entered, and never changes. The draw deals
     these numbers out anew: place k gets the k-th smallest of the list as `Registration.arrival`. They are the
     numbers of confirmations, so no two registrations ever have the same, even halfway through.
 
-    One that is withdrawn after closing stays `listed`, and gets no `place`.
+    One that is withdrawn after closing stays `listed`, and gets no `place`. `refusal` is why its
+    confirmation was refused, which ended it.
     """
 
     mailbox: str
     arrival: int
     listed: bool = False
     place: int | None = None
+    refusal: str | UnsetType = UNSET

@@ -6,16 +6,39 @@ from dataclasses import replace
 
 from msgspec import UNSET
 
-from veltrix.domain.commands import AttributeKey, ErasePerson, RemoveAttendee
+from veltrix.domain import limits
+from veltrix.domain.commands import AttributeKey, Cancel, ErasePerson, RemoveAttendee
+from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import ERASURE, Fact, FactKind
 from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.rules.cancelling import cancel
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import find_registration, next_version
 
 
 def erase_person(context: Context, body: ErasePerson) -> Decided:
+    """Also withdraws their entries in a draw that have no seats yet, because nobody could use the seats."""
     event = context.event.event
-    return accepted(Fact(FactKind.PERSON_ERASED, event.id, event.organizer, person=body.person))
+    facts = [Fact(FactKind.PERSON_ERASED, event.id, event.organizer, person=body.person)]
+    for entry in _entries_without_seats(context, body.person)[: limits.ENTRIES_PER_ERASURE]:
+        facts += cancel(context, Cancel(entry)).facts
+    return accepted(*facts)
+
+
+def _entries_without_seats(context: Context, person: str) -> list[str]:
+    """All of them are loaded while the event is open or closed."""
+    event = context.event.event
+    if event.spec.draw is None or event.status not in (EventStatus.OPEN, EventStatus.CLOSED):
+        return []
+    return sorted(
+        registration.id
+        for registration in context.event.registrations.values()
+        if registration is not None
+        and registration.person == person
+        and registration.entry is not UNSET
+        and registration.status in (RegistrationStatus.ENTERED, RegistrationStatus.WAITLISTED)
+    )
 
 
 def remove_attendee(context: Context, body: RemoveAttendee) -> Decided:

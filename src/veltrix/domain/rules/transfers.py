@@ -264,6 +264,12 @@ def _correct_address(context: Context, body: Transfer) -> Decided:
         ):
             return refusal
     after = _with_new_contact(context, body, registration)
+    event, entry = context.event, registration.entry
+    is_list_open = event.event.has_pending_draw and event.event.draw is None
+    if is_list_open and entry and entry.listed and body.mailbox and body.mailbox != entry.mailbox:
+        if body.mailbox in event.entries.mailboxes:
+            return refused(Refusal.ALREADY_ENTERED, "this mailbox has an entry")
+        after.entry = replace(entry, mailbox=body.mailbox)
     after.corrected = (*(registration.corrected or ()), after.holder)
     is_obsolete = body.follows and has_passed(context.event.event, context.now_ms)
     mailed = [] if is_obsolete else registration.mailed_tickets()

@@ -15,7 +15,7 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.domain.event import Event, EventStatus, WaitlistMode
-from veltrix.domain.facts import APPROVED, DRAWN, LATE_PAYMENT, Fact, FactKind, NumberedFact
+from veltrix.domain.facts import APPROVED, DRAWN, ENTRY_REFUSED, LATE_PAYMENT, Fact, FactKind, NumberedFact
 from veltrix.domain.registration import ACTIVE, SEATED, AddOnStatus, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.bridge.versions import TICKETING_RULES
 from veltrix.lab.invariants.tickets import CodeUses, wrong_tickets
@@ -311,7 +311,8 @@ def _check_approval(fact: Fact, before: Registration, after: Registration) -> It
 def _check_entry(fact: Fact, before: Registration, after: Registration) -> Iterator[str]:
     """Check that an entry begins anew when it is verified, and when it is drawn. `draws.py` has the order."""
     expected = _ENTERED if fact.reason == DRAWN else _UNVERIFIED
-    if before.status is not expected or after.status is not _FIRST.get(fact.kind):
+    becomes = RegistrationStatus.CANCELLED if fact.reason == ENTRY_REFUSED else _FIRST.get(fact.kind)
+    if before.status is not expected or after.status is not becomes:
         yield f"from {before.status} to {after.status}"
 
 

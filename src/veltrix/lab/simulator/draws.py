@@ -15,10 +15,9 @@ from veltrix.lab.simulator.exchanges import BUYER
 from veltrix.lab.simulator.series import OrganizerAsk
 from veltrix.lab.simulator.workload import CATEGORIES, ask_until_answered
 
-DRAWS: Final = 2
 EARLY_ENTRANTS: Final = (0, 10, 20, 30)
-EARLY_CLOSING_S: Final = 4
-"""After publishing. The round of a draw that closes then appears soon after the faults begin."""
+EARLY_CLOSING_S: Final = 8
+"""After publishing begins. The round of a draw that closes then appears soon after the faults begin."""
 FAULTS_BEGIN_S: Final = EARLY_CLOSING_S + ROUND_DELAY_MS // 1000 - 1
 LATE_CONFIRMATION_S: Final = 6.0
 
@@ -65,18 +64,16 @@ class Draws:
         """
         cluster = self._cluster
         cluster.beacon.late_s = random.choice([0, 0, 2, 120])
-        for number in range(DRAWS):
-            terms = {"closes_at": self._in(3600), "beacon": number == 0 or random.random() < 0.25}
+        faults_begin_s = cluster.clock.monotonic_s() + FAULTS_BEGIN_S
+        closings = (self._in(EARLY_CLOSING_S), self._in(FAULTS_BEGIN_S + random.uniform(2, 7)))
+        for number, closes_at in enumerate(closings):
+            terms = {"closes_at": closes_at, "beacon": number == 0 or random.random() < 0.25}
             spec = _event(random, f"draw-{number}", terms, is_paid=cluster.shop is not None)
             event = (await ask("POST", "/v1/events", spec, self._headers))["id"]
             await ask("POST", f"/v1/events/{event}/open", None, self._headers)
             self._entries[event] = []
             await asyncio.gather(*(self._enter(random, event) for _ in range(random.choice(EARLY_ENTRANTS))))
-        closings_s = (EARLY_CLOSING_S, FAULTS_BEGIN_S + random.uniform(2, 7))
-        for event, closing_s in zip(self._entries, closings_s, strict=True):
-            change = {"draw": {"closes_at": self._in(closing_s)}}
-            await ask("PATCH", f"/v1/events/{event}", change, self._headers)
-        await asyncio.sleep(FAULTS_BEGIN_S)
+        await asyncio.sleep(max(0.0, faults_begin_s - cluster.clock.monotonic_s()))
 
     def _in(self, seconds: float) -> str:
         return rfc3339(round(self._cluster.clock.now_ms() / 1000 + seconds) * 1000)
@@ -98,7 +95,7 @@ class Draws:
         elif drawn < 0.87:
             await self._ask(random, "POST", f"{path}/draw/give-up-beacon", None, self._headers)
         elif drawn < 0.88:
-            await self._ask(random, "PATCH", path, {"draw": {"closes_at": self._in(2)}}, self._headers)
+            await self._ask(random, "PATCH", path, {"draw": {"closes_at": self._in(4)}}, self._headers)
         else:
             published = random.choice([f"{path}/draw", f"{path}/draw/entries"])
             await ask_until_answered(self._cluster, random, BUYER, "GET", published, None, {})

@@ -180,7 +180,7 @@ class ErasureOperations:
         "Destroys the keys of their personal data in this event, and wherever their orders there continue: on"
         " other dates, and on a card and its visits. Seats and decisions stay. Erasing a contact keeps"
         " attendees whom they registered with an address of their own, and erases the others. Erasing an"
-        " attendee erases only that person.",
+        " attendee erases only that person. Their entries in a draw are withdrawn unless they have seats.",
         scope=Scope.WRITE,
         idempotency=Idempotency.COMMAND,
         waits=True,

@@ -96,6 +96,12 @@ def is_withdrawn_entry(registration: Registration, event: Event) -> bool:
     return entry.listed or not finished_ms or registration.changed_ms <= finished_ms
 
 
+def refused_entry_status(refusal: str, language: str) -> tuple[str, str]:
+    """The heading and the lead of an entry that ended because its confirmation was refused."""
+    _, explanation = texts(language, "problems")[refusal]
+    return texts(language, "pages")["entry"]["refused"], explanation
+
+
 def entry_status(registration: Registration, event: Event, fmt: Formatter) -> tuple[str, str]:
     """The heading and the lead of an order that waits for its confirmation or its result."""
     text, draw = texts(fmt.language, "pages"), event.spec.draw

@@ -46,6 +46,7 @@ from veltrix.site.common.draw_view import (
     entry_status,
     entry_view,
     is_withdrawn_entry,
+    refused_entry_status,
 )
 from veltrix.site.common.event_view import bank_transfer_is_late, occurrence_cancelled_text, paragraphs
 from veltrix.site.common.payment_view import (
@@ -387,6 +388,8 @@ class RegistrationViewBuilder:
             return RegistrationStatus.CANCELLED, text["status_called_off"], lead
         if status in BEFORE_RESULT:
             return status, *entry_status(registration, event, self._fmt)
+        if registration.entry and registration.entry.refusal:
+            return status, *refused_entry_status(registration.entry.refusal, self._language)
         if is_withdrawn_entry(registration, event):
             return status, texts(self._language, "pages")["entry"]["withdrawn"], ""
         heading = text[f"status_{status.value}"]

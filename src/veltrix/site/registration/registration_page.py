@@ -22,7 +22,6 @@ from veltrix.domain.commands import Cancel, ChooseAddOn, Command, ConfirmHold
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.money.unpaid import needs_mail_code
-from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import FormerHolder, Registration, RegistrationStatus, Seat
 from veltrix.domain.statement import holder_statement
 from veltrix.formatting.formatter import Formatter
@@ -442,10 +441,10 @@ class RegistrationPages:
             identity = self._pages.request(subject, name, values)
             return await self._pages.submit_and_redirect(request, subject, identity, command, content)
         except Problem as problem:
-            if problem.code == Refusal.ALREADY_ENTERED:
-                raise  # this order's page would say that they are not in the draw
             if is_decided(problem):
                 subject = await self._registrations.resolve_for_page(request)
+            if subject.registration.entry and subject.registration.entry.refusal == problem.code:
+                return await self._renderer.page(request, subject)  # its lead says why
             return await self._renderer.page(request, subject, problem=problem)
 
     def _confirmation(self, request: HttpRequest, subject: RegistrationAccess) -> str:

@@ -76,6 +76,9 @@ async def test_what_is_fixed_is_shown_and_other_settings_keep_the_draw():
         await ada.send({"draw_closes": typed})
         assert ada.asked.startswith("Move the draw? 1 person gets an e-mail.")
         assert (await draw.stored_event()).spec.draw.closes_ms == draw.closes_ms
+        assert "can only move later" in await ada.open(f"{base}/draw")
+        earlier, _ = await in_hours(house, draw.event, 0.5)
+        assert re.search(r'name="draw_closes"[^>]*aria-invalid', await ada.send({"draw_closes": earlier}))
         await draw.finish()
         page = await (await browser()).open(f"{base}/draw")
         assert "Entries have closed" in page and 'name="draw_closes"' not in page

@@ -84,18 +84,19 @@ async def test_only_the_button_behind_the_mails_link_confirms():
 
 
 async def test_a_mailbox_enters_again_only_after_withdrawing():
-    """The refusal does not also say that they are not in the draw."""
+    """The refused entry's page keeps saying why, and no longer asks to confirm."""
     async with a_house() as house:
         event = await open_draw(house)
         first = await entered(house, event, "Ada")
         second, code = await unverified(house, event, "Ada")
         refused = await house.public.post(f"{second}/confirm", data={"key": strong_key(), "code": code})
-        assert "already entered" in refused.text and "not in the draw" not in refused.text
+        for html in refused.text, await page(house, second), await page(house, f"{second}?code={code}"):
+            assert seen(html).count("already an entry for this mailbox") == 1
+            assert "not in the draw" not in html and WORDS["confirm"] not in html
         assert "Withdraw entry" in await page(house, f"{first}/cancel")
         await house.public.post(f"{first}/cancel", data={"key": strong_key()})
         assert WORDS["withdrawn"] in await page(house, first)
-        await house.public.post(f"{second}/confirm", data={"key": strong_key(), "code": code})
-        assert WORDS["entered"] in await page(house, second)
+        assert WORDS["entered"] in await page(house, await entered(house, event, "Ada"))
 
 
 async def test_pages_while_the_draw_waits_for_the_beacon():

@@ -63,7 +63,7 @@ _FIELD_VERSIONS: Final[dict[type[Command], dict[str, int]]] = {
     Move: {"origin": 11},
     Cancel: {"moved": 7, "fee_minor": 10, "declines": 11, "suspicious": 11, "unless_confirmed": 11},
     ConfirmHold: {"mailbox": 11},
-    Transfer: {"corrects": 7, "follows": 9, "order": 11},
+    Transfer: {"corrects": 7, "follows": 9, "order": 11, "mailbox": 11},
     CheckIn: {"list_key": 5},
     RemoveAttendee: {"seat": 7, "order": 11},
     RecordPayment: {

@@ -8,7 +8,7 @@ from msgspec import UNSET
 
 from veltrix.domain.commands import VerifyEntry
 from veltrix.domain.draws.model import DrawPhase, Entry
-from veltrix.domain.facts import MAILBOX_VERIFIED, FactKind
+from veltrix.domain.facts import ENTRY_REFUSED, MAILBOX_VERIFIED, FactKind
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.rules.admission import (
@@ -29,13 +29,29 @@ def verify_entry(context: Context, body: VerifyEntry) -> Decided:
     """Put the entry on the list, or behind it if that is closed. After the draw it is a newcomer.
 
     What depends on other registrations is checked only now, so that nobody can use up or probe what belongs
-    to an address that is not theirs.
+    to an address that is not theirs. A refusal for such a reason ends the entry.
     """
     registration = find_any_registration(context, body.registration)
     if isinstance(registration, Decided):
         return registration
+    if registration.entry and registration.entry.refusal:
+        return refused(Refusal(registration.entry.refusal), "its confirmation was refused before")
     if registration.status is not RegistrationStatus.UNVERIFIED:
         return accepted() if registration.status in ACTIVE else not_active(registration)
+    if refusal := closed_refusal(context):
+        return refusal
+    if body.person != registration.person:
+        return refused(Refusal.VERSION_CONFLICT, "the contact's address has changed")
+    decided = _enter(context, body, registration)
+    if decided.refusal is None:
+        return decided
+    ended = next_version(context, registration, status=RegistrationStatus.CANCELLED)
+    ended.entry = ended.entry and replace(ended.entry, refusal=decided.refusal.value)
+    fact = context.fact(FactKind.REGISTRATION_CANCELLED, ended, reason=ENTRY_REFUSED)
+    return replace(decided, facts=[fact])
+
+
+def _enter(context: Context, body: VerifyEntry, registration: Registration) -> Decided:
     phase = context.event.event.draw_phase(context.now_ms)
     after = next_version(context, registration, status=RegistrationStatus.ENTERED)
     after.entry = Entry(body.mailbox, context.arrival, listed=phase is DrawPhase.OPEN)
@@ -44,7 +60,7 @@ def verify_entry(context: Context, body: VerifyEntry) -> Decided:
     else:
         after.arrival = context.arrival
         after.origin = after.origin and replace(after.origin, mailbox=body.mailbox, verified=True)
-    if refusal := closed_refusal(context) or _verification_refusal(context, body, after):
+    if refusal := _verification_refusal(context, body, after):
         return refusal
     if phase is not DrawPhase.OPEN and (refusal := _outdated_refusal(context, after)):
         return refusal
@@ -68,8 +84,6 @@ def _outdated_refusal(context: Context, registration: Registration) -> Decided |
 
 
 def _verification_refusal(context: Context, body: VerifyEntry, after: Registration) -> Decided | None:
-    if body.person != after.person:
-        return refused(Refusal.VERSION_CONFLICT, "the contact's address has changed")
     if not codes_have_uses_left(context, after):
         return refused(Refusal.ACCESS_CODE_USED_UP, "others have used up the access code")
     if after.entry and after.entry.listed and body.mailbox in context.event.entries.mailboxes:

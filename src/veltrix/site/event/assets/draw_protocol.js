@@ -9,6 +9,7 @@ const QUICKNET_KEY =
 const GENESIS_MS = 1692803367000;
 const PERIOD_MS = 3000;
 const DELAY_MS = 30000;
+const GIVE_UP_DELAY_MS = 300000;
 const ZERO = "00".repeat(32);
 const LINE_BYTES = 65;
 // So many hashes are asked for at once: waiting for each is slow, and all at once takes too much memory.
@@ -85,6 +86,8 @@ async function placeOf(seed, ids, entry, onProgress) {
 function hasRightRound(proof, lateMs) {
   if (!(lateMs >= 0)) return false;
   if (!proof.chain_hash) return proof.round === null && !proof.given_up_at;
+  const roundMs = GENESIS_MS + (proof.round - 1) * PERIOD_MS;
+  if (proof.given_up_at && !(Date.parse(proof.given_up_at) >= roundMs + GIVE_UP_DELAY_MS)) return false;
   return proof.chain_hash === QUICKNET_HASH && proof.round === roundAfter(Date.parse(proof.closed_at));
 }
 
