@@ -745,7 +745,7 @@ groups:
         labels:
           severity: "warning"
         annotations:
-          summary: "A payment, refund, booking or job is not completed."
+          summary: "A payment, refund, booking, draw or job is not completed."
           description: "The oldest due {{ $labels.kind }} has waited for {{ $value | humanizeDuration }}."
           runbook_url: "https://veltrix.example.org/docs/runbooks.md#veltrixworkstalled"
       - alert: "VeltrixRefundsFail"

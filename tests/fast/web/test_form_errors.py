@@ -8,13 +8,13 @@ from veltrix.console.common.pages import faults_of
 from veltrix.texts import LANGUAGES, texts
 from veltrix.web.problems import FieldFault, invalid_body
 
-NOT_IN_FORMS = {"text_or_url", "had_ended", "not_attending", "was_cancelled"}
+NOT_IN_FORMS = {"text_or_url", "two_arrivals", "had_ended", "not_attending", "was_cancelled"}
 API_NAME = re.compile(r"`|[a-z]_[a-z]|'(pools|categories|payment|days|code|choice|seat|percent)'|\(true\)")
 NAMES = set(re.findall(r"\{(\w+)", str(texts("en", "faults"))))
 
 
 def shown(code, language="en", field="/x", **params):
-    params = dict.fromkeys(NAMES, 5) | params
+    params = dict.fromkeys(NAMES, 5) | {"local_time": "2031-03-30T02:30"} | params
     return faults_of(invalid_body(FieldFault(field, code, params)), language)[field].replace("\xa0", " ")
 
 
