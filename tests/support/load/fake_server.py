@@ -264,16 +264,14 @@ class FakeServer:
             self.spec = {**json.loads(body), "id": "evt_" + "0" * 32}
             self.spec["one_per_email"] = self.one_per_email = bool(self.spec["one_per_email"])
             return 201, {"event": self.spec}, {}
-        if path == "/v1/website":
-            return 200, json.loads(body or "{}"), {}
         if path.endswith("/open"):
             return 200, {"event": self.spec}, {}
         if path.endswith("/export"):
             return 200, self.export(), {}
         if path.endswith("/seats"):
             return 200, self.seats(), {}
-        if method == "GET":
-            return 200, self.spec, {}
+        if method != "POST":
+            return 200, json.loads(body or "{}") if path == "/v1/website" else self.spec, {}
         for name, status in (
             ("reset", 0),
             ("hang", -1),

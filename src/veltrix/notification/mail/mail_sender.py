@@ -12,7 +12,7 @@ from veltrix.encoding.encryption import AddressHashes
 from veltrix.formatting.email_addresses import stored_email_forms
 from veltrix.formatting.formats import language_of
 from veltrix.notification.mail.invoices import mailed_invoices
-from veltrix.notification.mail.one_off_mails import is_test_mail, open_test_mail
+from veltrix.notification.mail.one_off_mails import UNREADABLE, is_test_mail, open_test_mail
 from veltrix.notification.mail.renderer import MailImpossible, Renderer
 from veltrix.notification.notice_data import NoticeData, NoticeDataLoader
 from veltrix.notification.retry import MAIL, Schedule
@@ -112,18 +112,15 @@ class MailSender:
         ]
 
     async def _test_mail(self, notice: Notice, routes: _Routes) -> PreparedMessage | NoMessage:
-        mail = None
-        if self.stores is not None:
-            mail = await open_test_mail(
-                self.stores.notification_settings,
-                self.stores.secret_key,
-                notice,
-                self.renderer.sender.address,
-            )
-        if mail is None:
-            return NoMessage(NoticeStatus.DEAD, "the order's mail cannot be opened")
+        if self.stores is None:
+            return UNREADABLE
+        mail = await open_test_mail(
+            self.stores.notification_settings, self.stores.secret_key, notice, self.renderer.sender.address
+        )
+        if isinstance(mail, NoMessage):
+            return mail
         send = partial(routes.get(notice.id, self.transport.send), mail)
-        if self.stores is None or not category_of(notice.kind):  # the recipient asked for it
+        if not category_of(notice.kind):  # the recipient asked for it
             return PreparedMessage(send)
         addresses = [self._hashes.of(notice.organizer, form) for form in stored_email_forms(mail.recipient)]
         (why,) = await self._suppressed(self.stores, [notice], [addresses])

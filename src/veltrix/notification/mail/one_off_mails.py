@@ -4,6 +4,7 @@ those that people ask for on a page."""
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Final
 
 import msgspec
 
@@ -11,12 +12,14 @@ from veltrix.domain import limits
 from veltrix.domain.notices import EVENT_INVITATION
 from veltrix.encoding.encryption import DecryptionError, decrypt_secret
 from veltrix.formatting.email_addresses import mailable_email
+from veltrix.notification.sender import NoMessage
 from veltrix.ports.notification.admin_actions import TEST_MAIL, AdminAction, AdminActionKind, one_off_mail_id
 from veltrix.ports.notification.channel import Mail
 from veltrix.ports.notification.notice_partitions import ACTION_PARTITION
-from veltrix.ports.notification.notices import INVITATION, SIGN_IN, TRANSACTIONAL, Notice
+from veltrix.ports.notification.notices import INVITATION, SIGN_IN, TRANSACTIONAL, Notice, NoticeStatus
 from veltrix.ports.notification.settings import NotificationSettingsStore
 
+UNREADABLE: Final = NoMessage(NoticeStatus.DEAD, "the stored mail cannot be decrypted")
 _decoder = msgspec.msgpack.Decoder(tuple[str, bytes])
 
 
@@ -71,15 +74,17 @@ async def ids_of_erased_mails(
 
 async def open_test_mail(
     notification_settings: NotificationSettingsStore, secret_key: bytes, notice: Notice, sender: str
-) -> Mail | None:
-    """Decrypt the mail of a notice; None if that is impossible. Raises the port's errors."""
+) -> Mail | NoMessage:
+    """Decrypt the mail of a notice, or say why there is none. Raises the port's errors."""
     actions = await notification_settings.actions(notice.seq - 1, 1)
     if not actions or actions[0].seq != notice.seq or actions[0].kind is not AdminActionKind.DIRECT_MAIL:
-        return None
+        return UNREADABLE
+    if not actions[0].payload:
+        return NoMessage(NoticeStatus.SUPPRESSED, "it was withdrawn, or the person was erased")
     try:
         opened = decrypt_secret(actions[0].payload, secret_key, notice.organizer, AdminActionKind.DIRECT_MAIL)
         recipient, content = _decoder.decode(opened)
     except (DecryptionError, msgspec.DecodeError):
-        return None
+        return UNREADABLE
     # Actions of release 0.1 hold the address as it was typed.
     return Mail(notice.id, sender, mailable_email(recipient) or recipient, content)
