@@ -1,8 +1,8 @@
 """`judge` turns a command at an offset into a decision, by the rules version of its partition.
 
-A decision consists of pure steps: promotions that are still due, the command itself, and promotions into the
-seats that it freed. `evolve` applies their facts in between. A step reads the state and returns facts or a
-refusal. It changes nothing, so after an exception the state is as the last fact left it.
+A decision consists of pure steps: promotions and day refunds that are still due, the command itself, and
+promotions into the seats that it freed. `evolve` applies their facts in between. A step reads the state and
+returns facts or a refusal. It changes nothing, so after an exception the state is as the last fact left it.
 """
 
 from __future__ import annotations
@@ -137,8 +137,7 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
         # Processes with these rules could not read this command, and refused it as one of an unknown version.
         return refuse_record(state, offset, Refusal.UNKNOWN_VERSION, f"kind {envelope.kind!r} is unknown")
     now_ms = log_time(state.log_time_ms, append_ms, envelope.stamp_ms)
-    before = state.decided.get(envelope.id)
-    if before is not None:
+    if (before := state.decided.get(envelope.id)) is not None:
         decision = _repeated(state, envelope, offset, now_ms, before)
         _advance(state, offset, now_ms)
         return Judgement(decision, [])
@@ -153,6 +152,9 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
         event = None  # for this organizer, events of others do not exist
     most = rules.limits.PROMOTIONS_PER_DECISION
     due = _promote(rules, state, event, now_ms, most, offering=False)
+    left = most - len(due)
+    if event is not None and event.event.spec.days:
+        due += _decide_preceding(rules, state, event, envelope, offset, now_ms)
     decided = _decide(step, state, event, envelope, offset, now_ms)
     offering = isinstance(envelope.body, ContinuePromotions)  # it continues an offer
     for fact in decided.facts:
@@ -163,14 +165,12 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
         for fact in following.facts:
             _apply(rules, state, event, fact, now_ms)
         decided = Decided(decided.facts + following.facts, decided.refusal, decided.detail, following.then)
-    left = most - len(due)
     seated = _promote(rules, state, event, now_ms, left, offering=True) if offering else []
     facts = [*due, *decided.facts, *seated]
     assert len(facts) <= limits.FACTS_PER_DECISION, "a decision is bounded"
     decision = _first_decision(state.partition, rules_version, envelope, offset, now_ms, decided)
     if facts:
-        decision.facts = len(facts)
-        decision.first_seq = state.next_seq
+        decision.facts, decision.first_seq = len(facts), state.next_seq
         if decided.facts:
             decision.own_seq = state.next_seq + len(due)
         state.next_seq += len(facts)
@@ -232,6 +232,19 @@ def _decide(
     arrival = arrival_number(state.generation, offset)
     context = Context(state, cast(EventState, event), envelope, arrival, now_ms, by_registrant)
     return step(context, envelope.body)
+
+
+def _decide_preceding(
+    rules: RuleSet, state: PartitionState, event: EventState, envelope: Envelope, offset: int, now_ms: int
+) -> list[Fact]:
+    """Decide and apply the commands that come first. Their facts stand even if this one is refused."""
+    facts: list[Fact] = []
+    for command in rules.preceding(event, envelope.body) if rules.preceding else ():
+        context = Context(state, event, envelope, arrival_number(state.generation, offset), now_ms, False)
+        for fact in rules.steps[type(command)](context, command).facts:
+            _apply(rules, state, event, fact, now_ms)
+            facts.append(fact)
+    return facts
 
 
 def _correct(state: PartitionState, stamp_ms: int | None, body: CorrectTime, append_ms: int) -> int:

@@ -29,7 +29,7 @@ from veltrix.domain.commands import ReturnMoney
 from veltrix.domain.currencies import SEPA_CURRENCY
 from veltrix.domain.event import Category, Event, EventStatus
 from veltrix.domain.money.allocation import is_undecided, settle
-from veltrix.domain.money.day_refunds import take_pending_shares
+from veltrix.domain.money.day_refunds import apply_missed_reductions, pending_days
 from veltrix.domain.money.fees import charge_cancellation_fees
 from veltrix.domain.money.orders import refund_recipient
 from veltrix.domain.passes import set_withdrawn
@@ -349,9 +349,8 @@ def _add_funds(line: PaymentLine, funds: Funds) -> None:
 
 def if_cancelled(event: Event, registration: Registration, numbers: Set[int], now_ms: int) -> Registration:
     """The registration as it would be if its holder cancelled these seats now."""
+    registration = _with_day_refunds(event, registration)
     after = _draft(event, registration)
-    if event.spec.days:
-        registration = take_pending_shares(event, after, numbers)
     if all(ticket.number in numbers for ticket in registration.tickets()):
         after.status = RegistrationStatus.CANCELLED
     else:
@@ -396,8 +395,9 @@ def if_moved(
     event: Event, registration: Registration, seat: Seat, target: Category, now_ms: int
 ) -> Registration:
     """The registration as it would be if the organizer moved this seat to another category."""
-    number = seat.number if seat.addon is UNSET else seat.addon.ticket
-    ticket = next(other for other in registration.seats if other.number == number)
+    registration = _with_day_refunds(event, registration)
+    seats = {other.number: other for other in registration.seats}
+    seat, ticket = seats[seat.number], seats[seat.number if seat.addon is UNSET else seat.addon.ticket]
     moved = repriced(event, registration, seat, target, ticket_code_at(event.spec, ticket, now_ms))
     return if_changed(event, registration, lambda other: moved if other.number == seat.number else other)
 
@@ -417,6 +417,16 @@ def if_rebooked(event: Event, registration: Registration) -> Handover:
     """The prices and the money that would go along to another occurrence."""
     numbers = [seat.number for seat in registration.active_seats()]
     return hand_over_seats(event, _draft(event, registration), "", numbers)
+
+
+def _with_day_refunds(event: Event, registration: Registration) -> Registration:
+    """The registration as a command about it would find it."""
+    if not pending_days(event, registration):
+        return registration
+    draft = _draft(event, registration)
+    apply_missed_reductions(event.spec, draft)
+    settle(event, draft)
+    return draft
 
 
 def _draft(event: Event, registration: Registration) -> Registration:

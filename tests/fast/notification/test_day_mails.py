@@ -251,6 +251,19 @@ async def test_cancelling_before_the_job_arrives_loses_nothing(actor, tickets):
     assert sums[0] == sums[1]
 
 
+@pytest.mark.parametrize("cancels_all", [False, True])
+async def test_cancelling_before_the_job_arrives_gets_the_one_mail_about_the_day(cancels_all):
+    """It has the day's share of both tickets, and nothing of the cancellation."""
+    stage, event = await a_course(payment=TRANSFER, refund_steps=HALF_BACK)
+    ada = await paid(stage, event, tickets=2)
+    await new_mails(stage)
+    await stage.ask(CancelDay("day-2", refund=True), event)
+    await stage.ask(Cancel(ada.id, None if cancels_all else ada.seats[0].number), event)
+    await stage.ask(RefundDay(ada.id, "day-2"), event, actor=Actor.SYSTEM)
+    (_, _, about_day, _), _ = await new_mails(stage)
+    assert "To be refunded: €50" in about_day
+
+
 @pytest.mark.parametrize("paid_minor", [10_000, 7_000, 5_000])
 @pytest.mark.parametrize("steps", [HALF_BACK, ()])
 @pytest.mark.parametrize("moves", [("cheap",), ("free",), ("free", "cheap")])

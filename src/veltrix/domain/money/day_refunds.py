@@ -4,20 +4,18 @@ Eight evenings cost 180, so each one that is refunded takes 22.50 off, whatever 
 keep their price, and add no days. Settling the account then decides what is owed to which payer, or is no
 longer due.
 
-A ticket that the order gets later, by a change or in addition, costs less the same days. `RefundDay` comes
-only once, and only where it lowers a price: the change itself takes off the days that it does not come for.
+An order's pending days are refunded before any command about it, so no rule depends on how far the job is.
+A ticket that the order gets later, by a change or in addition, costs less the same days.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Set
-from copy import copy
+from collections.abc import Iterable
 from dataclasses import replace
 
 from msgspec import UNSET
 
 from veltrix.domain.event import Day, Event, EventSpec, EventStatus
-from veltrix.domain.money.allocation import settle
 from veltrix.domain.money.refunds import bought_ms, part_minor
 from veltrix.domain.registration import ACTIVE, Registration, Seat
 
@@ -34,7 +32,7 @@ def pending_reductions(spec: EventSpec, day: Day, registration: Registration) ->
 
 
 def apply_missed_reductions(spec: EventSpec, after: Registration) -> None:
-    """Lower the prices of a registration that had expired when days were refunded, and is active again."""
+    """Lower the prices without `RefundDay`: of an expired registration that is active again, or a draft."""
     for day in spec.days:
         if (reductions := pending_reductions(spec, day, after)) and after.payment is not UNSET:
             after.seats = tuple(reduced(seat, reductions) for seat in after.seats)
@@ -56,7 +54,7 @@ def reduced(seat: Seat, reductions: dict[int, int]) -> Seat:
 
 
 def less_refunded_days(event: Event, registration: Registration, seat: Seat) -> Seat:
-    """A seat that got the full price of a new category, less the days that `RefundDay` does not come for."""
+    """A seat that got the full price of a new category, less the days that were refunded."""
     days = _finished_days(event, registration)
     if not days or seat.addon is not UNSET:
         return seat
@@ -70,35 +68,12 @@ def record_refunded_days(event: Event, before: Registration, after: Registration
         after.payment = replace(after.payment, refunded_days=(*(after.payment.refunded_days or ()), *keys))
 
 
-def take_pending_shares(event: Event, after: Registration, numbers: Set[int]) -> Registration:
-    """Lower the prices of tickets that end or change before `RefundDay` has reached them. Changes the new
-    version `after`, and returns a copy to which the refund terms apply."""
-    if days := _pending_days(event, after):
-        ending = numbers & {ticket.number for ticket in after.tickets()}
-        after.seats = tuple(
-            replace(seat, price_minor=_price_without(event.spec, after, seat, days))
-            if seat.number in ending
-            else seat
-            for seat in after.seats
-        )
-        settle(event, after)
-    return copy(after)
-
-
-def less_pending_days(event: Event, registration: Registration, seat: Seat) -> Seat:
-    """A seat of this registration, perhaps in a new category, at the price that `RefundDay` will leave."""
-    days = _pending_days(event, registration)
-    if not days or seat.addon is not UNSET:
-        return seat
-    finished = _finished_days(event, registration)
-    priced = [day for day in _bought(event.spec, registration, seat) if day not in finished]
-    return replace(seat, price_minor=_without(seat, priced, days))
-
-
-def _pending_days(event: Event, registration: Registration) -> list[Day]:
-    """The days for which `RefundDay` is still to come."""
-    days = () if event.status is EventStatus.CANCELLED else event.spec.days
-    return [day for day in days if pending_reductions(event.spec, day, registration)]
+def pending_days(event: Event, registration: Registration) -> list[Day]:
+    """The days for which `RefundDay` is still to come, in the order of their cancellation."""
+    if event.status is EventStatus.CANCELLED:
+        return []
+    days = [day for day in event.spec.days if pending_reductions(event.spec, day, registration)]
+    return sorted(days, key=lambda day: day.refund.before_ms if day.refund else 0)
 
 
 def _finished_days(event: Event, registration: Registration) -> list[Day]:

@@ -17,7 +17,6 @@ from veltrix.domain.facts import (
 )
 from veltrix.domain.money.allocation import settle
 from veltrix.domain.money.course_fees import with_fee
-from veltrix.domain.money.day_refunds import take_pending_shares
 from veltrix.domain.money.fees import charge_cancellation_fees, promise_refunds
 from veltrix.domain.money.refunds import may_return
 from veltrix.domain.outcomes import Decided, Refusal
@@ -60,8 +59,6 @@ def cancel(context: Context, body: Cancel) -> Decided:
 
     numbers = {seat.number for seat in seats}
     after = next_version(context, registration)
-    if context.event.event.spec.days:
-        registration = take_pending_shares(context.event.event, after, numbers)
     if all(ticket.number in numbers for ticket in registration.tickets()):
         kind, seat_number = FactKind.REGISTRATION_CANCELLED, None
         after.status, after.hold_deadline_ms = RegistrationStatus.CANCELLED, None

@@ -11,12 +11,7 @@ from veltrix.domain.commands import AddTicket, ChangeAnswers, Move
 from veltrix.domain.event import AccessCode, Category, Event
 from veltrix.domain.facts import TICKET_ADDED, TICKET_CLAIMED, FactKind
 from veltrix.domain.money.allocation import settle
-from veltrix.domain.money.day_refunds import (
-    less_pending_days,
-    less_refunded_days,
-    record_refunded_days,
-    take_pending_shares,
-)
+from veltrix.domain.money.day_refunds import less_refunded_days, record_refunded_days
 from veltrix.domain.money.fees import charge_downgrade_fee
 from veltrix.domain.money.pricing import price_with
 from veltrix.domain.money.unpaid import unpaid_tickets
@@ -70,9 +65,9 @@ def move(context: Context, body: Move) -> Decided:
         return moved
     if context.by_registrant and (reason := _why_organizer_moves(context, registration, body.category)):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, reason)
-    if context.by_registrant:
-        moved = _with_downgrade_fee(context, registration, moved)
     after = next_version(context, registration, seats=seats_with(registration, moved))
+    if context.by_registrant:
+        charge_downgrade_fee(context.event.event, registration, after, moved.number, context.now_ms)
     record_refunded_days(context.event.event, registration, after)
     settle(context.event.event, after)
     if not _is_exempt_from_unpaid_limit(registration):
@@ -95,17 +90,6 @@ def _is_exempt_from_unpaid_limit(registration: Registration) -> bool:
     return registration.status in UNDECIDED and (entry is UNSET or entry.listed)
 
 
-def _with_downgrade_fee(context: Context, registration: Registration, moved: Seat) -> Seat:
-    """The fee comes from the prices without refunded days, whether or not `RefundDay` has lowered them yet.
-    The price itself is left to that command, which also tells the holder."""
-    event, trial = context.event.event, next_version(context, registration)
-    before = take_pending_shares(event, trial, {seat.number for seat in registration.seats})
-    trial.seats = seats_with(trial, less_pending_days(event, registration, moved))
-    charge_downgrade_fee(event, before, trial, moved.number, context.now_ms)
-    charged = next(seat for seat in trial.seats if seat.number == moved.number)
-    return replace(charged, price_minor=moved.price_minor)
-
-
 def repriced(
     event: Event, registration: Registration, seat: Seat, target: Category, code: AccessCode | None
 ) -> Seat:
@@ -113,10 +97,10 @@ def repriced(
     price_minor = max(0, price_with(code, target) - seat.covered_minor)
     moved = replace(seat, category=target.key, price_minor=price_minor, currency=target.currency)
     moved = less_refunded_days(event, registration, moved)
-    if seat.downgrade_minor and seat.has_place and registration.status in SEATED:
-        old, new = (less_pending_days(event, registration, side).price_minor for side in (seat, moved))
-        if new > old:  # the undecided difference pays the higher price again
-            moved.downgrade_minor = max(0, seat.downgrade_minor - (new - old)) or UNSET
+    extra_minor = moved.price_minor - seat.price_minor
+    if extra_minor > 0 and seat.downgrade_minor and seat.has_place and registration.status in SEATED:
+        # The undecided difference pays the higher price again.
+        moved.downgrade_minor = max(0, seat.downgrade_minor - extra_minor) or UNSET
     return moved
 
 
@@ -146,8 +130,7 @@ def _moved_seat(
         if seat.addon is not UNSET:  # it joins another waitlist, at the end
             moved.addon = replace(seat.addon, arrival=context.arrival)
         return moved
-    old, new = (less_pending_days(event.event, registration, side).price_minor for side in (seat, moved))
-    extra_minor = new - old
+    extra_minor = moved.price_minor - seat.price_minor
     if (
         context.by_registrant
         and seat.addon is UNSET

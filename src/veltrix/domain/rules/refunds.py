@@ -18,6 +18,7 @@ from veltrix.domain.account import Funds, MoneySource, Pot, Refund, RefundStatus
 from veltrix.domain.amounts import in_turn
 from veltrix.domain.commands import (
     BeginRefund,
+    Command,
     EndRefund,
     RecordRefund,
     RefundDay,
@@ -39,7 +40,7 @@ from veltrix.domain.facts import (
 )
 from veltrix.domain.money.allocation import bookkeeper_of, is_charged, settle, with_lower_fee
 from veltrix.domain.money.bookkeeper import Bookkeeper, Position, position_of
-from veltrix.domain.money.day_refunds import pending_reductions, reduced
+from veltrix.domain.money.day_refunds import pending_days, pending_reductions, reduced
 from veltrix.domain.money.fees import discount, retain_undecided, waive_undecided
 from veltrix.domain.money.orders import refund_id
 from veltrix.domain.money.refunds import percent_back, refund_minor
@@ -49,6 +50,7 @@ from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.deadlines import review_overdue_hold
 from veltrix.domain.rules.lookup import find_for_bookkeeping, find_for_payment, next_version
 from veltrix.domain.rules.settlement import confirm_if_paid, grant_paid_addons, waive_shortfall
+from veltrix.domain.state import EventState
 
 
 def decide_refund(context: Context, body: ReturnMoney) -> Decided:
@@ -122,6 +124,16 @@ def refund_day(context: Context, body: RefundDay) -> Decided:
     review_overdue_hold(context, after)
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after, reason=DAY_REFUND)
     return accepted(fact, *confirm_if_paid(context, after))
+
+
+def pending_day_refunds(event: EventState, command: Command) -> Sequence[RefundDay]:
+    """What the jobs of cancelled days have yet to send for the registration that this command is about."""
+    if isinstance(command, RefundDay):
+        return ()
+    registration = event.registrations.get(getattr(command, "registration", ""))
+    if registration is None or registration.event != event.event.id:
+        return ()
+    return [RefundDay(registration.id, day.key) for day in pending_days(event.event, registration)]
 
 
 def _owed_online_minor(registration: Registration) -> int:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from types import ModuleType
 from typing import Any, Protocol
@@ -32,6 +32,7 @@ class RuleSet:
     `complete_fact` adds what follows from a fact of an event, such as a corrected invoice, just before the
     fact is applied. It sees promotions too, and gets the log time. `limits` is the module with the version's
     limits. `promotes_in_rounds`: a promotion can make others due, because its add-ons then join the waitlist.
+    `preceding` lists what is decided before a command of an event with days, as if it had arrived first.
     """
 
     steps: Steps
@@ -39,3 +40,4 @@ class RuleSet:
     complete_fact: Callable[[EventState, Fact, int], None]
     limits: ModuleType
     promotes_in_rounds: bool = True
+    preceding: Callable[[EventState, Command], Sequence[Command]] | None = None

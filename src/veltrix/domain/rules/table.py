@@ -97,4 +97,6 @@ _STEPS: Final[Steps] = {
     commands.AttributeKey: erasure.attribute_key,
 }
 
-CURRENT_RULES: Final = RuleSet(_STEPS, seating.promotions, posting.complete_fact, limits)
+CURRENT_RULES: Final = RuleSet(
+    _STEPS, seating.promotions, posting.complete_fact, limits, preceding=refunds.pending_day_refunds
+)

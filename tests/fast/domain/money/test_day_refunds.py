@@ -1,10 +1,10 @@
-"""What a ticket costs after days were cancelled does not depend on when the refund job reaches it."""
+"""An order's money after days were cancelled does not depend on when the refund job reaches it."""
 
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from tests.support.domain.account_laws import check_account
-from tests.support.domain.partition import category, event_spec, text, under_rules
+from tests.support.domain.partition import category, event_spec, sealed, text, under_rules
 from tests.support.domain.refunds import statement
 from veltrix.domain.commands import (
     Actor,
@@ -15,8 +15,11 @@ from veltrix.domain.commands import (
     Move,
     RecordPayment,
     RefundDay,
+    Transfer,
 )
 from veltrix.domain.event import CheckInList, Day, PaymentTerms, RefundStep
+from veltrix.domain.facts import DAY_REFUND, FactKind
+from veltrix.domain.outcomes import Refusal
 
 DAYS = [Day(f"day-{day}", f"2027-05-0{day}T10:00", f"2027-05-0{day}T18:00") for day in range(1, 6)]
 PRICES = {"free": 0, "std": 9_000, "full": 10_000, "best": 20_001}
@@ -39,17 +42,19 @@ STEPS = st.one_of(
     st.tuples(st.just("add"), TICKETS),
     st.tuples(st.just("workshop"), INDEX),
     st.tuples(st.just("cancel"), INDEX, ACTORS),
+    st.tuples(st.just("transfer"), INDEX),
 )
 
 
 def play(tickets, steps, job_after):
-    """An order's prices and sums after these steps, before each of which it is paid in full. Pending jobs run
-    after those numbered in `job_after`, and at the end; each comes only once."""
+    """An order's prices and sums after these steps, before which it is paid in full unless a day was just
+    cancelled. Pending jobs run after those numbered in `job_after`, and at the end; each comes only once."""
     partition, pending = under_rules(), []
     event = partition.create(SPEC)
     order = partition.registration(partition.registered(event, *tickets))
     for number, step in enumerate(steps):
-        if due_minor := statement(partition, order).due_minor:
+        follows_day = number > 0 and steps[number - 1][0] == "cancel_day"
+        if not follows_day and (due_minor := statement(partition, order).due_minor):
             partition.ask(RecordPayment(order.id, order.person, due_minor), event)
         partition.later(1)
         seats = [ticket.number for ticket in partition.registration(order.id).tickets()] * 3 or [0] * 3
@@ -65,32 +70,53 @@ def play(tickets, steps, job_after):
                 partition.ask(ChooseAddOn(order.id, seats[index], "workshop"), event)
             case "cancel", index, actor:
                 partition.ask(Cancel(order.id, seats[index]), event, actor=actor, holder=1)
+            case "transfer", index:
+                transfer = Transfer(order.id, f"friend{number}", sealed(f"cmd_{number}"), seats[index])
+                partition.ask(transfer, event)
         while pending and (number in job_after or number == len(steps) - 1):
             partition.ask(RefundDay(order.id, pending.pop(0)), event, actor=Actor.SYSTEM)
-    after, sums = partition.registration(order.id), statement(partition, order)
-    check_account(partition.event(event), after)
-    prices = [(seat.category, seat.price_minor) for seat in after.active_seats()]
-    return prices, sums.total_minor, sums.undecided_minor
+    prices, sums = [], []
+    for after in partition.state.events[event].registrations.values():
+        check_account(partition.event(event), after)
+        prices += [(seat.category, seat.price_minor) for seat in after.active_seats()]
+        money = statement(partition, after)
+        sums.append((money.total_minor, money.due_minor, money.owed_minor, money.undecided_minor))
+    return prices, sums
 
 
 DAY_4, TO_FULL = ("cancel_day", "day-4"), ("move", 0, "full", Actor.ORGANIZER)
 
 
 @settings(max_examples=100, deadline=None)
-@given(st.lists(TICKETS, min_size=1, max_size=2), st.lists(STEPS, max_size=5), st.sets(st.integers(0, 3)))
+@given(st.lists(TICKETS, min_size=1, max_size=3), st.lists(STEPS, max_size=5), st.sets(st.integers(0, 3)))
 @example(["std"], [DAY_4, TO_FULL], set())
 @example(["free"], [DAY_4, TO_FULL], set())
 @example(["full"], [DAY_4, ("add", "full")], set())
 @example(["std"], [DAY_4, ("workshop", 0)], set())
 @example(["full", "std"], [DAY_4, ("move", 1, "full", Actor.REGISTRANT)], set())
-def test_the_jobs_timing_changes_no_price(tickets, steps, job_after):
-    """In an order of one seat, nor a fee or what is left to the organizer's decision. With several, these can
-    differ before the job, because the seats that it has not reduced yet take more of the money."""
+@example(["full", "full"], [DAY_4, ("cancel", 0, Actor.ORGANIZER)], set())
+def test_the_jobs_timing_changes_no_sum(tickets, steps, job_after):
+    """No price, no fee, and nothing that is due, owed or left to the organizer's decision."""
     steps = [DAY_4, *steps] if DAY_4 not in steps else steps
-    late, at_once = play(tickets, steps, job_after), play(tickets, steps, range(len(steps)))
-    assert late[0] == at_once[0]
-    if len(tickets) == 1 and not any(step[0] in ("add", "workshop") for step in steps):
-        assert late == at_once
+    assert play(tickets, steps, job_after) == play(tickets, steps, range(len(steps)))
+
+
+def test_a_command_before_the_job_follows_the_refunds():
+    """Each day has its own fact, even if the command is refused, and the job finds nothing left to do."""
+    partition = under_rules()
+    event = partition.create(SPEC)
+    order, other = (partition.registered(event, "full", "full") for _ in range(2))
+    for day in "day-4", "day-2":
+        partition.later(1)
+        partition.ask(CancelDay(day, refund=True), event)
+    cancelled, refused = partition.ask(Cancel(order), event), partition.ask(Cancel(other, 99), event)
+    assert [fact.reason for fact in cancelled.facts] == [DAY_REFUND, DAY_REFUND, None]
+    own = cancelled.facts[cancelled.decision.own_seq - cancelled.decision.first_seq]
+    assert own.kind is FactKind.REGISTRATION_CANCELLED
+    assert (refused.decision.refusal, refused.decision.own_seq) == (Refusal.UNKNOWN_SEAT, None)
+    days = [fact.registration.payment.refunded_days for fact in refused.facts]
+    assert days == [("day-4",), ("day-4", "day-2")]
+    assert not partition.ask(RefundDay(other, "day-4"), event, actor=Actor.SYSTEM).facts
 
 
 def test_a_new_ticket_type_costs_less_the_refunded_day_once():
