@@ -96,17 +96,18 @@ def unsent_refund_minor(payment: BalanceOut) -> int:
 
 
 async def erasure_preview(visitor: Visitor, event: EventOut, email: str) -> tuple[str, str]:
-    """A person's refunds that have not been sent, and what their erasure covers beyond this event. Each
-    is empty if there is nothing."""
+    """A person's refunds that have not been sent, and what their erasure covers beyond their data in this
+    event. Each is empty if there is nothing."""
     due = await visitor.api.read(RefundsDue, f"/v1/events/{event.id}/refunds-due", email=email)
     sums: dict[str, int] = {}
     for refund in due.items:
         sums[refund.currency] = sums.get(refund.currency, 0) + refund.amount_minor
     counts = {"erase_others": len(due.other_events or ()), "erase_inaccessible": due.inaccessible_events}
-    return (
-        ", ".join(visitor.fmt.money(minor, currency) for currency, minor in sums.items()),
-        " ".join(visitor.text["person"][name].format(count=count) for name, count in counts.items() if count),
-    )
+    texts = visitor.text["person"]
+    notes = [texts[name].format(count=count) for name, count in counts.items() if count]
+    if event.draw and event.status in ("open", "closed"):
+        notes.append(texts["erase_entries"])
+    return ", ".join(visitor.fmt.money(minor, currency) for currency, minor in sums.items()), " ".join(notes)
 
 
 def kept_of(visitor: Visitor, invoices: Sequence[InvoiceOut]) -> list[str]:

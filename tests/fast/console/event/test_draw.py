@@ -233,3 +233,15 @@ async def test_the_checklist_of_a_draw_needs_mail_and_has_the_winners_time_to_pa
         assert (await house.organizer.patch(f"/v1/events/{event}", json=paid)).is_success
         page = await ada.open(base)
         assert "Winners have 3 days to pay" in page and "14 days" not in page
+
+
+async def test_the_warning_before_an_erasure_says_that_entries_are_withdrawn():
+    """Only in an event with a draw."""
+    async with a_console() as (house, _, browser):
+        draw, ada = await open_draw(house), await browser()
+        for event in draw.event, await house.open_event(slug="plain"):
+            await ada.open(f"/console/events/{event}/settings/details")
+            fields = ada.hidden() | {"erase": "bo@example.org"}
+            page = (await ada.client.post(f"/console/events/{event}/invitations", data=fields)).text
+            assert "permanently erased" in page
+            assert ("entries in the draw are withdrawn" in page) == (event == draw.event)
