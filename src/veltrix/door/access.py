@@ -246,7 +246,7 @@ class DoorAccess:
         "POST",
         "/v1/events/{event}/doors",
         "createDoorLink",
-        "Make a link for helpers",
+        "Create a link for helpers",
         ORGANIZER,
         "Whoever opens it on a phone can check people in at this event, until the link expires.",
         scope=Scope.WRITE,
@@ -283,7 +283,7 @@ class DoorAccess:
         "DELETE",
         "/v1/events/{event}/doors/{door}",
         "removeDoor",
-        "Lock out a device, or end a link",
+        "Lock out a device, or revoke a link",
         ORGANIZER,
         "A device is locked out at once and deletes its list. Ending a link also locks out the devices that"
         " came by it.",

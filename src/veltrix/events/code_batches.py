@@ -117,7 +117,7 @@ class AccessCodeOperations:
         "POST",
         "/v1/events/{event}/codes",
         "checkCode",
-        "See what a code is good for",
+        "Check a code",
         PUBLIC,
         "The number of wrong codes that an address may try in an event is limited.",
         open_to=Audience.EVERYBODY,

@@ -95,7 +95,7 @@ class PlanOperations:
         "POST",
         "/v1/measurement",
         "startMeasurement",
-        "Have the server measured",
+        "Start a server measurement",
         EVENTS,
         "Predictions need one measurement for each version. It takes a minute or two, at low priority. "
         "It starts only while a plan's `measurement` is `possible`.",

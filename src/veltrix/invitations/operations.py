@@ -79,7 +79,7 @@ class InvitationOperations:
         "POST",
         "/v1/events/{event}/invitation-preview",
         "previewInvitations",
-        "See who would be invited",
+        "Preview who would be invited",
         INVITATIONS,
         "With those who are left out, and why.",
         scope=Scope.WRITE,

@@ -137,7 +137,7 @@ class InvoiceOperations:
         "POST",
         "/v1/registrations/{ref}/invoices",
         "writeInvoice",
-        "Write an invoice",
+        "Issue an invoice",
         PUBLIC,
         "For another buyer, the invoice that holds is cancelled, and there is a new one. If somebody gives "
         "tickets back later or gets money back, that follows by itself.",

@@ -126,7 +126,7 @@ class JobFileOperations:
         "GET",
         "/v1/jobs/{job}/file",
         "getJobFile",
-        "Download the file that a background job made",
+        "Download the file of a background job",
         ORGANIZER,
         "It is deleted after a day, or when somebody is erased from the event.",
         scope=Scope.READ,

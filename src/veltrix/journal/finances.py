@@ -102,7 +102,7 @@ class FinanceOperations:
         "GET",
         "/v1/journal/totals",
         "getJournalTotals",
-        "Add up the money of all events",
+        "Read the totals of all events",
         ORGANIZER,
         "What was received and refunded, and what is still to be paid or refunded.",
         scope=Scope.READ,

@@ -145,22 +145,6 @@ async def api_keys(config: Config) -> AsyncIterator[Access]:
 
 
 @asynccontextmanager
-async def document_store(config: Config) -> AsyncIterator[Documents]:
-    """The store of documents."""
-    async with AsyncExitStack() as stack:
-        if config.clustered:
-            require_extra()
-            from veltrix.app.engines import opened_documents
-
-            yield await opened_documents(config, stack)
-            return
-        DataDirectory.of(config).refuse_unusable()
-        store = SqlDocuments(await sqlite.DocumentsFile.open(config.data.directory / "documents.db"))
-        stack.push_async_callback(store.close)
-        yield store
-
-
-@asynccontextmanager
 async def members(config: Config) -> AsyncIterator[Members]:
     """The store of members."""
     async with AsyncExitStack() as stack:
@@ -178,7 +162,7 @@ async def members(config: Config) -> AsyncIterator[Members]:
 
 @asynccontextmanager
 async def documents(config: Config) -> AsyncIterator[Documents]:
-    """The store of what the console keeps."""
+    """The store of documents."""
     async with AsyncExitStack() as stack:
         if config.clustered:
             require_extra()

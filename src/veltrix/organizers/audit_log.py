@@ -56,7 +56,7 @@ class AuditLogOperations:
         "GET",
         "/v1/audit-log",
         "listChanges",
-        "List what was changed, and by whom",
+        "List the audit log",
         ORGANIZER,
         f"Successful changes by API keys and members, for {limits.AUDIT_LOG_DAYS} days. What people changed "
         "themselves is in the history of their registration.",

@@ -69,7 +69,7 @@ class DraftOperations:
         "GET",
         "/v1/drafts",
         "listDrafts",
-        "List events that are not created yet",
+        "List drafts of new events",
         EVENTS,
         scope=Scope.WRITE,
         query=(CURSOR, limit_param(limits.DRAFTS_SHOWN)),

@@ -33,7 +33,7 @@ class AttendanceOperations:
         "GET",
         "/v1/events/{event}/attendance",
         "listAttendance",
-        "List who came on which day",
+        "List attendance by day",
         ORGANIZER,
         "A page has the tickets of up to `limit` registrations. Cancelled ones are listed if they were used.",
         scope=Scope.READ,

@@ -168,7 +168,7 @@ class HistoryOperations:
         "GET",
         "/v1/registrations/{ref}/history",
         "getHistory",
-        "Read everything that happened to a registration",
+        "Read the history of a registration",
         ORGANIZER,
         f"Changes, payments, check-ins, mails, notes, and by whom: the last {limits.HISTORY_MAX_ROWS}.",
         scope=Scope.READ,

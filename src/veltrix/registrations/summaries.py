@@ -122,7 +122,7 @@ class SummaryOperations:
         "GET",
         "/v1/events/{event}/summary",
         "getSummary",
-        "Read how an event is doing",
+        "Read an event's summary",
         ORGANIZER,
         "Registrations by status and hour, tickets by category, and payments.",
         scope=Scope.READ,

@@ -157,7 +157,7 @@ class TransferOfferOperations:
         "GET",
         "/v1/offers/{offer}",
         "getOffer",
-        "Read what somebody offers you",
+        "Read a ticket offer",
         PUBLIC,
         "The ticket, the event, and who gives it.",
         open_to=Audience.RECEIVER,

@@ -90,7 +90,7 @@ class SeriesUpdateOperations:
         "GET",
         "/v1/series/{series}/changes",
         "previewLaterDates",
-        "See what a change of all later dates means",
+        "Preview a change to all later dates",
         EVENTS,
         "Change one date first, as any event. Then see which dates can get the same.",
         scope=Scope.READ,

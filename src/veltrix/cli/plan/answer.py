@@ -22,7 +22,7 @@ from veltrix.cli.common.output import console, warn
 from veltrix.cli.common.stores import store_exists
 from veltrix.config import Config
 from veltrix.lab.calibration.machine import machine_name, recovery_in, setup_of
-from veltrix.ops.stores import document_store, opened_paths
+from veltrix.ops.stores import documents, opened_paths
 from veltrix.planning.events import arrival_at, situation_of
 from veltrix.planning.inputs import Arrival, Calibration, Costs, Setup, Situation
 from veltrix.planning.prediction import predict, with_cores
@@ -81,8 +81,8 @@ async def _answer(
     situation = await _situation(config, question)
     with _as_usage_error(f"the rehearsals in {rehearsed} cannot be read: "):
         recovery = recovery_in(rehearsed)
-    async with document_store(config) as documents:
-        kept = await load_calibration(documents)
+    async with documents(config) as store:
+        kept = await load_calibration(store)
         names = (*_KEPT, *(_KEPT_OF_CLUSTER if config.clustered else ()))
         actual = setup_of(config)
         if kept is not None:
@@ -97,7 +97,7 @@ async def _answer(
             await _current(config, kept, actual, again=calibrate), setup=actual, recovery=recovery
         )
         if calibration != kept:
-            await save_calibration(documents, calibration)
+            await save_calibration(store, calibration)
     return Answer(situation, setup, calibration, predict(situation, calibration, setup))
 
 

@@ -233,7 +233,7 @@ class MemberHandlers:
         "POST",
         "/v1/members/{member}/links",
         "createSignInLink",
-        "Make a sign-in link for a member",
+        "Create a sign-in link for a member",
         TEAM,
         "It works once, for 15 minutes, while the member who made it is an owner.",
         scope=Scope.ADMIN,

@@ -150,7 +150,7 @@ class DayOperations:
         "GET",
         f"{_PATH}/impact",
         "getDayImpact",
-        "Count whom a day concerns",
+        "Read the impact of moving or cancelling a day",
         EVENTS,
         "Ask before you move or cancel it. Nothing changes.",
         scope=Scope.READ,

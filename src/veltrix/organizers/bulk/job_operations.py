@@ -262,7 +262,7 @@ class JobOperations:
         "GET",
         "/v1/stalled-work",
         "listStalledWork",
-        "List work that cannot go on",
+        "List stalled work",
         ORGANIZER,
         "Jobs, payments, refunds, bookings and invoices that an outage or a fault holds up.",
         scope=Scope.READ,

@@ -182,7 +182,7 @@ class JobReports:
         "GET",
         "/v1/jobs/{job}/report",
         "getJobReport",
-        "Read what a background job did",
+        "Read the report of a background job",
         ORGANIZER,
         "One row for each person, or for each row of an imported file. That of a preview has the people who"
         " are meant, or what would become of each row.",

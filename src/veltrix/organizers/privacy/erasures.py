@@ -221,7 +221,7 @@ class ErasureOperations:
         "GET",
         "/v1/events/{event}/refunds-due",
         "listRefundsDue",
-        "List what a person is still owed",
+        "List the refunds due to a person",
         ORGANIZER,
         "Also in registrations that they have passed on, and on the other dates of their orders. Settle it"
         " before you erase them.",

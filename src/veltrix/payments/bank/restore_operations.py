@@ -75,7 +75,7 @@ class RestoreOperations:
         "GET",
         "/v1/events/{event}/restore-tasks",
         "getRestoreTasks",
-        "Read what a restored backup leaves to do",
+        "Read the open tasks after a restore",
         ORGANIZER,
         scope=Scope.READ,
         answers={200: BodySchema(RestoreTasks, meaning="The tasks")},
@@ -107,7 +107,7 @@ class RestoreOperations:
         "POST",
         "/v1/events/{event}/transfer-refunds/confirm",
         "confirmTransferRefunds",
-        "Say whether unconfirmed refunds were sent",
+        "Mark unconfirmed refunds as sent or unsent",
         ORGANIZER,
         "After a restore. Those that were sent are recorded, without a mail. The others can go into a file."
         " For refunds that are in a file, mark the file as sent or discard it. Repeating it changes nothing.",

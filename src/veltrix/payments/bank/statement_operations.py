@@ -153,7 +153,7 @@ class StatementOperations:
         "POST",
         "/v1/bank-statements/uploads",
         "uploadBankStatement",
-        "Upload a bank statement to say what its columns are",
+        "Upload a bank statement for column mapping",
         ORGANIZER,
         "For tables in which `importBankStatement` does not find the amounts. Nothing is recorded before"
         " `importUploadedBankStatement`. The file is deleted after a day.",
@@ -167,7 +167,7 @@ class StatementOperations:
         "POST",
         "/v1/events/{event}/payments/uploads",
         "uploadPayments",
-        "Upload a bank statement for one event to say what its columns are",
+        "Upload a bank statement for column mapping, for one event",
         ORGANIZER,
         "Like `uploadBankStatement`. Nothing is recorded before `recordUploadedPayments`.",
         scope=Scope.WRITE,

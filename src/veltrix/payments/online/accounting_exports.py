@@ -91,7 +91,7 @@ class OnlineAccountingExports:
         "GET",
         "/v1/payouts/{payout}/file",
         "downloadPayout",
-        "Download what a payout consists of",
+        "Download the items of a payout",
         ORGANIZER,
         scope=Scope.READ,
         query=(_FORMAT, _DELIMITER),

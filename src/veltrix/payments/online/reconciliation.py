@@ -181,7 +181,7 @@ class ReconciliationOperations:
         "GET",
         "/v1/payment-comparison",
         "comparePayments",
-        "Compare your provider's payments with those here",
+        "Reconcile payments with your provider",
         ORGANIZER,
         "Answered line by line. The last one has `complete`; without it something went wrong: ask again.",
         scope=Scope.READ,

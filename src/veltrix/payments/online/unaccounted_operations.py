@@ -117,7 +117,7 @@ class UnaccountedOperations:
         "GET",
         "/v1/unaccounted-payments",
         "listUnaccountedPayments",
-        "List online money that is unaccounted for",
+        "List unaccounted online payments",
         ORGANIZER,
         "Payments that belong to no registration since a backup was restored, and valid tickets that your"
         " provider has refunded.",
@@ -137,7 +137,7 @@ class UnaccountedOperations:
         "POST",
         "/v1/unaccounted-payments/{payment}/settle",
         "settleUnaccountedPayment",
-        "Settle online money that is unaccounted for",
+        "Settle an unaccounted online payment",
         ORGANIZER,
         "If the provider does not answer, it is done later. An assigned payment is divided among the dates"
         " of a booking. If it exceeds the amount due, the request is refused unless `excess_minor` accepts"

@@ -189,7 +189,7 @@ class QueuePositionStreams:
         "GET",
         "/v1/decisions/{token}/stream",
         "watchDecision",
-        "Watch the position in line and the decision",
+        "Watch the queue position and the decision",
         PUBLIC,
         "Server-sent events: `place` when the line moves, then `decision`.",
         open_to=Audience.SENDER,

@@ -118,7 +118,7 @@ class PassSaleOperations:
         "GET",
         "/v1/series/{series}/cards",
         "getCards",
-        "See the cards for a series",
+        "List the passes for a series",
         EVENTS,
         "What is offered, how many were sold, and how many visits are left.",
         scope=Scope.READ,
@@ -135,9 +135,9 @@ class PassSaleOperations:
         "POST",
         "/v1/series/{series}/cards",
         "offerCard",
-        "Sell a card with several visits",
+        "Put a pass on sale",
         EVENTS,
-        "People buy it once, and choose the dates later. The first card of a series makes an event that "
+        "People buy it once, and choose the dates later. The first pass of a series makes an event that "
         "sells them while dates are open, with their VAT and their ways to pay.",
         scope=Scope.WRITE,
         by_event=True,

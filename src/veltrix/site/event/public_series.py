@@ -67,7 +67,7 @@ class PublicSeriesOperations:
         "GET",
         "/v1/organizers/{organizer}/series/{series}",
         "getPublicSeries",
-        "Read what is public of a series",
+        "Read the public details of a series",
         EVENTS,
         "It is unknown while it has only drafts. The response may be a few seconds old.",
         open_to=Audience.EVERYBODY,

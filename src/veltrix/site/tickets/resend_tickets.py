@@ -119,7 +119,7 @@ class ResendTicketsOperations:
         "POST",
         "/v1/events/{event}/tickets",
         "sendTickets",
-        "Send people their tickets again",
+        "Resend a person's tickets",
         PUBLIC,
         "Sends a mail with the tickets of this address, if it has any. The answer does not say so. An address"
         " gets them at most once in ten minutes, and a few times a day.",
@@ -137,7 +137,7 @@ class ResendTicketsOperations:
         "POST",
         "/v1/registrations/{ref}/tickets",
         "sendTicketsAgain",
-        "Send the contact of a registration their tickets again",
+        "Resend the tickets of a registration",
         ORGANIZER,
         "The mail has all tickets of this person in the event.",
         scope=Scope.WRITE,

@@ -20,7 +20,7 @@ from tests.support.filling.served import EVERYTHING, URL, config_of, moved_clock
 from tests.support.notification.mail_server import MailServer, serving
 from tests.support.planning import CALIBRATION
 from tests.support.serving import served_app
-from veltrix.ops.stores import document_store
+from veltrix.ops.stores import documents
 from veltrix.planning.store import save_calibration
 
 QUALITIES = (90, 80, 70, 55, 40)
@@ -95,8 +95,8 @@ async def main(directory: Path, chosen: list[str]) -> None:
         config = config_of(directory, MAIL_SETTINGS.format(port=mail_server.port))
         keys = {ORGANIZER: await new_key(config, ORGANIZER, EVERYTHING)}
         async with served(config) as connect:
-            async with document_store(config) as documents:
-                await save_calibration(documents, replace(CALIBRATION, measured_ms=clock.now_ms()))
+            async with documents(config) as store:
+                await save_calibration(store, replace(CALIBRATION, measured_ms=clock.now_ms()))
             names = await fill(Platform(connect, URL, "", clock.later, partial(spooled, config), keys))
             async with served_app(connect.options["transport"].app) as url:
                 with browser(directory, "--hide-scrollbars", "--lang=en-GB") as tab:
