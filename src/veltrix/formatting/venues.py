@@ -31,9 +31,11 @@ class Attendance(StrEnum):
     HYBRID = "Mixed"
 
 
-def join_url_for(event: Event, registration: Registration) -> str:
-    """The link to join, if the registration may have it. A pass is not a ticket."""
+def join_url_for(event: Event, registration: Registration, seat: int | None = None) -> str:
+    """The link to join, if the registration, or the guest of one `seat`, may have it. A pass is no ticket."""
     spec = event.spec
+    if seat is not None and all(ticket.number != seat for ticket in registration.tickets()):
+        return ""
     if spec.join_url is None or spec.sells_cards or event.status is EventStatus.CANCELLED:
         return ""
     return spec.join_url if may_join(event, registration) else ""

@@ -580,7 +580,7 @@ class RegistrationOperations:
         else:
             add_holder_balance(out, event, registration)
         view = view_out(out, decrypted)
-        view.join_url = join_url_for(event, registration) or UNSET
+        view.join_url = join_url_for(event, registration, subject.seat) or UNSET
         if subject.link is None and key is not None and registration.former_holders:
             orders = [former.order for former in registration.former_holders]
             people = await previous_holders(self._ports.queries, self._ports.vault, key, registration, orders)

@@ -212,3 +212,33 @@ async def test_the_console_says_why_a_webinar_cannot_be_paid_at_the_door():
             fields | {"join_url": LINK, "price": "20", "currency": "EUR", "at_door": "1"}
         )
         assert "An online event has no door" in page
+
+
+async def test_a_guest_whose_ticket_is_cancelled_does_not_get_the_link():
+    """The order stays confirmed, and its contact keeps the link."""
+    async with an_office(**ONLINE) as office:
+        house, order = office.house, person("Ada", seats=2)
+        order["seats"] = [
+            {"category": "std"},
+            {"category": "std", "attendee": {"name": "Gus", "email": "gus@example.org"}},
+        ]
+        made = (await house.register(office.event, order)).json()
+        (mail,) = (await new_mails(office))["gus"]
+        guest = re.search(r"/r/(\w+)", mail.text)[1]
+
+        async def shows_link(link):
+            paths = f"/v1/registrations/{link}", f"/r/{link}?all=1"
+            return [SECRET in (await house.public.get(path)).text for path in paths]
+
+        assert await shows_link(guest) == [True, True]
+        cancelled = await house.public.post(
+            f"/v1/registrations/{made['link']}/cancel",
+            json={"seat": made["registration"]["seats"][1]["number"]},
+            headers={"idempotency-key": strong_key()},
+        )
+        assert cancelled.status_code == 200
+        await house.organizer.patch(f"/v1/events/{office.event}", json={"join_url": f"{LINK}&new=1"})
+        mails = await new_mails(office)
+        assert not any(SECRET in whole(mail) for mail in mails.get("gus", []))
+        assert await shows_link(guest) == [False, False]
+        assert await shows_link(made["link"]) == [True, True]

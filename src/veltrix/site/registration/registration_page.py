@@ -305,7 +305,7 @@ class RegistrationRenderer:
             "dialogs": page.dialogs,
             "done": done,
             "awaits_mail": done in _MAILING_ACTIONS and trouble is DeliveryProblem.NONE,
-            "join_url": join_url_for(event, subject.registration),
+            "join_url": join_url_for(event, subject.registration, subject.seat),
             "it": view,
             "reader_name": view.name,
             "trouble": trouble.value,
