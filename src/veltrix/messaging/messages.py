@@ -17,6 +17,7 @@ from veltrix.commands.submitter import CommandSubmitter, canonical_json
 from veltrix.domain import limits
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.identifiers import REGISTRATION, is_id
+from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
 from veltrix.events.operations import load_own_event
 from veltrix.formatting.email_addresses import mailable_email
 from veltrix.messaging.mail_templates import send_test_mail
@@ -47,7 +48,7 @@ from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.records.brandings import BrandingStore
 from veltrix.records.store import Record
-from veltrix.registrations.selections import people_query
+from veltrix.registrations.selections import needs_journal_rules, people_query
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import check_email
 from veltrix.web.cursors import encode_cursor, page_size, parse_cursor
@@ -381,6 +382,8 @@ class MessageOperations:
         `Problem`."""
         body, now_ms = message.body, self._ports.clock.now_ms()
         self._validate(entry.event, body.texts, body.to, *validate_send_time(body.send, entry.event, now_ms))
+        if needs_journal_rules(body.to):
+            await self._submitter.gateway.require_rules(entry.partition, JOURNAL_RULES)
         await self._sender.past_attendees.load_events(request.organizer_key, entry.event, body.earlier or ())
         status = MessageStatus.DRAFT if body.send is None else MessageStatus.SCHEDULED
         cancelled = entry.event.status is EventStatus.CANCELLED

@@ -18,7 +18,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.money.payment_reference import read_payment_reference
-from veltrix.domain.registration import SHOWN, PaymentState
+from veltrix.domain.registration import SHOWN, UNDECIDED, PaymentState, RegistrationStatus
 from veltrix.formatting.codes import bare_codes, compact_code, find_ticket_code
 from veltrix.ports.people_search import PeopleQuery, PeopleSearch
 from veltrix.ports.queries import Filter
@@ -28,6 +28,7 @@ from veltrix.web.problems import invalid_query
 
 _Value = TypeVar("_Value", bound=StrEnum)
 _RETURNED: Final = "returned"
+_NEWER_STATUSES: Final = UNDECIDED | {RegistrationStatus.DECLINED, RegistrationStatus.UNVERIFIED}
 _SUSPICIOUS: Final = "^(true|(mailbox|network)-reg_[0-9a-f]{32})$"
 
 
@@ -141,6 +142,12 @@ def people_query(signer: Signer, event: Event, parameters: Mapping[str, str]) ->
         suspicious=parameters.get("suspicious", ""),
         metadata=parse_metadata_filter(parameters),
     )
+
+
+def needs_journal_rules(parameters: Mapping[str, str]) -> bool:
+    """Whether release 0.7.0 would refuse the selection, so that it cannot be stored under a pin."""
+    statuses = parameters.get("status", "").split(",")
+    return "suspicious" in parameters or not _NEWER_STATUSES.isdisjoint(statuses)
 
 
 def parse_filter(event: Event, parameters: Mapping[str, str]) -> Filter:

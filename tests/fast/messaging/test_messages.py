@@ -6,6 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from tests.support.house import a_house
 from tests.support.messaging.office import NOW, WORDS, Office, an_office
 from veltrix.domain import limits
 from veltrix.jobs.runner import JobRunner
@@ -274,3 +275,18 @@ async def test_a_message_goes_on_where_it_was(monkeypatch):
         assert lost
         assert list(office.told()) == [name.lower() for name in names]
         assert found["message"]["people"] == len(names)
+
+
+async def test_under_a_pin_a_message_has_no_recipients_that_the_last_release_would_refuse(monkeypatch):
+    """After a rollback, release 0.7.0 sends it."""
+    async with a_house(rules_version=10) as house:
+        path = f"/v1/events/{await house.open_event()}/messages"
+        monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
+        for to, is_stored in (
+            ({"status": "confirmed"}, True),
+            ({"status": "entered"}, False),
+            ({"suspicious": "true"}, False),
+        ):
+            body = {"to": to, "texts": WORDS}
+            answer = await house.organizer.post(path, json=body)
+            assert answer.status_code == (201 if is_stored else 503), answer.text

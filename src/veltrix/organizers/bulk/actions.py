@@ -26,7 +26,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Day, Event, EventStatus
 from veltrix.domain.money.unpaid import can_be_asked_to_confirm, is_releasable
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
+from veltrix.domain.registration import ACTIVE, UNDECIDED, Registration, RegistrationStatus
 from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
 from veltrix.domain.statement import granted_refund_minor, statement_of
 from veltrix.events.operations import load_own_event
@@ -50,7 +50,7 @@ from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.records.store import RecordStore
 from veltrix.registrations.applications import DeclineNote
 from veltrix.registrations.note_operations import NoteBody
-from veltrix.registrations.selections import people_query, select_registration_ids
+from veltrix.registrations.selections import needs_journal_rules, people_query, select_registration_ids
 from veltrix.web.authentication import require_scope
 from veltrix.web.operations import ORGANIZER, BodySchema, Operation
 from veltrix.web.problems import FieldFault, Problem, invalid_body
@@ -234,13 +234,14 @@ class BulkActionOperations:
                 entry.event.spec, body.category, body.to if moves else None
             )
             self._check_message(body)
-            body.people = {"category": body.category, "status": ",".join(sorted(ACTIVE))}
+            statuses = ACTIVE if await self._gateway.has_journal(entry.partition) else ACTIVE - UNDECIDED
+            body.people = {"category": body.category, "status": ",".join(sorted(statuses))}
         if body.action is Action.CHECK_IN:
             require_scope(key, Scope.CHECK_IN)
         if body.action is Action.RETURN_PART and body.percent is None:
             raise invalid_body(FieldFault("/percent", "missing"))
         is_about_unpaid = body.action in (Action.RELEASE_UNPAID, Action.ASK_TO_CONFIRM)
-        if is_about_unpaid or "suspicious" in body.people:  # 0.7.0 knows neither
+        if is_about_unpaid or needs_journal_rules(body.people) or body.note is not UNSET:  # new since 0.7.0
             await self._gateway.require_rules(entry.partition, JOURNAL_RULES)
         if body.action in _REFUND_ACTIONS:
             await self._gateway.require_rules_for(entry.partition, ReturnMoney(registration=""))

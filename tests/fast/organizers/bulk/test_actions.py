@@ -225,3 +225,16 @@ async def test_a_stopped_job_keeps_no_search_terms():
         await house.organizer.delete(path)
         job = (await house.organizer.get(path)).json()
         assert (job["status"], job["order"]["people"]) == ("stopped", {})
+
+
+async def test_under_a_pin_no_selection_is_stored_that_the_last_release_would_refuse(monkeypatch):
+    """After a rollback, release 0.7.0 carries out these jobs."""
+    async with a_house(rules_version=10) as house:
+        event = await house.open_event(**WORKSHOPS)
+        monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
+        job = await ended(house, event, action="cancel_tickets")
+        assert job["order"]["people"]["status"] == "confirmed,held,waitlisted"
+        for more in ({"people": {"status": "confirmed,applied"}}, {"note": "Sorry"}):
+            body = {"action": "cancel"} | more
+            refused = await house.organizer.post(f"/v1/events/{event}/actions", json=body)
+            assert refused.json().get("type", "").endswith("upgrade_in_progress"), more
