@@ -30,6 +30,16 @@ def can_seat(event: EventState, need: Need) -> bool:
     return _fits(event, need) and not must_queue(event, need)
 
 
+def wins_seats(event: EventState, need: Need, arrival: int) -> bool:
+    """Whether an entry gets these seats at its turn in a draw, with any waitlist: they are free, and no
+    earlier party that fits waits for one of the same pools."""
+    pools = {pool for pool, _ in need}
+    return _fits(event, need) and not any(
+        line[0][0] < arrival and _fits(event, other) and any(pool in pools for pool, _ in other)
+        for other, line in event.waiting.lines()
+    )
+
+
 def _fits(event: EventState, need: Need) -> bool:
     pools = event.pools
     for key, count in need:

@@ -70,6 +70,23 @@ def test_entries_get_seats_and_then_wait_in_the_published_order(monkeypatch):
     assert draw.ask(ask.Cancel(order[0])).facts[1].registration.id == order[3]
 
 
+@pytest.mark.parametrize("mode", WaitlistMode)
+@pytest.mark.parametrize("seed", range(8))
+def test_an_entry_wins_exactly_if_it_fits_at_its_turn(seed, mode, monkeypatch):
+    """Also behind a party that did not fit. Nobody moves up from the waitlist instead."""
+    monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 3)
+    random, free, winners = Random(seed), 5, {}
+    draw = PartitionDraw(free, waitlist=Waitlist(9, mode))
+    sizes = {draw.enter(*["std"] * size): size for size in random.choices([1, 2, 4], k=8)}
+    for place, entry in enumerate(published_order(sizes), start=1):
+        if sizes[entry] <= free:
+            free, winners[entry] = free - sizes[entry], place
+    facts = draw.finish()
+    assert [result.id for result in drawn(facts) if result.status == "confirmed"] == list(winners)
+    assert FactKind.REGISTRATION_PROMOTED not in {fact.kind for fact in facts}
+    assert draw.partition.event(draw.event).draw.last_seated_place == max(winners.values())
+
+
 def test_an_unverified_entry_counts_for_nothing():
     """A stranger can neither block an address nor learn that it has entered."""
     draw = PartitionDraw(one_per_email=True)
@@ -347,7 +364,7 @@ def test_older_rules_get_no_draw():
     assert oldest_rules_for(ask.CreateEvent(draw_spec(), "key")) == 11
 
 
-def play(seed):
+def play(seed, mode):
     """A random draw, with commands of all kinds in each of its phases."""
     random = Random(seed)
     draw = PartitionDraw(
@@ -358,7 +375,7 @@ def play(seed):
             category("tea", "side", addon_to=()),
         ),
         payment=PaymentTerms(online=OnlinePayment()),
-        waitlist=Waitlist(random.randint(1, 9), random.choice(list(WaitlistMode))),
+        waitlist=Waitlist(random.randint(1, 9), mode),
         one_per_email=random.random() < 0.5,
         unpaid_limit=UnpaidLimit(),
     )
@@ -410,11 +427,12 @@ async def replay(log, *, reloads):
     return ledger
 
 
+@pytest.mark.parametrize("mode", WaitlistMode)
 @pytest.mark.parametrize("seed", range(20))
-async def test_any_draw_is_the_same_if_the_state_is_reloaded_at_every_step(seed, monkeypatch):
+async def test_any_draw_is_the_same_if_the_state_is_reloaded_at_every_step(seed, mode, monkeypatch):
     """It also keeps the invariants, and no two registrations ever have the same arrival number."""
     monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 3)
-    log = play(seed)
+    log = play(seed, mode)
     kept, reloaded = await replay(log, reloads=False), await replay(log, reloads=True)
     assert await rows(reloaded) == await rows(kept)
     facts = await kept.facts(0, 0, 10_000)

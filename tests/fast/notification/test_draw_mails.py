@@ -101,6 +101,7 @@ async def test_winners_hear_first_and_other_mail_passes_the_waitlist(payment, sa
     await stage.register(other_event, "Eve")
     won, other = await new_mails(stage)
     assert "You won the draw" in won and "place 1 of 3" in won and says in won
+    assert ("next in line" in " ".join(won.split())) is (payment is not None)
     assert "You are registered" in other
     stage.clock.ms += 3 * limits.DRAW_RESULT_GAP_MS
     second, third = await new_mails(stage)
@@ -128,7 +129,7 @@ async def test_a_late_entry_has_neither_receipt_nor_place():
     await stage.register(event_id)
     await draw(stage, event_id)
     late, result = await new_mails(stage)
-    assert "after everyone" in late and DRAW.commitment not in late
+    assert "nobody in the draw can use" in " ".join(late.split()) and DRAW.commitment not in late
     assert result.startswith("You are registered")
 
 

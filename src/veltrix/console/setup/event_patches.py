@@ -69,7 +69,7 @@ def fields_of(event: _EVENT) -> Fields:
         "draw": _check(bool(draw)),
         "draw_closes": _local(draw.get("closes_at"), zone),
         "draw_beacon": _check(draw.get("beacon", True)),
-        "draw_payment_days": str(draw.get("payment_days", limits.DRAW_PAYMENT_DAYS)),
+        "draw_payment_days": str(draw.get("payment_days", _winners_days(event))),
         "passing_on": _check(event["passing_on"]),
         "returning": _check(event["returning"]),
         "returning_until": hours_of(event["returning_until"]),
@@ -149,6 +149,12 @@ def _rules(fields: Fields, event: _EVENT) -> Patch:
     return Patch(body, places)
 
 
+def _winners_days(event: _EVENT) -> int:
+    """The default time to pay after a draw: no less than the event allows for a bank transfer."""
+    transfer = (event["payment"] or {}).get("transfer")
+    return max(limits.DRAW_PAYMENT_DAYS, int(transfer["days"]) if transfer else 0)
+
+
 def _draw(fields: Fields, event: _EVENT) -> Patch:
     """A time that was not edited stays as it is, with its seconds."""
     zone, closes_at = event["time_zone"], (event.get("draw") or {}).get("closes_at")
@@ -157,9 +163,7 @@ def _draw(fields: Fields, event: _EVENT) -> Patch:
     draw = {
         "closes_at": closes_at,
         "beacon": bool(fields.get("draw_beacon")),
-        "payment_days": parse_count(
-            fields.get("draw_payment_days", "").strip() or str(limits.DRAW_PAYMENT_DAYS)
-        ),
+        "payment_days": parse_count(fields.get("draw_payment_days", "").strip() or str(_winners_days(event))),
     }
     places = {"/draw/closes_at": "draw_closes", "/draw/payment_days": "draw_payment_days"}
     return Patch({"draw": draw if fields.get("draw") else None}, places)

@@ -62,8 +62,14 @@ def take_free_seats(context: Context, after: Registration, reason: str) -> Fact 
     need = event.need_of(_tickets(after))
     if not can_seat(event, need):
         return None
+    return seat_party(context, after, reason)
+
+
+def seat_party(context: Context, after: Registration, reason: str) -> Fact:
+    """Hold or confirm a registration whose tickets fit."""
+    event = context.event
     free = event.free_seats()
-    take_seats(free, need)
+    take_seats(free, event.need_of(_tickets(after)))
     after.seats = tuple(redecide_addons(context, after.seats, free))
     give_seats(event, after, context.now_ms)
     is_held = after.status is RegistrationStatus.HELD

@@ -354,9 +354,10 @@ def _check_turn(
             pool: seats - model.need(after).get(pool, 0) for pool, seats in model.need(before).items()
         }
         return
+    drawn_as = after.arrival if fact.reason == DRAWN else None
     if fact.kind is FactKind.REGISTRATION_WAITLISTED:
         wanted = model.need(after)
-        if model.fits(wanted) and _overtaken(model, wanted) is None:
+        if model.fits(wanted) and _overtaken(model, wanted, drawn_as) is None:
             yield f"must wait for {wanted}, although that is free"
     if not need:
         return
@@ -367,7 +368,7 @@ def _check_turn(
     if not model.fits(need):
         yield f"gets {need}; taken {model.taken} of {model.capacity}"
     if fact.kind not in _PROMOTES:
-        overtaken = _overtaken(model, need)
+        overtaken = _overtaken(model, need, drawn_as)
         if overtaken is not None:
             yield f"a newcomer gets seats, while {overtaken} waits for them"
         return
@@ -381,11 +382,15 @@ def _check_turn(
             return
 
 
-def _overtaken(model: _EventModel, need: _Need) -> str | None:
-    """Return who waits and should have these places before a newcomer, if anybody."""
+def _overtaken(model: _EventModel, need: _Need, drawn_as: int | None) -> str | None:
+    """Return who waits and should have these places before a newcomer, if anybody. An entry that is drawn
+    with the arrival `drawn_as` only yields to earlier parties that fit."""
     strict = _is_strict(model)
     for other in model.waiting.values():
-        if model.rules < TICKETING_RULES:
+        if drawn_as is not None:
+            if other.arrival < drawn_as and _overlap(other.need, need) and model.fits(other.need):
+                return other.registration
+        elif model.rules < TICKETING_RULES:
             if _overlap(other.need, need) if strict else model.fits(other.need):
                 return other.registration
         elif _overlap(other.need, need) and (

@@ -84,6 +84,21 @@ async def test_what_is_fixed_is_shown_and_other_settings_keep_the_draw():
         assert "Entries have closed" in page and 'name="draw_closes"' not in page
 
 
+async def test_winners_get_the_time_of_a_bank_transfer_by_default():
+    """Three days can end before a transfer that was sent at once arrives."""
+    async with a_console() as (house, _, browser):
+        await house.adopted()
+        price = {"amount_minor": 2_000, "currency": "EUR"}
+        transfer = {"account_holder": "Acme", "iban": "DE89370400440532013000", "days": 9}
+        categories = [category | {"price": price} for category in EVENT["categories"]]
+        event = await house.open_event(categories=categories, payment={"transfer": transfer})
+        ada, (typed, _) = await browser(), await in_hours(house, event, 2)
+        for days in {}, {"draw_payment_days": ""}:
+            await ada.open(f"/console/events/{event}/settings/draw")
+            await ada.send({"draw": "1", "draw_closes": typed, "draw_beacon": "1", **days})
+            assert (await event_of(house, event))["draw"]["payment_days"] == 9
+
+
 async def test_a_copy_has_a_draw_of_its_own():
     """If the time of the draw has passed, the form asks for another."""
     async with a_console() as (house, _, browser):

@@ -21,10 +21,11 @@ from veltrix.domain.draws.model import DrawProgress, Entry
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.facts import DRAWN, FactKind
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.rules.applications import join_waitlist, take_free_seats
+from veltrix.domain.rules.applications import join_waitlist, seat_party
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.events import finished_refusal, next_event_version
 from veltrix.domain.rules.lookup import next_version
+from veltrix.domain.seating import wins_seats
 
 _SECRET: Final = re.compile(r"[0-9a-f]{64}")
 _SIGNATURE: Final = re.compile(r"(?:[0-9a-f]{2})+")
@@ -90,7 +91,7 @@ def is_drawing(event: Event, now_ms: int) -> bool:
 
 
 def _decide_next(context: Context, most: int) -> Decided:
-    """Treat the entry like a newcomer that arrives at its place, but let it wait whatever the limit."""
+    """The next entry wins seats, or joins the waitlist at its place whatever the limit."""
     event, draw = context.event, context.event.event.draw
     assert draw is not None, "it is revealed"
     turn = event.entries.next_turn(draw)
@@ -102,7 +103,9 @@ def _decide_next(context: Context, most: int) -> Decided:
     after, entry = next_version(context, before), before.entry
     after.arrival, after.entry = turn.arrival, Entry(entry.mailbox, entry.arrival, entry.listed, turn.place)
     arriving = Context(context.state, event, context.envelope, turn.arrival, context.now_ms, False)
-    fact = take_free_seats(arriving, after, DRAWN) or join_waitlist(arriving, after, DRAWN)
+    need = event.need_of(tuple(ticket.category for ticket in after.tickets()))
+    decide = seat_party if wins_seats(event, need, turn.arrival) else join_waitlist
+    fact = decide(arriving, after, DRAWN)
     return Decided([fact], then=partial(_decide_next, context, most - 1) if most > 1 else None)
 
 
