@@ -38,7 +38,7 @@ MUTANTS = (
         "the key of a finished job is refused",
         "a repeated key gets its result",
         "registration_outage",
-        "and then urn:veltrix:problem:key_reused",
+        "a valid request got urn:veltrix:problem:key_reused",
         Patch(_RUNNER, "existing.value.asked != job.asked:", "existing.value.status is JobStatus.DONE:"),
     ),
     _mutant(

@@ -105,10 +105,12 @@ class Outage:
         return [complaint for complaint in complaints if complaint]
 
     def check(self, business: Business) -> list[str]:
+        """Customers name only what exists, and use each key for one request."""
         return [
             f"a valid request got {request.answer['type']}: {request.path}"
             for request in business.requests
             if request.status in (404, 500)
+            or (request.accepted is False and request.answer["type"].endswith(":key_reused"))
         ]
 
     async def _repeat(self, business: Business, request: Request) -> str:
