@@ -17,6 +17,7 @@ from tests.support.filling.platform import Platform
 
 END_S = 125
 """After this time the shortest event has ended, and holds have expired."""
+ENTERING_S = 40
 MAILS_MIN = 20
 MAIL_RETURNED = """From: mailer-daemon@example.org
 To: bounces@example.org
@@ -180,16 +181,15 @@ async def _applications(platform: Platform) -> None:
 async def _draw(platform: Platform) -> str:
     """A draw for one seat that is about to close. Two people confirm their entries, and one does not.
 
-    It closes within seconds, because a cluster's log time follows Kafka's clock, which cannot be moved.
+    It closes within a minute, because a cluster's log time follows Kafka's clock, which cannot be moved.
     """
-    terms, pools = {"closes_at": "2031-05-01T08:00:00Z", "beacon": False}, [{"key": "room", "capacity": 1}]
+    soon = (datetime.now(UTC) + timedelta(seconds=ENTERING_S)).isoformat(timespec="seconds")
+    terms, pools = {"closes_at": soon, "beacon": False}, [{"key": "room", "capacity": 1}]
     event = await platform.event("acme", "raffle", title="Raffle", draw=terms, pools=pools)
     _, *entries = [await platform.guest(event, f"{name} Enters") for name in ("Edda", "Emil", "Enzo")]
     for entry in entries:
         await confirm_by_mail(platform, entry)
         platform.ask("", f"/r/{entry['link']}", f"/r/{entry['link']}/draw")
-    soon = (datetime.now(UTC) + timedelta(seconds=10)).isoformat(timespec="seconds")
-    await platform.api("acme", "PATCH", f"/v1/events/{event}", {"draw": {"closes_at": soon}})
     return event
 
 
