@@ -469,6 +469,7 @@ def test_every_fault_can_be_reached(monkeypatch: pytest.MonkeyPatch):
             lambda draw=draw: check_entered_draw(entered, replace(SOUND, draw=draw), DRAW.closes_ms)
             for draw in (None, replace(DRAW, beacon=False), Draw(0))
         ),
+        lambda: check_entered_draw(entered, replace(SOUND, draw=Draw(1)), 0),
         lambda: check_sold_days(replace(SOUND, days=(FIRST,)), SOUND),
     ]
     for check in checks:
