@@ -26,6 +26,7 @@ if TYPE_CHECKING:
 
 RESTORING: Final = "restoring"
 MOVED: Final = "moved"
+_BEFORE_JOURNAL: Final = ("notices.db", "outreach.db", "access.db", "members.db", "documents.db")
 
 
 class Restoring(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -167,6 +168,13 @@ class DataDirectory:
                 f"back the one that was backed up with {self.vault}; if it is lost, run: "
                 f"{self.command('restore', '--new-keys')}"
             )
+
+    def missing_databases(self) -> list[str]:
+        """The lost databases that a start creates anew. The journal shows that they existed: it is created
+        after them, and earlier releases had neither it nor all of them."""
+        if not (self.path / "journal.db").is_file():
+            return []
+        return [name for name in _BEFORE_JOURNAL if not (self.path / name).is_file()]
 
     def master_key(self) -> bytes:
         """The master key. A new directory gets one; raises `Mismatch` if it was lost or is another."""

@@ -19,10 +19,13 @@ from veltrix.app.notice_process.parent import NoticeProcess
 from veltrix.app.process import http_processes_of
 from veltrix.config import Config
 from veltrix.domain import limits
+from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import Unavailable
 
 if TYPE_CHECKING:
     from veltrix.app.embedded import Platform
+
+_log = get_logger("storage")
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,7 +77,10 @@ async def serve(config: Config, *, ready: Callable[[Started], None] | None = Non
     if the directory is in use, and whatever `embedded` raises.
     """
     check_version()  # before any file is created, like the next two
-    DataDirectory.of(config).refuse_incomplete()
+    data = DataDirectory.of(config)
+    data.refuse_incomplete()
+    if missing := data.missing_databases():
+        _log.error("databases_missing", detail=", ".join(missing))
     with closing(_listener(config)) as listener, DataDirectoryLock(config.data.directory) as lock:
         check_space(config.data.directory, limits.START_FREE_BYTES)
         port = listener.getsockname()[1]

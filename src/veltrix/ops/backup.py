@@ -173,9 +173,12 @@ def in_order(files: Iterable[Path]) -> list[Path]:
     return sorted(files, key=rank)
 
 
-async def _audited(directory: Path, step: Step) -> AuditReport:
+async def _audited(directory: Path, step: Step) -> AuditReport | None:
+    """None for a log that replaced another, because the commands that built the ledger are gone."""
     log = await SqliteLog.open(directory / "log.db", read_only=True)
     try:
+        if log.identity.generation:
+            return None
         ledger = await SqliteLedger.open(directory / "ledger.db", read_only=True)
         try:
             return await audit(renumbered(log), ledger, step)

@@ -55,3 +55,13 @@ def test_moved_data_are_used_by_the_cluster_only(data: DataDirectory):
     data.mark_moved(Moved("log", moved.command, complete=True))
     with pytest.raises(Mismatch, match=f"use that.* delete {data.path}/moved"):
         data.refuse_incomplete()
+
+
+@releases
+def test_a_lost_database_is_told_from_one_that_a_release_lacked(release: Release, data: DataDirectory):
+    """A start creates both, but only the first needs the operator."""
+    release.unpack_embedded(data.path)
+    assert data.missing_databases() == []
+    (data.path / "journal.db").touch()
+    (data.path / "documents.db").unlink(missing_ok=True)
+    assert "documents.db" in data.missing_databases()

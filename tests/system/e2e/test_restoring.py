@@ -182,7 +182,7 @@ async def test_a_restore_that_was_interrupted_must_end(platform: Platform) -> No
     await platform.start()
 
 
-async def test_a_lost_log_is_replaced_by_a_later_one(platform: Platform) -> None:
+async def test_a_lost_log_is_replaced_by_a_later_one(platform: Platform, tmp_path: Path) -> None:
     """Without its log a ledger is refused, with the remedy; bound to a new one it goes on: old answers, links
     and order stay, new arrivals come after them, and none is taken for another."""
     key = await platform.key()
@@ -211,3 +211,6 @@ async def test_a_lost_log_is_replaced_by_a_later_one(platform: Platform) -> None
     assert (code, "belongs to this ledger" in out) == (3, True), out
     code, out = await platform.run("audit")
     assert (code, "the log begins at" in out) == (3, True), out
+    code, out = await platform.run("backup", str(tmp_path / "backups"))
+    assert (code, "An audit is not possible" in out) == (0, True), out
+    assert len(list((tmp_path / "backups").glob("*Z/backup.json"))) == 1
