@@ -317,11 +317,11 @@ CORRECTED = [
 """A line for each corrected result, in the order of the API's topics."""
 
 
-def unexplained(before: Answers, today: Answers) -> str:
-    """The differences that no correction explains, one a line."""
+def unexplained(before: Answers, today: Answers, expected: Sequence[Corrected] = ()) -> str:
+    """The differences that neither a correction nor `expected` explains, one a line."""
     found = [
         str(each)
         for each in differences(before, today)
-        if not any(correction.explains(each) for correction in CORRECTED)
+        if not any(correction.explains(each) for correction in (*CORRECTED, *expected))
     ]
     return "\n".join(found)
