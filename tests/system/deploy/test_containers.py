@@ -17,7 +17,8 @@ from tests.support.paths import ROOT
 
 BASE_PACKAGES = "ca-certificates,python3,python3-venv,python3-aiosmtpd"
 PASSED_ON = ("/etc/ssl/certs", "/etc/pip.conf")  # where packages come from is up to the machine
-NEEDED = ("curl", "debootstrap", "ip", "podman", "runc", "unshare")
+NEEDED = ("aardvark-dns", "curl", "debootstrap", "ip", "netavark", "podman", "runc", "unshare")
+SEARCHED = f"{os.environ['PATH']}:/usr/lib/podman:/usr/libexec/podman"
 SERVICES = {  # what compose.yaml takes from a registry: its program, as it is started
     "caddy:2": "caddy run --config /etc/caddy/Caddyfile --adapter caddyfile",
     "axllent/mailpit:v1.27": "python3 -u -m aiosmtpd -n -l 0.0.0.0:1025 "
@@ -37,7 +38,7 @@ def run(*command, **more):
 @pytest.fixture(scope="module")
 def storage():
     """Where podman has an empty Debian as `localhost/base`, and nothing else."""
-    missing = [tool for tool in NEEDED if shutil.which(tool) is None]
+    missing = [tool for tool in NEEDED if shutil.which(tool, path=SEARCHED) is None]
     if missing or os.geteuid() != 0:
         unavailable(f"the containers: that needs root, and {' and '.join(missing) or 'has all tools'}")
     made = Path(tempfile.mkdtemp(prefix="veltrix-test-containers-", dir="/var/tmp"))
