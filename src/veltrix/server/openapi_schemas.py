@@ -72,7 +72,7 @@ def _requires(*fields: str, **constraints: Any) -> Schema:
 
 _CONDITIONS: Final[dict[str, Schema]] = {
     "EventIn": {
-        "if": _requires("days", type=["array", "object"], minItems=1),
+        "if": _requires("days", type=["array", "object"], items={}, minItems=1),
         "else": _requires("starts_at", "ends_at"),
     },
     "InvoiceDetails": {

@@ -25,5 +25,5 @@ curl --silent --insecure --output /dev/null -X POST "https://localhost/v1/events
 curl --silent --insecure "https://localhost/v1/events/$event/registrations" -H 'Content-Type: application/json' \
   -d '{"contact": {"name": "Ada Lovelace", "email": "ada@example.org"}, "seats": [{"category": "seat"}]}'
 curl --silent --insecure --output /dev/null --write-out 'metrics %{http_code}\n' https://localhost/metrics
-timeout 60 sh -c "$1 logs --follow veltrix-test_mail_1 2>&1 | grep --max-count 1 '^To: Ada Lovelace'"
+timeout 60 sh -c "until $1 logs veltrix-test_mail_1 2>&1 | grep '^To: Ada Lovelace'; do sleep 1; done"
 $compose down --volumes
