@@ -107,25 +107,12 @@ MUTANTS = (
         features=("holders",),
     ),
     Mutant(
-        "a guest stays readable after their erasure",
-        "an erasure covers the person, and nobody else",
-        (
-            Patch(
-                _ERASURES,
-                "attendee is not None and self._matches(attendee.email) for attendee in data.attendees",
-                "False for attendee in data.attendees",
-            ),
-        ),
-        seeds=60,
-        rare=True,
-        features=("guests",),
-    ),
-    Mutant(
         "the contact is erased with a guest",
         "an erasure covers the person, and nobody else",
-        (Patch(_ERASURES, "_KeyUsage(key_id, envelope.id, whole)", "_KeyUsage(key_id, envelope.id, True)"),),
+        (Patch(_ERASURES, "key_id = guest.box.key_id", "key_id = envelope.box.key_id"),),
         seeds=60,
         features=("guests",),
+        complaint="was not erased",
     ),
     Mutant(
         "a guest's own data stays readable after their erasure",
