@@ -71,6 +71,7 @@ def _requires(*fields: str, **constraints: Any) -> Schema:
 
 
 _CONDITIONS: Final[dict[str, Schema]] = {
+    "CheckInBody": {"if": _requires("ticket"), "else": _requires("seat", "holder")},
     "EventIn": {
         "if": _requires("days", type=["array", "object"], items={}, minItems=1),
         "else": _requires("starts_at", "ends_at"),

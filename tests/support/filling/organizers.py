@@ -40,7 +40,7 @@ async def organize(platform: Platform) -> list[str]:
     pages = {name: f"https://www.example.org/{name}" for name in ("imprint", "privacy")}
     look = {"name": "Acme e.V.", "colour": "#0a7d5a", "contact": "events@example.org", "logo": logo["id"]}
     await platform.api("acme", "PUT", "/v1/branding", look | pages)
-    terms = {"terms": {"text": "# Refunds\n\nAsk **us**."}}
+    terms = {"terms": {"text": "# House rules\n\nAsk **us**."}}
     await platform.api("acme", "PATCH", "/v1/legal-texts", terms, idempotency_key=strong_key())
     await platform.api("beta", "PUT", "/v1/branding", {"name": "Beta GmbH", "colour": "#883355"})
     await owner.open("/console/events/new")

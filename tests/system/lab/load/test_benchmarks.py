@@ -26,7 +26,7 @@ def test_a_quick_run_fills_the_table():
         "meanwhile, a scan at the door",
         "a draw of 300 entries",
         "the mails to 6 winners",
-        "| half a core taken, few seats | 70 |",
+        "| half a core taken, few seats | 128 |",
         "with the right bottleneck",
         "ceiling at 10 connections",
         "registrations at 10 connections",
