@@ -97,9 +97,13 @@ class RestoredShop:
         """The backup. The services go on."""
         await self.stop()
         backup = self._copy(EVERYTHING)
+        await self.start_again()
+        return backup
+
+    async def start_again(self):
+        """Start new services on what the stopped ones have stored."""
         self._replace_house(self._copy(EVERYTHING))
         await self.start()
-        return backup
 
     async def restore(self, backup=None, parts=EVERYTHING) -> RestoreReport:
         """Stop, put back these parts of a backup, and run the steps of `veltrix restore`."""

@@ -266,7 +266,9 @@ class OnlinePayments:
                 bought += await self.purchases.transferred_of(record.value)
                 holdings = await self.failures.holdings.follow(record.id, bought, record.value.versions)
                 record = await self._announce_failures(record, holdings)
-                return await self.problems.update(await self.refunds.advance(record, holdings, account))
+                record, is_complete = await self.refunds.advance(record, holdings, account)
+                record = await self.problems.update(record)
+                return await self.refunds.schedule_poll(record) if is_complete else record
             return await self._store(record, record.value, 0)
         except OutcomeUnknown:
             value = deepcopy(record.value)
@@ -307,7 +309,7 @@ class OnlinePayments:
         record = await self._announce_dispute(marked)
         for _ in range(_TAKEOVER_ROUNDS):
             await self._ports.queries.barrier()
-            record = await self.refunds.advance(
+            record, _ = await self.refunds.advance(
                 record, await self.holdings_of(record), account, may_order=False
             )
             if not record.value.refunds_unread:

@@ -198,21 +198,31 @@ class PaymentProblemIndex:
         return amounts
 
     async def update(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
-        """Add a payment to the index, or remove it."""
-        await self._failures.unresolved.update(record)
-        belongs, document = record.value.has_open_dispute or record.value.is_stuck, record.document
-        if record.value.refunds:
-            await self.waiting.update(document.organizer, record.id, _waiting_sum(record.value))
-        if belongs == record.value.listed:
+        """Bring the indexes in line with the stored payment, which may be newer than `record`.
+
+        Several processes may do this at once. Each reads the payment again after it has written, so the last
+        one to write leaves the latest state.
+        """
+        value, organizer = record.value, record.document.organizer
+        if not (value.refunds or value.listed or _has_problem(value)):
             return record
-        if belongs:
-            now_ms = self._clock.now_ms()
-            await self._index.add(
-                self._index.new(document.organizer, record.id, b"", now_ms, event=document.event)
-            )
+        indexed = None
+        while (latest := await self._payments.get(organizer, record.id)) and latest.value != indexed:
+            await self._write_indexes(latest)
+            indexed = latest.value
+        if _has_problem(value) == value.listed:
+            return record
+        return await self._payments.change(record, replace_fields(value, listed=not value.listed)) or record
+
+    async def _write_indexes(self, record: Record[PaymentRecord]) -> None:
+        organizer, event = record.document.organizer, record.document.event
+        await self._failures.unresolved.update(record)
+        await self.waiting.update(organizer, record.id, _waiting_sum(record.value))
+        if _has_problem(record.value):
+            entry = self._index.new(organizer, record.id, b"", self._clock.now_ms(), event=event)
+            await self._index.add(entry)
         else:
-            await self._index.remove(document.organizer, record.id)
-        return await self._payments.change(record, replace_fields(record.value, listed=belongs)) or record
+            await self._index.remove(organizer, record.id)
 
     async def dismiss(self, record: Record[PaymentRecord], *, returned: bool) -> Record[PaymentRecord] | None:
         """Note that the organizer has dealt with the problems of this record, and perhaps `returned` the
@@ -262,6 +272,10 @@ class PaymentProblemIndex:
         returned = replace_fields(refund, amount_minor=amount_minor, seen=True)
         await self._refunds.notify_payer(draft, returned, failure.holding)
         return True
+
+
+def _has_problem(value: PaymentRecord) -> bool:
+    return value.has_open_dispute or value.is_stuck
 
 
 def _waiting_sum(value: PaymentRecord) -> WaitingSum:

@@ -41,6 +41,7 @@ from veltrix.records.store import Record, RecordStore
 _log = get_logger("registration")
 
 _SOON_MS: Final = 2_000
+_LEASE_MS: Final = round(limits.WORK_LEASE_S * 1000)
 _TAKEN: Final = "the bank has taken the money back"
 
 
@@ -104,35 +105,41 @@ class OnlineRefundProcessor:
         account: StoredProviderAccount,
         *,
         may_order: bool = True,
-    ) -> Record[PaymentRecord]:
+    ) -> tuple[Record[PaymentRecord], bool]:
         """Continue the payment's refunds, and send what is owed if it `may_order`. `holdings` are by
-        registration id."""
+        registration id. Also returns whether nothing is left to do: the payment then stays due until the
+        caller has indexed it and calls `schedule_poll`."""
         draft = Record(deepcopy(record.value), record.document)
         if _are_outdated(holdings, draft.value):
-            return await self._store(draft, _SOON_MS) or record
+            return await self._store(draft, _SOON_MS) or record, False
         resume_from_accounts(draft, holdings)
         # What is owed can only be read from holdings that include the result of every refund.
         is_complete = may_order and not _requested(draft.value) and not draft.value.refunds_unread
         if is_complete and (owed := await self._owed_after_failures(draft, holdings)) is not None:
             if self._may_more_follow(draft.value, holdings, owed):
-                return await self._store(draft, limits.REFUND_GATHER_MS) or record
+                return await self._store(draft, limits.REFUND_GATHER_MS) or record, False
             if added := self._request_owed(draft, holdings, owed):
                 if (stored := await self._store(draft, 0)) is None:
-                    return record
+                    return record, False
                 record, draft = stored, Record(deepcopy(stored.value), stored.document)
                 is_complete = len(_requested(draft.value)) == added
         else:
             is_complete = False
         if (due_in_ms := await self._sync(draft, holdings, account, may_cancel=may_order)) is not None:
-            return await self._store(draft, due_in_ms) or record
+            return await self._store(draft, due_in_ms) or record, False
         for parts in _requested_orders(draft.value).values() if may_order else ():
             await self._send(draft, parts, holdings, account)
             is_complete = is_complete and all(refund.state in ACCEPTED for refund in parts)
         if not is_complete:
             now_ms = self._clock.now_ms()
             waits_ms = [max(_SOON_MS, refund.not_before_ms - now_ms) for refund in _requested(draft.value)]
-            return await self._store(draft, min(waits_ms, default=0)) or record
-        return await self._records.change(draft, draft.value, due_ms=self._next_poll_ms(draft)) or record
+            return await self._store(draft, min(waits_ms, default=0)) or record, False
+        stored = record if draft.value == record.value else await self._store(draft, _LEASE_MS)
+        return stored or record, stored is not None
+
+    async def schedule_poll(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
+        """Let the payment rest until its next poll, unless it has changed since it was read."""
+        return await self._records.change(record, record.value, due_ms=self._next_poll_ms(record)) or record
 
     async def notify_payer(
         self, record: Record[PaymentRecord], refund: OnlineRefund, holding: Holding

@@ -1,0 +1,114 @@
+"""The lists of waiting and failed refunds follow the payment, also if a process dies or is overtaken."""
+
+import asyncio
+
+import pytest
+
+from tests.support.outages import in_simulated_time
+from tests.support.payments.restores import a_restored_shop
+from veltrix.payments.online.problems import PaymentProblemIndex
+from veltrix.payments.online.refunds import OnlineRefundProcessor
+from veltrix.payments.online.unresolved_refunds import UnresolvedRefundIndex
+
+SLOW_S = 10
+"""Long enough for a worker to finish the same payment."""
+
+
+async def waiting(shop):
+    return [total["amount_minor"] for total in (await shop.get("/v1/waiting-refunds"))["sums"]]
+
+
+async def owed(shop):
+    payments = (await shop.get(f"/v1/events/{shop.event}/online-payment-problems"))["items"]
+    return [refund["amount_minor"] for payment in payments for refund in payment["refunds"] if refund["owed"]]
+
+
+def states_at_provider(shop, buyer):
+    return [refund.state for refund in shop.double.payments[buyer.page].refunds]
+
+
+async def buy_and_cancel_without_balance(shop):
+    ada = await shop.buy("Ada")
+    shop.double.has_balance = False
+    await shop.cancel(ada)
+    return ada
+
+
+async def fail_last_refund(shop, buyer):
+    shop.double.settle_refund(shop.double.payments[buyer.page].refunds[-1].id, "failed")
+    await shop.settle()
+
+
+async def retry(shop, buyer):
+    await shop.post(f"/v1/registrations/{buyer.id}/refunds", payment=buyer.payment, amount_minor=2000)
+
+
+def hang_before_indexing(patch):
+    """The process gets no further once it has stored a refund that waits."""
+    update = PaymentProblemIndex.update
+
+    async def hang(self, record):
+        if record.value.waiting_minor:
+            await asyncio.Event().wait()
+        return await update(self, record)
+
+    patch.setattr(PaymentProblemIndex, "update", hang)
+
+
+def delay_first_call(patch, owner, name, applies=lambda *_: True):
+    original, delayed = getattr(owner, name), []
+
+    async def call(self, *arguments):
+        if not delayed and applies(*arguments):
+            delayed.append(arguments)
+            await asyncio.sleep(SLOW_S)
+        return await original(self, *arguments)
+
+    patch.setattr(owner, name, call)
+    return delayed
+
+
+@pytest.mark.parametrize("provider", ["stripe", "mollie"])
+@in_simulated_time
+async def test_a_waiting_refund_is_listed_after_a_crash(provider, monkeypatch):
+    """The process dies between the payment's record and the index."""
+    async with a_restored_shop(provider) as shop:
+        hang_before_indexing(monkeypatch)
+        ada = await buy_and_cancel_without_balance(shop)
+        await shop.stop()
+        monkeypatch.undo()
+        shop.double.notices.clear()
+        await shop.start_again()
+        assert (await waiting(shop), states_at_provider(shop, ada)) == ([2000], ["queued"])
+
+
+@in_simulated_time
+async def test_a_retry_that_a_worker_overtakes_stays_listed_as_waiting(monkeypatch):
+    """The request ends last, with the payment as it was before the provider had the refund."""
+    async with a_restored_shop() as shop:
+        ada = await buy_and_cancel_without_balance(shop)
+        await fail_last_refund(shop, ada)
+        delayed = delay_first_call(monkeypatch, OnlineRefundProcessor, "_order")
+        await retry(shop, ada)
+        await shop.settle()
+        assert delayed
+        assert (await waiting(shop), states_at_provider(shop, ada)) == ([2000], ["failed", "queued"])
+
+
+@pytest.mark.parametrize(
+    ("owner", "method"), [(OnlineRefundProcessor, "_record_result"), (UnresolvedRefundIndex, "update")]
+)
+@in_simulated_time
+async def test_a_retry_that_fails_before_its_request_ends_stays_listed_as_owed(owner, method, monkeypatch):
+    """The request is slow before it stores the payment, or while it writes the indexes."""
+    async with a_restored_shop() as shop:
+        ada = await buy_and_cancel_without_balance(shop)
+        await fail_last_refund(shop, ada)
+        delayed = delay_first_call(monkeypatch, owner, method, lambda *_: len(shop.refunds(ada)) == 2)
+        request = asyncio.create_task(retry(shop, ada))
+        await asyncio.sleep(SLOW_S / 2)
+        assert delayed and not request.done()
+        await fail_last_refund(shop, ada)
+        await request
+        assert (await owed(shop), await waiting(shop)) == ([2000], [])
+        assert states_at_provider(shop, ada) == ["failed", "failed"]
