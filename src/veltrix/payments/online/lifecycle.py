@@ -133,6 +133,8 @@ class OnlinePayments:
         )
         self._to_check: dict[tuple[str, str], dict[str, int]] = {}
         """The versions of registrations whose facts call for a check, by organizer and payment."""
+        self._unclosed: dict[str, NumberedFact] = {}
+        """The latest fact of each registration whose hold keeps waiting for its checkout to be closed."""
         self._checks_failures = True
         """Whether all failed refunds await a check: after the start, and after new rules were adopted."""
 
@@ -341,6 +343,8 @@ class OnlinePayments:
                     registration.version
                 )
                 self.work.wake()
+            if _closing_periods(numbered):
+                self._unclosed[registration.id] = numbered
         elif fact.kind is FactKind.RULES_ADOPTED:
             self._checks_failures = True
             self.work.wake()
@@ -400,6 +404,21 @@ class OnlinePayments:
             await self.due_now(organizer, payment, versions)  # if this fails, it is repeated
             if self._to_check[key] == versions:
                 del self._to_check[key]
+        for registration_id in [*self._unclosed]:  # if this fails, the hold's next extension repeats it
+            await self._close_if_lost(self._unclosed.pop(registration_id))
+
+    async def _close_if_lost(self, numbered: NumberedFact) -> None:
+        """Close a checkout whose record a restore has lost, so that its hold can end. It cannot be polled,
+        so a comparison with the provider first shows whether it was paid."""
+        organizer, registration = numbered.fact.organizer, numbered.fact.registration
+        checkout = None if registration is None else opened_of(registration)
+        if registration is None or checkout is None or await self.records.get(organizer, checkout.id):
+            return
+        now_ms = self._ports.clock.now_ms()
+        if _closing_periods(numbered) == 1:
+            await self._unaccounted.compare_again(organizer, now_ms)
+        elif await self._unaccounted.is_compared(organizer, now_ms):
+            await self.purchases.close_lost(registration, checkout.id)
 
     async def _check_failures(self) -> None:
         """Make the payments with failed refunds due, so that failures under old rules reach the accounts."""
@@ -689,6 +708,18 @@ class OnlinePayments:
 
     def _throttle(self, organizer: str) -> ProviderThrottle:
         return self._throttles.setdefault(organizer, ProviderThrottle(self._ports.clock))
+
+
+def _closing_periods(numbered: NumberedFact) -> int:
+    """For how many whole `PAYMENT_CLOSING_S` a hold that this fact extends has waited for its checkout."""
+    registration = numbered.fact.registration
+    if registration is None or numbered.fact.kind is not FactKind.REGISTRATION_HOLD_EXTENDED:
+        return 0
+    checkout = opened_of(registration)
+    if checkout is None or checkout.closing_until_ms is UNSET:
+        return 0
+    since_ms = checkout.closing_until_ms - limits.PAYMENT_CLOSING_DAYS_MAX * _DAY_MS
+    return max(0, numbered.log_time_ms - since_ms) // (limits.PAYMENT_CLOSING_S * 1000)
 
 
 def _work_kind(payment: PaymentRecord) -> WorkKind:

@@ -167,6 +167,12 @@ class Purchases:
                 return False
         return True
 
+    async def close_lost(self, registration: Registration, payment_id: str) -> None:
+        """Record that a checkout without a record is closed."""
+        entry = await self._event_cache.latest(registration.event)
+        body = ClosePayment(registration.id, payment_id)
+        await self._commands.submit_named(entry, body, COMMAND_TOPIC, f"{payment_id}/lost/{registration.id}")
+
     async def submit(self, record: Record[PaymentRecord], body: Command, name: str) -> DecidedCommand | None:
         """Submit a command that follows from a payment; `name` is part of its id. None if it is not decided
         yet: then repeat it later."""

@@ -195,8 +195,17 @@ class UnaccountedStore:
         records = [*await self.all_current(organizer), *await _load_all(self._settled, organizer)]
         return list({record.id: record.value for record in records}.values())
 
+    async def is_compared(self, organizer: str, now_ms: int) -> bool:
+        """Whether no comparison is due, half done or failing."""
+        return all(
+            record.value.is_complete
+            and not (record.value.after or record.value.problem)
+            and record.document.due_ms > now_ms
+            for record in await _load_all(self.comparisons, organizer)
+        )
+
     async def compare_again(self, organizer: str, now_ms: int) -> None:
-        """A webhook has named an unknown payment: a forgotten checkout may have been completed."""
+        """A forgotten checkout may have been completed: a webhook has named it, or its hold is due."""
         for record in await _load_all(self.comparisons, organizer):
             if record.value.is_complete and not record.value.after:
                 await self.comparisons.change(record, record.value, due_ms=now_ms)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 
 import pytest
@@ -191,6 +192,47 @@ async def test_a_forgotten_checkout_may_be_paid_after_the_restore(provider):
         await let_pass(hours=1)
         assert sorted([shop.refunds(bo), shop.refunds(again)]) == [[], [2500]]
         assert (await shop.balance(bo), await shop.differences()) == (("confirmed", 2500), [])
+
+
+@RULES
+@in_simulated_time
+async def test_a_hold_ends_although_only_the_log_knows_its_checkout(rules_version):
+    """Also the holds of a booking. Money that still arrives is a late payment."""
+    async with a_restored_shop(rules_version=rules_version) as shop:
+        ada = await shop.order("Ada")
+        response = await book(shop.house, booking(await paid_dates(shop.house, [5, 5])))
+        links = [date["link"] for date in response.json()["dates"]]
+        dates = [Buyer(shop.house.signer.read_link(link).registration, link) for link in links]
+        backup = await shop.back_up()
+        await shop.check_out(ada)
+        await shop.check_out(dates[0])
+        await shop.restore(backup, RECORDS)
+        await shop.start()
+        await asyncio.sleep(35 * 60)
+        assert [await shop.balance(buyer) for buyer in (ada, *dates)] == [("expired", 0)] * 3
+        await shop.pay(ada)
+        assert (await shop.balance(ada), await shop.differences()) == (("confirmed", 2500), [])
+
+
+@pytest.mark.parametrize("outage_s", [0, 600])
+@in_simulated_time
+async def test_a_hold_with_a_forgotten_checkout_waits_for_the_provider(outage_s):
+    """It was paid at the last moment, and no webhook came."""
+    async with a_restored_shop() as shop:
+        ada = await shop.order("Ada")
+        ends_s = shop.clock.now_s() + 30 * 60
+        backup = await shop.back_up()
+        await shop.check_out(ada)
+        await shop.restore(backup, RECORDS)
+        await shop.start()
+        await asyncio.sleep(ends_s - 5 - shop.clock.now_s())
+        assert shop.double.pay(ada.page)
+        shop.reachable = False
+        await asyncio.sleep(outage_s)
+        assert await shop.balance(ada) == ("held", 0)
+        shop.reachable = True
+        await asyncio.sleep(300)
+        assert await shop.balance(ada) == ("confirmed", 2500)
 
 
 @PARTS
