@@ -318,7 +318,8 @@ async def test_the_question_names_the_sum_that_goes_back():
         ]
         body = {"payment": closed, "amount_minor": 500, "accept_less": True}
         refunded = await house.organizer.post(f"/v1/registrations/{cy}/refunds", json=body)
-        provider.fail_refund(refunded.json()["refunds"][0]["id"])
+        await gone_back(provider, closed, 500)
+        assert provider.fail_refund(refunded.json()["refunds"][0]["id"])
         page = provider.page_of(disputed)
         page.disputed, page.withdrawn_minor = True, 2500
         for payment in (disputed, closed):
