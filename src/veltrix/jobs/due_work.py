@@ -125,8 +125,8 @@ class DueWork(Generic[_T]):
         self._leased = leased
         self._stalls_as = stalls_as or (lambda _: kind)
         self._wake = asyncio.Event()
-        self.has_backlog = False
-        """Whether the last round may have left due records."""
+        self.caught_up_ms = 0
+        """All records that were due by this time have been taken up, here or by another process."""
 
     def wake(self) -> None:
         """Begin the next round now."""
@@ -162,8 +162,10 @@ class DueWork(Generic[_T]):
 
     async def run_round(self) -> int:
         """Work on the records that have been due longest, and return their number."""
-        due = await self._records.due(self._clock.now_ms(), self._at_once)
-        self.has_backlog = len(due) == self._at_once
+        now_ms = self._clock.now_ms()
+        due = await self._records.due(now_ms, self._at_once)
+        if len(due) < self._at_once:
+            self.caught_up_ms = now_ms
         for result in await asyncio.gather(*map(self._work_on, due), return_exceptions=True):
             if isinstance(result, BaseException):
                 raise result  # the store of records failed, so the lease expires

@@ -393,9 +393,8 @@ class OnlinePayments:
         await self.work.run(self._prepare_round)
 
     async def _prepare_round(self) -> None:
-        if not self.work.has_backlog:
-            for throttle in self._throttles.values():
-                throttle.nobody_waits()
+        for throttle in self._throttles.values():
+            throttle.forget_until(self.work.caught_up_ms - _SOON_MS)  # a new payment is due that much later
         if self._checks_failures:
             await self._check_failures()
         while self._to_check:

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from itertools import count
-from typing import Final
+from itertools import count, takewhile
+from typing import Final, NamedTuple
 
 from veltrix.domain import limits
 from veltrix.ports.system import Clock
@@ -20,6 +20,11 @@ _FASTER_PER_S: Final = 0.5
 _REQUESTS_EACH: Final = 2
 """For each payment: to open it, and to see that it was made."""
 _REMEMBERED, _ENOUGH = 50, 10
+
+
+class _Place(NamedTuple):
+    number: int
+    joined_ms: int
 
 
 class ProviderThrottle:
@@ -44,8 +49,8 @@ class ProviderThrottle:
         self._slowed_s = 0.0
         self._turns = asyncio.Lock()
         self._queued = 0
-        self._line: dict[str, int] = {}
-        """The payments that wait, with their numbers."""
+        self._line: dict[str, _Place] = {}
+        """The payments that wait, in the order of joining."""
         self._numbers = count(1)
         self._opened_s: deque[float] = deque(maxlen=_REMEMBERED)
         """When the line began, or the latest payments left it."""
@@ -64,18 +69,21 @@ class ProviderThrottle:
         if not self._line:
             self._opened_s = deque([self._clock.monotonic_s()], maxlen=_REMEMBERED)
         if payment not in self._line:
-            self._line[payment] = next(self._numbers)
-        newest = next(reversed(self._line.values()))
-        return self._after(max(0, len(self._line) - 1 - (newest - self._line[payment])))
+            self._line[payment] = _Place(next(self._numbers), self._clock.now_ms())
+        behind = next(reversed(self._line.values())).number - self._line[payment].number
+        return self._after(max(0, len(self._line) - 1 - behind))
 
     def left(self, payment: str) -> None:
         """A payment is opened now, or was by another process."""
         if self._line.pop(payment, None) is not None:
             self._opened_s.append(self._clock.monotonic_s())
 
-    def nobody_waits(self) -> None:
-        """Forget all who stand in line: other processes have opened their payments."""
-        self._line.clear()
+    def forget_until(self, joined_ms: int) -> None:
+        """Forget the payments that joined the line by this time: other processes have opened them."""
+        for payment in list(
+            takewhile(lambda payment: self._line[payment].joined_ms <= joined_ms, self._line)
+        ):
+            del self._line[payment]
 
     def _after(self, others: int) -> float:
         """How long it takes until so many payments are made: as fast as the provider allows, or as they were

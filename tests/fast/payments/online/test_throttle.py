@@ -5,6 +5,8 @@ from collections import deque
 import pytest
 
 from tests.support.conformance.adapters import HandClock
+from tests.support.house import strong_key
+from tests.support.payments.shop import a_shop, bought
 from veltrix.domain import limits
 from veltrix.payments.online.throttle import ProviderThrottle
 
@@ -61,5 +63,26 @@ def test_everybody_in_line_knows_how_long_it_takes():
     assert pace.joined("pay_59") == pytest.approx(19, rel=0.1)
     assert pace.wait_s == pytest.approx(60, rel=0.1)
     assert pace.waits("pay_99")
-    pace.nobody_waits()
+    pace.forget_until(clock.now_ms())
     assert (pace.waits("pay_99"), pace.wait_s) == (False, 0)
+
+
+async def test_the_line_keeps_payments_that_are_not_due_yet(monkeypatch):
+    """In the first seconds of a rush, no work is due. Whoever comes then is still told the whole wait."""
+    async with a_shop() as (house, _, event):
+        payments = house.service.features.online_payments
+        links = [(await bought(house, event, name))[1] for name in ("Ada", "Bo")]
+        house.freeze_clock()
+        monkeypatch.setattr(ProviderThrottle, "wait_s", 600)
+        first, second = [await waiting_payment(house, link) for link in links]
+        await payments.work.run_round()
+        await payments._prepare_round()
+        assert payments.wait_s(second) > payments.wait_s(first)
+
+
+async def waiting_payment(house, link):
+    """The record of a payment that has joined the line."""
+    path, headers = f"/v1/registrations/{link}/online-payments", {"idempotency-key": strong_key()}
+    payment = (await house.public.post(path, json={}, headers=headers)).json()
+    assert payment["url"] is None
+    return await house.service.features.online_payments.records.get("acme", payment["id"])
