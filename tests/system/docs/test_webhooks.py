@@ -50,9 +50,13 @@ async def hook(tmp_path):
 
 
 async def test_the_page_does_what_it_says(platform, hook, tmp_path):
-    """Every example works in order on a real platform, and its receiver verifies both pings."""
+    """Every example works in order on a real platform, and its receiver verifies both pings. Facts that
+    were not planned yet when the endpoint was created may arrive too."""
     url, printed = hook
     await follow(PAGE, platform, tmp_path, HOOK=url)
+    verified = b""
     async with asyncio.timeout(30):
-        for _ in range(2):
-            assert (await printed.readline()).decode().strip() == "veltrix.endpoint.ping.v1"
+        while verified.count(b"veltrix.endpoint.ping.v1") < 2:
+            line = await printed.readline()
+            assert line, verified
+            verified += line
