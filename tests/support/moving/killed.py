@@ -128,6 +128,7 @@ def _child(arguments: tuple[str, ...], home: str, at: int, output: str) -> None:
     os.dup2(descriptor, 1)
     os.dup2(descriptor, 2)
     sys.argv = ["veltrix", *arguments]
+    sys.dont_write_bytecode = True  # only the first run would make these changes
     countdown = _Countdown(at)
     os.fsync, sqlite3.connect = countdown.sync, countdown.connect
     sys.addaudithook(countdown.watch)

@@ -14,6 +14,7 @@ import pytest
 from tests.support.moving.killed import KILLED, Ended, veltrix
 from tests.support.released.stored import RELEASES, Release
 
+pytestmark = pytest.mark.timeout(1200)  # with --full, a command is killed over a hundred times
 SAMPLES = 4
 STARTS = 2  # each takes a second
 _COMMAND = re.compile(r"veltrix ((?:restore|backup) .*?)(?:[.;,] |$)", re.MULTILINE)
