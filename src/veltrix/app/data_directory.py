@@ -170,8 +170,8 @@ class DataDirectory:
             )
 
     def missing_databases(self) -> list[str]:
-        """The lost databases that a start creates anew. The journal shows that they existed: it is created
-        after them, and earlier releases had neither it nor all of them."""
+        """The lost databases that a start would recreate empty. The journal is created after them, so it
+        shows that they existed. Releases without a journal did not have all of them."""
         if not (self.path / "journal.db").is_file():
             return []
         return [name for name in _BEFORE_JOURNAL if not (self.path / name).is_file()]

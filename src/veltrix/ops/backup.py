@@ -19,7 +19,6 @@ from pathlib import Path
 from typing import Any, Final
 
 from veltrix import __version__
-from veltrix.adapters.generations import renumbered
 from veltrix.adapters.sqlite import DataDirectoryLock, SqliteLedger, SqliteLog
 from veltrix.adapters.sqlite.backup import copy_databases
 from veltrix.adapters.sqlite.faults import check_files
@@ -181,7 +180,7 @@ async def _audited(directory: Path, step: Step) -> AuditReport | None:
             return None
         ledger = await SqliteLedger.open(directory / "ledger.db", read_only=True)
         try:
-            return await audit(renumbered(log), ledger, step)
+            return await audit(log, ledger, step)
         finally:
             await ledger.close()
     finally:

@@ -58,8 +58,8 @@ def test_moved_data_are_used_by_the_cluster_only(data: DataDirectory):
 
 
 @releases
-def test_a_lost_database_is_told_from_one_that_a_release_lacked(release: Release, data: DataDirectory):
-    """A start creates both, but only the first needs the operator."""
+def test_only_lost_databases_are_reported_as_missing(release: Release, data: DataDirectory):
+    """A start also creates those that an earlier release did not have, which needs no operator."""
     release.unpack_embedded(data.path)
     assert data.missing_databases() == []
     (data.path / "journal.db").touch()

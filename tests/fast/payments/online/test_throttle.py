@@ -5,8 +5,7 @@ from collections import deque
 import pytest
 
 from tests.support.conformance.adapters import HandClock
-from tests.support.house import strong_key
-from tests.support.payments.shop import a_shop, bought
+from tests.support.payments.shop import a_shop, begun, bought
 from veltrix.domain import limits
 from veltrix.payments.online.throttle import ProviderThrottle
 
@@ -82,7 +81,6 @@ async def test_the_line_keeps_payments_that_are_not_due_yet(monkeypatch):
 
 async def waiting_payment(house, link):
     """The record of a payment that has joined the line."""
-    path, headers = f"/v1/registrations/{link}/online-payments", {"idempotency-key": strong_key()}
-    payment = (await house.public.post(path, json={}, headers=headers)).json()
+    payment = await begun(house, link)
     assert payment["url"] is None
     return await house.service.features.online_payments.records.get("acme", payment["id"])
