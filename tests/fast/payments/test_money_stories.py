@@ -20,6 +20,7 @@ from tests.support.simulator.mutants.planting import Patch
 
 SEEDS = range(1, 26)
 ADMISSION_SEEDS = (48, 50, 72, 78, 105)
+CHANGED_AFTER_PREVIEW_SEED = 103
 
 
 class Faulty:
@@ -50,6 +51,7 @@ async def fail_cancellations(request, method, path, headers, body):
     [
         *SEEDS,
         *ADMISSION_SEEDS,
+        CHANGED_AFTER_PREVIEW_SEED,
         *BOOKS_SEEDS[:6],
         *BOX_OFFICE_SEEDS[:5],
         *range(MOVE_IN_EVERY, 6 * MOVE_IN_EVERY, MOVE_IN_EVERY),

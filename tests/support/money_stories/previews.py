@@ -100,9 +100,15 @@ async def refund_everybody(player: Player, choose: Chooser):
 
 
 async def _run_action(player: Player, body: Json) -> int:
-    """Returns the refund that the preview showed."""
+    """Returns the refund that the preview showed. Repeats the action for orders that it skipped."""
     job = (await player.require("POST", f"/v1/events/{player.events[0].id}/actions", body)).json
     await player.settle()
     preview = await player.read(f"/v1/jobs/{job['id']}")
     await player.require("POST", f"/v1/jobs/{job['id']}/begin")
+    await player.settle()
+    report = await player.read(f"/v1/jobs/{job['id']}/report")
+    skipped = [row["registration"] for row in report["items"] if row["result"] == "changed"]
+    if skipped and "people" not in body:
+        player.say("The organizer repeats the action for the orders that changed after the preview.")
+        await _run_action(player, body | {"people": {"registrations": ",".join(skipped)}})
     return preview.get("give_back_minor", 0) + preview.get("unsent_minor", 0)
