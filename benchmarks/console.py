@@ -66,13 +66,13 @@ async def measure(veltrix: Server, stored: int, people: int, connections: int, r
     async with httpx.AsyncClient(base_url=veltrix.url, headers=headers, timeout=_TIMEOUT_S) as organizer:
         async with signed_in(veltrix) as member:
             await _open_pages(console, member, path)
+        console.first_page_ms = await measure_first_page(veltrix)  # before exports and messages pile up
         for number in range(rounds):
             console.alone_per_s.append(await _register(veltrix, people, connections, 2 * number))
             working = asyncio.create_task(_work(organizer, path, number))
             console.beside_per_s.append(await _register(veltrix, people, connections, 2 * number + 1))
             working.cancel()
             await asyncio.gather(working, return_exceptions=True)
-    console.first_page_ms = await measure_first_page(veltrix)
     return console
 
 
