@@ -6,7 +6,6 @@ import json
 import textwrap
 from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass, field
-from datetime import UTC, datetime
 from pathlib import Path
 from statistics import median
 from typing import Any, Final
@@ -102,6 +101,11 @@ class Row:
         return sum(result.checks.get(check, 0) for result in self.results)
 
     @property
+    def violations(self) -> str:
+        """Return the checks that failed, each with its count."""
+        return ", ".join(f"{self.count(name)} {name}" for name in CHECKS if self.count(name))
+
+    @property
     def verdict(self) -> str:
         """Return the worst verdict."""
         verdicts = {result.verdict for result in self.results}
@@ -144,7 +148,6 @@ def print_table(results: Sequence[Result], console: Console) -> None:
     table.add_column("broken", overflow="fold")
     table.add_column("verdict")
     for row in rows_of(results):
-        broken = [f"{row.count(name)} {name}" for name in CHECKS if row.count(name)]
         goal_s, measure = BY_NAME[row.fault].goal_s, BY_NAME[row.fault].measure
         style = {"PASS": "green", "SLOW": "yellow", "FAIL": "red"}[row.verdict]
         table.add_row(
@@ -153,7 +156,7 @@ def print_table(results: Sequence[Result], console: Console) -> None:
             row.spread("deciding_s"),
             row.spread("intake_s"),
             "" if goal_s is None else f"{measure} ≤ {goal_s:g}",
-            ", ".join(broken) or "nothing",
+            row.violations or "nothing",
             Text(row.verdict, style=style),
         )
     console.print(table)
@@ -161,12 +164,10 @@ def print_table(results: Sequence[Result], console: Console) -> None:
 
 def markdown(results: Sequence[Result], remark: str) -> str:
     """Return the table for docs/operators/recovery.md."""
-    days = sorted({datetime.fromtimestamp(each.at_unix_s, UTC).strftime("%Y-%m-%d") for each in results})
-    when = days[0] if len(days) == 1 else f"{days[0]} to {days[-1]}" if days else ""
     commands = sum(each.commands for each in results)
-    columns = ("fault", "goal", "n", "deciding again (s)", "intake paused (s)", *CHECKS, "audit")
+    columns = ("fault", "goal", "n", "deciding again (s)", "intake paused (s)", "violations", "audit")
     caption = (
-        f"Measured {when}, {remark}. Seconds from the fault, seen by clients: minimum / median / maximum. "
+        f"Measured on {remark}. Seconds from the fault, seen by clients: minimum / median / maximum. "
         f"{len(results)} rehearsals, {commands:,} commands."
     )
     lines = [
@@ -178,11 +179,10 @@ def markdown(results: Sequence[Result], remark: str) -> str:
     ]
     for row in rows_of(results):
         fault = BY_NAME[row.fault]
-        checks = " | ".join(str(row.count(name)) for name in CHECKS)
         audits = {result.audit or "none" for result in row.results}
         lines.append(
             f"| {fault.says} | {fault.goal} | {len(row.results)} | {row.spread('deciding_s')} "
-            f"| {row.spread('intake_s')} | {checks} | {', '.join(sorted(audits))} |"
+            f"| {row.spread('intake_s')} | {row.violations or 'none'} | {', '.join(sorted(audits))} |"
         )
     return "\n".join([*lines, END])
 
