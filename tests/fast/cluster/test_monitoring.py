@@ -5,7 +5,12 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from veltrix.lab.cluster.monitoring import grafana_command
+import yaml
+
+from veltrix.lab.cluster.local import LocalCluster
+from veltrix.lab.cluster.monitoring import Monitoring, grafana_command
+from veltrix.lab.cluster.plan import Kind, Profile, make_plan
+from veltrix.lab.cluster.tools import Tools
 
 
 def test_grafana_is_started_for_this_machine_alone(tmp_path: Path):
@@ -20,3 +25,16 @@ def test_grafana_is_started_for_this_machine_alone(tmp_path: Path):
     assert environment["PATH"] == os.environ["PATH"]
     command, _ = grafana_command(tmp_path / "bin" / "grafana-server", tmp_path / "watching", 3000)
     assert command[1:] == [f"--homepath={tmp_path}"]
+
+
+def test_alerts_and_panels_link_to_the_manual_of_the_cluster(tmp_path: Path):
+    """Browsers follow no link from a website to a file, and the shipped files name an example host."""
+    plan = make_plan(Profile.SMALL, 0)
+    monitoring = Monitoring(LocalCluster(plan, tmp_path, Tools(tmp_path / "no engines", system=False)))
+    monitoring.up(lambda *_: None)
+    provisioning = yaml.safe_load((monitoring.directory / "grafana/dashboards/veltrix.yml").read_text())
+    boards = list(Path(provisioning["providers"][0]["options"]["path"]).glob("*.json"))
+    assert boards
+    (site,) = plan.endpoints(Kind.REGISTRATION, "http")
+    for file in (monitoring.directory / "veltrix.rules.yml", *boards):
+        assert f"http://{site}/docs/runbooks.md" in file.read_text("utf-8"), file.name

@@ -21,10 +21,10 @@ from veltrix.lab.cluster.local import ClusterError, LocalCluster
 from veltrix.lab.cluster.plan import LOOPBACK, SERVICES, Kind, Plan, free_ports
 from veltrix.lab.cluster.processes import stop_all
 from veltrix.lab.cluster.tools import CHECKOUT, INSTALL, Tools
-from veltrix.manual import MANUAL
 from veltrix.observability.prometheus import Target, alertmanager_file, prometheus_file
 from veltrix.observability.provisioning import DASHBOARDS, grafana_dashboards, grafana_source
 from veltrix.observability.rules.alerts import rules_file
+from veltrix.observability.rules.model import RUNBOOKS
 
 PROMETHEUS: Final = "prometheus"
 ALERTMANAGER: Final = "alertmanager"
@@ -156,20 +156,23 @@ class Monitoring:
         return kept
 
     def _write(self, ports: Mapping[str, int], programs: Mapping[str, Path | None]) -> None:
-        runbooks = MANUAL / "runbooks.md"
+        site = self.cluster.plan.endpoints(Kind.REGISTRATION, "http")[0]
+        runbooks = f"http://{site}/docs/runbooks.md"
         where = self.directory
         alertmanagers = [f"{LOOPBACK}:{ports[ALERTMANAGER]}"] if programs.get(ALERTMANAGER) else []
         rules = where / "veltrix.rules.yml"
         silent = [{"name": "nobody"}]
         written = {
-            rules: rules_file(runbooks.as_uri()),
+            rules: rules_file(runbooks),
             where / "prometheus.yml": prometheus_file(
                 targets(self.cluster.plan), str(rules), alertmanagers, SCRAPE_S
             ),
             where / "alertmanager.yml": alertmanager_file(silent, critical="nobody", warning="nobody"),
             where / "grafana/datasources/veltrix.yml": grafana_source(_url(ports[PROMETHEUS])),
-            where / "grafana/dashboards/veltrix.yml": grafana_dashboards(str(deployed() / DASHBOARDS)),
+            where / "grafana/dashboards/veltrix.yml": grafana_dashboards(str(where / "boards")),
         }
+        for board in (deployed() / DASHBOARDS).glob("*.json"):
+            written[where / "boards" / board.name] = board.read_text("utf-8").replace(RUNBOOKS, runbooks)
         for path, content in written.items():
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(content, encoding="utf-8")
