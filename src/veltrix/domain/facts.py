@@ -55,7 +55,8 @@ class FactKind(StrEnum):
     REGISTRATION_TRANSFERRED = "registration.transferred"
     """A registration or one seat was transferred to another person."""
     REGISTRATION_CHANGED = "registration.changed"
-    """Names or answers changed."""
+    """Names, answers or money changed. With the reason `refund_progress`, a refund began or ended without
+    being sent. With `account_settled`, the unpaid charges for a cancelled event were removed."""
     SEAT_CHECKED_IN = "seat.checked_in"
     """A ticket was checked in."""
     SEAT_CHECK_IN_UNDONE = "seat.check_in_undone"
