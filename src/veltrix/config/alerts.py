@@ -14,7 +14,7 @@ from veltrix.config.kinds import Choice, Mailbox, Secret, SecretText, Url, Wrong
 class SecretUrl(SecretText):
     """A URL that may have a token in its credentials, path or query."""
 
-    description: str = "URL, never shown"
+    description: str = "secret URL"
 
     def parse(self, value: Any, base: Path) -> Secret:
         text = super().parse(value, base).reveal().strip()

@@ -111,7 +111,7 @@ class Text(Plain):
 class SecretText(Plain):
     """Text that is never shown."""
 
-    description: str = "text, never shown"
+    description: str = "secret"
 
     def parse(self, value: Any, base: Path) -> Secret:
         """Parse text and wrap it in a `Secret`."""
@@ -132,7 +132,7 @@ class Integer:
     @property
     def description(self) -> str:
         """The range."""
-        return f"whole number, {self.least:,} to {self.most:,}"
+        return f"{self.least:,} to {self.most:,}"
 
     def parse(self, value: Any, base: Path) -> int:
         """Rejects other types and numbers outside the range."""
@@ -164,7 +164,7 @@ class Duration(Plain):
     @property
     def description(self) -> str:
         """The range, in its units."""
-        return f"duration, {units.show_duration(self.least_s)} to {units.show_duration(self.most_s)}"
+        return f"{units.show_duration(self.least_s)} to {units.show_duration(self.most_s)}"
 
     def parse(self, value: Any, base: Path) -> float:
         """Rejects a number without a unit, which is ambiguous."""
@@ -196,7 +196,7 @@ class Size(Plain):
     @property
     def description(self) -> str:
         """The range, in its units."""
-        return f"size, {units.show_size(self.least_bytes)} to {units.show_size(self.most_bytes)}"
+        return f"{units.show_size(self.least_bytes)} to {units.show_size(self.most_bytes)}"
 
     def parse(self, value: Any, base: Path) -> int:
         """Rejects a number without a unit, which is ambiguous."""
@@ -560,17 +560,12 @@ def setting(kind: Kind, default: Any, meaning: str, derived: str = "") -> Any:
 
 def password(unset: str = "no login") -> Any:
     """The setting `password` of a section."""
-    return setting(
-        SecretText(),
-        None,
-        "Password. `password_file` or the variable keeps it out of the configuration file.",
-        derived=unset,
-    )
+    return setting(SecretText(), None, "Password.", derived=unset)
 
 
 def password_file() -> Any:
     """The setting `password_file` of a section."""
-    return setting(FilePath(), None, "File that contains the password; read at the start.", derived="no file")
+    return setting(FilePath(), None, "File with the password.", derived="no file")
 
 
 def certificate_file(more: str = "") -> Any:

@@ -591,12 +591,10 @@ class OpenId:
     password: Secret | None = setting(
         SecretText(),
         None,
-        "Client secret. `password_file` or the variable keeps it out of the configuration file.",
+        "Client secret.",
         derived="none",
     )
-    password_file: Path | None = setting(
-        FilePath(), None, "File that contains the client secret; read at the start.", derived="no file"
-    )
+    password_file: Path | None = setting(FilePath(), None, "File with the client secret.", derived="no file")
     name: str = setting(Text(), "OpenID Connect", "Name of the provider, for buttons.")
     ca_file: Path | None = setting(
         FilePath(),
@@ -608,8 +606,7 @@ class OpenId:
 
 @dataclass(frozen=True, slots=True)
 class Payments:
-    """Where the payment providers are, whose accounts organizers enter on the page "Organization". How long
-    invoices are kept."""
+    """Payment providers, and the retention of invoices."""
 
     stripe_url: str = setting(
         PublicUrl(), "https://api.stripe.com", "Stripe's API; another address for tests."

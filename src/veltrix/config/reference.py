@@ -35,8 +35,10 @@ username = "tickets"
 password_file = "/run/secrets/smtp-password"
 ```
 
-Durations and sizes have a unit: `"250 ms"`, `"5 s"`, `"2 min"`, `"1 h"`, `"1 d"`; `"512 B"`, `"64 KiB"`,
-`"1 MiB"`. A relative path starts at the directory of the file that names it, or at the working directory.
+Durations and sizes have a unit, as in `"5 s"`: `ms`, `s`, `min`, `h`, `d`, `B`, `KiB`, `MiB` or `GiB`. Other
+ranges are of whole numbers. A relative path starts at the directory of the file that names it, or at the
+working directory. Secrets are never shown. To keep a password out of the configuration file, use its variable
+or `password_file`, which is read at the start.
 
 `veltrix config show` prints each value and where it comes from, `veltrix config check` what is wrong,
 `veltrix config reference` this page.

@@ -9,7 +9,7 @@ import sys
 from itertools import groupby
 from typing import Final
 
-from veltrix.observability.catalogue import CATALOGUE, Metric, Type
+from veltrix.observability.catalogue import CATALOGUE, FINE_S, Metric, Type
 
 # Longer lists (kinds of commands, reasons of refusals) have their place in the vocabulary.
 KNOWN_SHOWN_MAX: Final = 8
@@ -18,13 +18,13 @@ _INTRODUCTION = """\
 # Metrics
 
 `/metrics` has Prometheus' text format, or OpenMetrics if the scraper asks for it. Times are in seconds, sizes
-in bytes, and counters start at 0 with the process. A test compares this page with `/metrics`.
+in bytes, and counters start at 0 with the process.
 
 - Each process shows what it knows: registration its requests, processing the partitions that it owns.
 - No label names a person or an event. `/hot-events` names the busiest events.
 - Each metric has at most 2,000 sets of label values; further ones are counted as `(other)`.
 - `veltrix_bound_used` divided by `veltrix_bound_max` says how full a limited resource is.
-- Histograms for the objectives have ten buckets a decade, so their percentiles are right to a tenth.
+- Unless noted, histograms have ten buckets a decade from 0.0001 to 10, so percentiles are right to a tenth.
 """
 
 
@@ -41,13 +41,12 @@ def reference() -> str:
 def _row(metric: Metric) -> str:
     labels = ", ".join(f"`{label}`" for label in metric.labels)
     notes = []
-    if metric.type is Type.HISTOGRAM:
+    if metric.type is Type.HISTOGRAM and metric.buckets != FINE_S:
         notes.append(f"{len(metric.buckets)} buckets, {metric.buckets[0]:g} to {metric.buckets[-1]:g}")
     if 0 < len(metric.known) <= KNOWN_SHOWN_MAX:
-        values = ", ".join(f"`{value}`" for value in metric.known)
-        notes.append(f"{metric.labels[0]}: {values}")
+        labels += ": " + ", ".join(f"`{value}`" for value in metric.known)
     if metric.linux_only:
-        notes.append("on Linux only")
+        notes.append("Linux only")
     note = f" ({'; '.join(notes)})" if notes else ""
     return f"| `{metric.exposed}` | {metric.type} | {labels} | {metric.meaning.rstrip('.')}{note}. |"
 
