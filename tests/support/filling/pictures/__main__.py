@@ -77,6 +77,7 @@ async def take(tab: Browser, url: str, scene: Scene, names: dict[str, str]) -> b
     await tab.open(url + Template(scene.path).substitute(names))
     for step in scene.steps:
         await perform(tab, step, names)
+    await tab.until(f"{AREA}({json.dumps(scene.part)}).height > 0")
     await tab.run("document.activeElement.blur()")
     area = await tab.run(f"{AREA}({json.dumps(scene.part)})")
     area |= {"height": min(area["height"], scene.height_max), "scale": 1.5 if is_phone else 1}

@@ -76,7 +76,7 @@ SCENES = {
     "mail-account": Scene(
         "/console/branding", ("Change: Mail account", "Use your own mail account", MAIL_ACCOUNT), DIALOG
     ),
-    "plan": Scene("$concert/plan?people=20000", part="main", height_max=738),
+    "plan": Scene("$concert/plan?people=20000", part="main", height_max=772),
     "unpaid-limit": Scene("$concert/settings/advanced", ("Change: Unpaid tickets",), DIALOG),
     "draw": Scene("$draft/settings/advanced", ("Change: Allocation", {"Draw": " "}, DRAW), DIALOG),
     "team": Scene("/console/team", height_max=492),
