@@ -19,7 +19,9 @@ from veltrix.spreadsheets.layouts import layout_key
 from veltrix.spreadsheets.reader_protocol import ReadOptions, UnreadableFile
 from veltrix.spreadsheets.registration_rows import addresses_in, full_name, last_names_first
 
-_PLAIN: Final = str.maketrans("\uff20\uff0c\uff1b\u00a0\r\u2028\u2029", "@,; \n\n\n", "\ufeff")
+_PLAIN: Final = str.maketrans(
+    "\uff20\uff0c\u3001\u060c\uff1b\u061b\u00a0\r\u2028\u2029", "@,,,;; \n\n\n", "\ufeff"
+)
 _QUOTED_CELL: Final = re.compile(r'(?<![^\n\t,;|])"[^"@]{0,400}"(?![^\n\t,;|])')
 _WRAPPED_NAME: Final = re.compile(r"(>[,;][^<>@\n]{0,200}[^<>@\s]) ?\n(?=[^<>@\n]{0,200}<)")
 _REPEATED_LINK: Final = re.compile(r"(?<![\w.+-])([\w.+-]+@[\w.-]+)\]? ?[<(\[]mailto:\1[>)\]]")

@@ -15,6 +15,9 @@ BARE = [("", "ada@example.org"), ("", "bob@example.org")]
     ("text", "people"),
     [
         ("ada@example.org, bob@example.org", BARE),
+        ("ada@example.org\N{IDEOGRAPHIC COMMA}bob@example.org", BARE),
+        ("ada@example.org\N{ARABIC SEMICOLON} bob@example.org", BARE),
+        ("Ada Lovelace <ada@example.org>\N{ARABIC COMMA} Bob King <bob@example.org>", [ADA, BOB]),
         ("ada@example.org bob@example.org", BARE),
         ("\nada@example.org;\r\n\r\nmailto:bob@example.org.\n", BARE),
         ("To: Ada Lovelace <ada@example.org>, Bob King <bob@example.org>", [ADA, BOB]),
