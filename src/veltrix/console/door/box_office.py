@@ -6,14 +6,15 @@ The parameter `list` is the check-in list that the device has chosen. It is pass
 from __future__ import annotations
 
 import hmac
-from functools import partial
+from dataclasses import replace
+from functools import partial, wraps
 from typing import Any, Final
 from urllib.parse import urlencode
 
 from veltrix.commands.feature_interfaces import OnlineSales
 from veltrix.console.common.pages import HTML, ConsolePages, Fields, faults_of, form_of
 from veltrix.console.door.basket import Basket
-from veltrix.console.door.devices import Devices, Helper
+from veltrix.console.door.devices import Devices, Helper, no_access_page
 from veltrix.domain.account import MoneySource
 from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.event import EventStatus
@@ -31,9 +32,9 @@ from veltrix.site.common.pages import SECURITY_HEADERS
 from veltrix.texts import texts
 from veltrix.web.authorization import Audience
 from veltrix.web.links import Links
-from veltrix.web.operations import Operation, html_page
+from veltrix.web.operations import Operation, TypedHandler, html_page
 from veltrix.web.problems import Problem
-from veltrix.web.requests import HttpRequest, HttpResponse
+from veltrix.web.requests import Handler, HttpRequest, HttpResponse
 from veltrix.web.url_repair import lenient_query
 
 _DOORS_OPEN_MS: Final = 3 * 3_600_000
@@ -42,8 +43,26 @@ _BANKNOTES: Final = (10, 20, 50, 100, 1000, 5000, 10000)
 _TOO_MANY_REQUESTS: Final = 429
 
 
+def _explain_missing_access(method: TypedHandler) -> Handler:
+    """The problem `unauthorized` asks for an API key, but a helper needs a link."""
+    console: ConsolePages = method.__self__.console  # type: ignore[attr-defined] # it is a bound method
+
+    @wraps(method)
+    async def handler(request: HttpRequest) -> HttpResponse:
+        try:
+            response: HttpResponse = await method(request)
+        except Problem as problem:
+            if problem.code != "unauthorized":
+                raise
+            return no_access_page(console, request)
+        return response
+
+    return handler
+
+
 def _page(method: str, path: str, name: str) -> Operation:
-    return html_page(method, "/door/{event}/box-office" + path, f"door_{name}", Audience.DOOR)
+    page = html_page(method, "/door/{event}/box-office" + path, f"door_{name}", Audience.DOOR)
+    return replace(page, adapter=_explain_missing_access)
 
 
 class BoxOfficePages:

@@ -17,7 +17,7 @@ from veltrix.ports.members import Member, Role
 from veltrix.records.store import Record
 from veltrix.series.records import Occurrence
 from veltrix.web.problems import Problem
-from veltrix.web.requests import HttpRequest
+from veltrix.web.requests import HttpRequest, HttpResponse
 
 CLOSED: Final = (b"x-door", b"closed")
 """Tells the page that this device is no door any more, so that it deletes its list."""
@@ -111,6 +111,14 @@ class Devices:
         secure = "; Secure" if self._console.settings.current.base_url.startswith("https://") else ""
         text = f"{_name(event)}={secret}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}"
         return b"set-cookie", text.encode()
+
+
+def no_access_page(console: ConsolePages, request: HttpRequest) -> HttpResponse:
+    """Tells somebody whose browser is no door of the event how to get access."""
+    response = console.render(request, "door_join.html", link=None, title="", name="", faults={}, closed=True)
+    response.status = 403
+    response.headers.append(CLOSED)
+    return response
 
 
 def _name(event: str) -> str:

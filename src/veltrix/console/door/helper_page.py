@@ -12,7 +12,7 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.feature_interfaces import OnlineSales
 from veltrix.commands.holder_versions import verify_ticket
 from veltrix.console.common.pages import HTML, ConsolePages, faults_of
-from veltrix.console.door.devices import Devices, Helper
+from veltrix.console.door.devices import Devices, Helper, no_access_page
 from veltrix.console.door.legacy_sales import Sale, sale_settings
 from veltrix.console.door.scans import Result, Scanner, Scans, ticket_of
 from veltrix.console.door.slot_settings import row_titles, schedule_rule, slot_settings
@@ -179,12 +179,7 @@ class HelperPages:
         """The check-in page. It has no names, so that it can be kept on the phone."""
         helper = await self._devices.helper(request, request.params["event"])
         if helper is None:
-            answer = self.console.render(
-                request, "door_join.html", link=None, title="", name="", faults={}, closed=True
-            )
-            answer.status = 403
-            answer.headers.append((b"x-door", b"closed"))
-            return answer
+            return no_access_page(self.console, request)
         settings = await self._settings(helper, request)
         words = texts(self.console.language(request), "console")["doors"]
         shown = msgspec.json.encode(settings | {"texts": words})
