@@ -66,6 +66,7 @@ class DoorRefundOperations:
         self, request: HttpRequest, body: DoorRefundIn, entry: CachedEvent
     ) -> JsonResponse[DoorRefundOut]:
         event = entry.event
+        request.is_dry_run = body.dry_run
         await self._submitter.gateway.require_rules(entry.partition, limits.BOX_OFFICE_RULES)
         registration, ticket = await self._find(event, body.ticket)
         seats = tuple(

@@ -148,6 +148,7 @@ class ImportOperations:
     async def run(self, request: HttpRequest, query: Query) -> StreamingResponse:
         settings = self._settings.current
         options = _parse_options(query)
+        request.is_dry_run = options.dry_run
         media_type = require_media_type(
             request.headers.get(b"content-type"), (*IMPORT_MEDIA_TYPES, _NDJSON_ALIAS)
         )

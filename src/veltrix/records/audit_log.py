@@ -122,7 +122,7 @@ class AuditLog:
         async def recorded(request: HttpRequest) -> Sendable:
             response = await handler(request)
             # Some handlers use a link instead of the key.
-            if request.key is not None and response.status < 300 and not _is_dry_run(operation, request):
+            if request.key is not None and response.status < 300 and not request.is_dry_run:
                 self._add_from_response(request, operation.name, response)
             return response
 
@@ -203,8 +203,3 @@ class AuditLog:
             about=target if target.startswith(REGISTRATION) else "",
             expires_ms=change.at_ms + limits.AUDIT_LOG_DAYS * limits.DAY_MS,
         )  # fmt: skip
-
-
-def _is_dry_run(operation: Operation, request: HttpRequest) -> bool:
-    has_dry_run = any(parameter.name == "dry_run" for parameter in operation.query)
-    return has_dry_run and b"dry_run=true" in request.scope["query_string"].split(b"&")

@@ -154,7 +154,8 @@ class HttpRequest:
     The router sets `operation`. `key` is the organizer's verified API key, if there is one. `still` re-checks
     a member's access. `trace` is the `traceparent` of our own span. `series` is set when a series changes one
     of its occurrences. `in_process`: the console or a job sent the request. `strong`: a read must
-    not use caches, because of `consistency=strong`.
+    not use caches, because of `consistency=strong`. A handler sets `is_dry_run` if it only previews a change,
+    which keeps the request out of the audit log.
 
     For `Idempotency.RECORD`, a handler may set `result` to the id of its result, which the operation's
     `replay` gets back. `seed` is the source of `derive`. `is_resumed`: an earlier attempt was interrupted.
@@ -179,6 +180,7 @@ class HttpRequest:
         "in_process",
         "invitee",
         "invoices",
+        "is_dry_run",
         "is_resumed",
         "key",
         "languages",
@@ -212,6 +214,7 @@ class HttpRequest:
         self.operation: AccessRule
         self.seed: bytes
         self.result = ""
+        self.is_dry_run = False
         self.is_resumed = False
         self.in_process = False
         self.strong = False

@@ -145,8 +145,8 @@ class StatementOperations:
         scope = await self._scope(request)
         raw = await request.body(self._settings.current.import_max_bytes)
         statement = await cancel_on_disconnect(request, self._reader.read(raw, scope))
-        is_dry_run = dry_run == "true" or not records
-        return await self._importer.run(request, scope, statement, dry_run=is_dry_run)
+        request.is_dry_run = dry_run == "true" or not records
+        return await self._importer.run(request, scope, statement, dry_run=request.is_dry_run)
 
     async def _replay_statement(self, request: HttpRequest) -> BankReport:
         return await self.import_statement(request, records=False)
@@ -259,8 +259,8 @@ class StatementOperations:
         raw = b"".join([part async for part in self._files.read(scope.organizer, upload.file)])
         reading = self._reader.read(raw, scope, body.columns, _SIGNS[body.decimal])
         statement = await cancel_on_disconnect(request, reading)
-        is_dry_run = body.dry_run or not records
-        return await self._importer.run(request, scope, statement, dry_run=is_dry_run)
+        request.is_dry_run = body.dry_run or not records
+        return await self._importer.run(request, scope, statement, dry_run=request.is_dry_run)
 
     async def _replay_upload(self, request: HttpRequest, body: BankColumns) -> BankReport:
         return await self.import_upload(request, body, records=False)

@@ -126,3 +126,23 @@ async def test_buyers_without_an_address_are_no_duplicates():
             await till.send({"n.std": "1", "action": "at_door"})
         path = f"/console/events/{event}/people/{till.page.url.path.rpartition('/')[2]}"
         assert "more than one order" not in await (await sign_in()).open(path)
+
+
+async def test_looking_up_a_refund_is_not_logged_as_a_refund():
+    """The order's history must not say that a cashier has handed out money."""
+    async with a_console() as (house, _, _):
+        event, till = await a_till(house, **MANY)
+        (code,) = re.findall("<code>(.+)</code>", await till.send({"n.std": "1", "action": "at_door"}))
+        await till.open(f"/door/{event}/box-office/refund")
+        for action, refunds in ("", 0), ("refund", 1):
+            assert "€25" in await till.send({"ticket": code, "action": action})
+            log = (await house.organizer.get("/v1/audit-log")).json()["items"]
+            assert [entry["operation"] for entry in log].count("refundAtDoor") == refunds
+
+
+@pytest.mark.parametrize("method", ["GET", "POST"])
+async def test_a_volunteer_without_the_link_is_told_to_ask_for_it(method):
+    """An API key would not help."""
+    async with a_console() as (house, _, _):
+        page = await house.public.request(method, f"/door/{await house.open_event()}/box-office")
+        assert (page.status_code, "ask the organizer" in page.text) == (403, True)
