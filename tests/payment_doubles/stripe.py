@@ -25,7 +25,7 @@ STEPS = {"ISK": 100, "UGX": 100} | dict.fromkeys(_CODES[3].split(), 10)
 """Amounts in these currencies are multiples of this."""
 METHODS = {"card": DIGITS, "paypal": ("CHF", "EUR", "GBP", "USD"), "ideal": ("EUR",), "twint": ("CHF",)}
 """The activated payment methods, with their currencies."""
-LOCALES = {"auto", "da", "de", "en", "es", "fr", "it", "nl", "pl", "pt"}
+LOCALES = {"auto", "da", "de", "en", "es", "fr", "it", "ja", "nl", "pl", "pt"}
 DISPUTE_FEE = 1500
 DISPUTE_RESPONSE_S = 10 * 86_400
 KEY, NARROW_KEY = "rk_test_1", "rk_test_narrow"
