@@ -72,23 +72,26 @@ def days_card(spec: EventSpec, locale: str, fmt: Formatter) -> EventCard:
     )
 
 
-def dates_card(dates: Sequence[tuple[EventSpec, str]], fmt: Formatter) -> EventCard:
-    """The card of one or more dates, each with its URL, the earliest first."""
+def dates_card(
+    dates: Sequence[tuple[EventSpec, str]], fmt: Formatter, spots: Sequence[str] = ()
+) -> EventCard:
+    """The card of one or more dates, each with its URL, the earliest first. `spots` names the reserved seats
+    of each date."""
     cards = [event_card(spec, fmt.language, fmt) for spec, _ in dates]
     first, spec = cards[0], dates[0][0]
-    if len(cards) == 1:
+    if len(cards) == 1 and not any(spots):
         return first
     titles, venues = dict.fromkeys(card.title for card in cards), {card.venue for card in cards}
     shared = first._replace(title=", ".join(titles), date_count=len(cards))
     slots = {_weekly_slot(other) for other, _ in dates}
-    if len(titles) == len(venues) == len(slots) == 1 and None not in slots:
+    if len(titles) == len(venues) == len(slots) == 1 and None not in slots and not any(spots):
         hours = _with_zone(
             fmt.hours(spec.starts_ms(), spec.ends_ms(), spec.time_zone), spec, fmt, spec.starts_ms()
         )
         return shared._replace(when=hours, weekday=_start(spec).weekday(), months=_by_month(dates, fmt))
     listed = []
-    for card, (_, url) in zip(cards, dates, strict=True):
-        differences = (card.title if len(titles) > 1 else "", card.venue if len(venues) > 1 else "")
+    for card, (_, url), seats in zip(cards, dates, spots or [""] * len(dates), strict=True):
+        differences = (card.title if len(titles) > 1 else "", card.venue if len(venues) > 1 else "", seats)
         listed.append(ListedDate(card.when, url, " · ".join(filter(None, differences))))
     shared = shared._replace(when="", month="", day="", dates=listed)
     return shared if len(venues) == 1 else shared._replace(venue="", venue_url="")

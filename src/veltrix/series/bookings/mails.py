@@ -28,6 +28,7 @@ from veltrix.domain.passes import cards_of
 from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.mail_cards import EventCard, dates_card, event_deadline, event_time
+from veltrix.formatting.spot_labels import ticket_spots_label
 from veltrix.formatting.venues import join_url_for
 from veltrix.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
 from veltrix.messaging.direct_mail_rendering import DirectMail
@@ -268,10 +269,15 @@ class BookingMails:
         (first, spec), occurrences = booked[0], await self._with_events(booked)
         due_minor, paid_minor = total_amount_due(occurrences), booking_statement(occurrences).paid_minor
         at_door = first.payment is not UNSET and first.payment.method is PaymentMethod.AT_DOOR
+        dates = [(spec, self._page_url(registration)) for registration, spec in booked]
+        spots = [
+            ticket_spots_label(spec, registration.spots().values(), fmt.language)
+            for registration, spec in booked
+        ]
         return BookingConfirmedMail(
             fmt.language,
             title=_titles(booked, fmt),
-            card=dates_card([(spec, self._page_url(registration)) for registration, spec in booked], fmt),
+            card=dates_card(dates, fmt, spots),
             first_day=fmt.day(spec.starts_ms(), spec.time_zone),
             amount=_amount(due_minor, booked, fmt),
             amount_label=("at_door" if at_door else "due") if due_minor else "",

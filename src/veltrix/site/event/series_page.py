@@ -18,7 +18,7 @@ from markupsafe import Markup
 
 from veltrix.domain import limits
 from veltrix.domain.codes import locked_categories
-from veltrix.domain.event import Event, EventSpec, EventStatus
+from veltrix.domain.event import Event, EventSpec, EventStatus, Text
 from veltrix.domain.identifiers import SERIES
 from veltrix.domain.money.pricing import Quote, TicketChoice, first_step, quote
 from veltrix.domain.money.transfer_calendar import offers_transfer
@@ -30,7 +30,12 @@ from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
 from veltrix.schemas.recurrence import is_finite
 from veltrix.series.occupancy import occupancy_of
-from veltrix.series.occurrence_generator import active_occurrences, public_occurrences, upcoming_occurrences
+from veltrix.series.occurrence_generator import (
+    active_occurrences,
+    public_occurrences,
+    template_title,
+    upcoming_occurrences,
+)
 from veltrix.series.records import Occurrence, Series, SeriesStore
 from veltrix.series.recurrence_text import describe_recurrence, shift_recurrence
 from veltrix.series.slugs import series_path
@@ -70,6 +75,7 @@ class OccurrenceView(NamedTuple):
     when: str
     note: str
     free: bool
+    title: str
     venue: str
     remote: RemoteTimes | None
 
@@ -133,7 +139,8 @@ class SeriesPages:
         response = self._pages.page(
             request,
             "series.html",
-            event=page_view,
+            event=with_series_title(page_view, series, candidates, language),
+            titles_differ=titles_differ(candidates, language),
             tickets=page_view.on_sale or [ticket for ticket in page_view.tickets if not ticket.locked][:1],
             head=self._head(request, url, candidates[:_NEXT_SHOWN_MAX]),
             rule=describe_recurrence(
@@ -441,6 +448,7 @@ class SeriesPages:
             fmt.when(spec.starts_local, zone, short=True),
             note,
             bookable,
+            spec.title.best(language),
             venue_name,
             remote_times(spec, fmt),
         )
@@ -454,6 +462,19 @@ def _remaining_if_too_few(sale: EventSpec, series: Series, now_ms: int) -> int |
         (category.card.visits for category in sale.categories if category.card is not None), default=0
     )
     return remaining if remaining < max_visits and is_finite(series.calendar, series.zone) else None
+
+
+def titles_differ(occurrences: Sequence[EventView], language: str) -> bool:
+    return len({occurrence.event.spec.title.best(language) for occurrence in occurrences}) > 1
+
+
+def with_series_title(
+    page_view: EventPageView, series: Series, occurrences: Sequence[EventView], language: str
+) -> EventPageView:
+    """The first occurrence lends its title to a page only if the others share it."""
+    if not titles_differ(occurrences, language):
+        return page_view
+    return page_view._replace(title=Text(**template_title(series.template)).best(language))
 
 
 def common_value(values: Sequence[str]) -> str:

@@ -59,6 +59,8 @@ from veltrix.site.event.series_page import (
     booking_prices,
     common_value,
     quote_occurrence,
+    titles_differ,
+    with_series_title,
 )
 from veltrix.site.registration.registration_page import RegistrationRenderer
 from veltrix.site.series.booking_section import format_start
@@ -81,11 +83,13 @@ _POLL_INTERVAL_S: Final = 1.0
 
 
 class OccurrenceChoice(NamedTuple):
-    """A bookable occurrence. `price` has the ticket prices that differ from
-    the usual ones, and `returning` the cancellation policy. The form sends `seen` back, to detect changes."""
+    """A bookable occurrence. `title` is empty if all have the same. `price` has the ticket prices that differ
+    from the usual ones, and `returning` the cancellation policy. The form sends `seen` back, to detect
+    changes."""
 
     event: str
     when: str
+    title: str
     free: int
     chosen: bool
     price: str
@@ -149,10 +153,12 @@ def _occurrence_choices(
     course: Course | None,
 ) -> list[OccurrenceChoice]:
     """`quotes` has the chosen occurrences."""
+    shows_titles = titles_differ(bookable, language)
     return [
         OccurrenceChoice(
             occurrence.event.id,
             format_start(occurrence.event, Formatter(language, now_ms)),
+            occurrence.event.spec.title.best(language) if shows_titles else "",
             occupancy_of(occurrence).free,
             occurrence.event.id in quotes,
             _differing_prices(occurrence, tickets, language, now_ms),
@@ -541,6 +547,8 @@ class BookingPages:
         preselected = page_view.on_sale if len(page_view.on_sale) == 1 else []
         priced = tickets if orders else page_view.on_sale
         choices = _occurrence_choices(bookable, quotes, priced, language, now_ms, course)
+        series_id = await self._series_pages.id_in_path(request)
+        series = await self._series_pages.find(organizer, series_id)
         details = await self._issuer_details.offered(organizer)
         return self._pages.render_form(
             request,
@@ -549,9 +557,9 @@ class BookingPages:
             None if sent_before else problem,
             sent_before=sent_before,
             earlier="" if earlier_ms is None else fmt.time(earlier_ms, event.spec.time_zone),
-            series=await self._series_pages.id_in_path(request),
+            series=series_id,
             is_posted=request.method == "POST",
-            event=page_view,
+            event=with_series_title(page_view, series, bookable, language),
             here=_series_path(request),
             dates=choices,
             **_choice_context(values, choices, tickets or preselected),

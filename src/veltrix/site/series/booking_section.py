@@ -22,6 +22,7 @@ from veltrix.domain.money.refunds import may_return_moved
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.statement import holder_statement
 from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.spot_labels import ticket_spots_label
 from veltrix.payments.online.purchases import Purchases
 from veltrix.ports.system import Clock
 from veltrix.registrations.actions import RegistrationAccess
@@ -39,6 +40,7 @@ class OccurrenceLink(NamedTuple):
     when: str
     link: str
     called_off: bool
+    spots: str
 
 
 class CancelledOccurrencesView(NamedTuple):
@@ -206,10 +208,12 @@ class BookingPart:
 
     def _occurrence_link(self, occurrence: BookedOccurrence, language: str) -> OccurrenceLink:
         link = self._signer.link(occurrence.registration.id, occurrence.registration.holder)
+        spots = occurrence.registration.spots().values() if occurrence.is_active else ()
         return OccurrenceLink(
             format_start(occurrence.event, self._fmt(language)),
             link,
             occurrence.is_event_cancelled,
+            ticket_spots_label(occurrence.event.spec, spots, language),
         )
 
     def _cancelled_view(

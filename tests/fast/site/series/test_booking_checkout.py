@@ -13,6 +13,7 @@ from tests.support.series.date_changes import registration, take
 from tests.support.series.priced_dates import PRICED, TIMES
 from tests.support.series.series import a_series, dates
 from tests.support.site.order_page import read, words_on
+from tests.support.spots import THEATRE, party
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
@@ -130,3 +131,31 @@ async def test_the_old_page_says_that_the_tickets_have_moved():
         page = await read(house, f"/r/{link}")
         assert "Your tickets have moved Your new date" in page
         assert "cancelled" not in page.lower()
+
+
+async def test_the_mail_and_the_page_name_the_seats_of_each_date():
+    """The seats of the first date may be somebody else's on the second."""
+    async with a_house() as house:
+        await house.adopted()
+        event = await house.open_event(**TIMES, **THEATRE, payment={"at_door": True})
+        first, second, *_ = await dates(house, await a_series(house, event=event))
+        await house.register(second["event"], party("Bo", *(f"A/{seat}" for seat in range(1, 9))))
+        link = (await book(house, booking([first["event"], second["event"]]))).json()["dates"][0]["link"]
+        ((_, mail),) = mails(house)
+        parts = [mail.get_body((kind,)).get_content() for kind in ("plain", "html")]
+        for text in (*parts, await read(house, f"/r/{link}")):
+            assert re.search(r"Row A, seat.*25\sMarch.*Row B, seat", text, re.DOTALL)
+
+
+async def test_dates_with_different_titles_are_offered_by_title():
+    """Otherwise every evening of a film week is sold as the first film."""
+    async with a_house() as house:
+        series = await a_series(house, event=await house.open_event(title="Film week", **TIMES, **PRICED))
+        first, second, *_ = (occurrence["event"] for occurrence in await dates(house, series))
+        for event, title in (first, "Metropolis"), (second, "Nosferatu"):
+            renamed = await house.organizer.patch(f"/v1/events/{event}", json={"title": title})
+            assert renamed.is_success, renamed.text
+        for path in "", "/dates", f"/dates?n.std=1&d.{second}=1":
+            page = await read(house, f"/e/acme/{series}{path}")
+            assert re.search(r"Film week.*25\sMar[^:]*:00\W+Nosferatu", page), page
+        assert "Metropolis" not in page
