@@ -116,3 +116,13 @@ def test_maps_share_their_lists_but_not_the_choice():
         assert len(seat_map.parts) == options.count("selected") == 1
         assert options.count("<option") == seat_map.paths["price-area-0"].count("M") == 3 - len(taken)
         assert '"Box' not in options
+
+
+async def test_a_seat_is_written_in_the_direction_of_the_page():
+    """A ticket type in Latin letters must not reorder the Arabic words for row and seat."""
+    async with a_house() as house:
+        event = await house.open_event(**THEATRE, languages=["en", "ar"])
+        link = (await house.register(event, party("Ada", "A/1"))).json()["link"]
+        for path in "", "/tickets":
+            page = (await house.public.get(f"/r/{link}{path}?lang=ar")).text
+            assert f'dir="rtl">Standard · {spots_label(["Stalls/A/1"], "ar")}' in page
