@@ -223,11 +223,11 @@ def _apply_ticket_choice(values: dict[str, str], spec: EventSpec) -> list[str]:
 
 
 def _booking_event_view(
-    occurrence: EventView, event: Event, language: str, now_ms: int, limiting_occurrence: EventView
+    bookable: Sequence[EventView], event: Event, language: str, now_ms: int, *, is_course: bool
 ) -> EventPageView:
-    """The event view that stands for all occurrences, without add-ons. `limiting_occurrence`
-    determines the maximum number of tickets."""
-    page_view = event_view(event, language, now_ms, occurrence.pools, 0)
+    """The event view that stands for all occurrences, without add-ons."""
+    limiting_occurrence = _limiting_occurrence(bookable, is_course=is_course)
+    page_view = event_view(event, language, now_ms, bookable[0].pools, 0)
     return page_view._replace(
         addons=[],
         seats_most=event_view(
@@ -526,14 +526,13 @@ class BookingPages:
     ) -> HttpResponse:
         """Render the selection or, with `orders`, the order form. `changed`: the occurrences differ from
         those that the visitor saw. `earlier_ms`: see `_booked_before`."""
-        organizer = request.params["organizer"]
+        organizer, series_id = request.params["organizer"], await self._series_pages.id_in_path(request)
         bookable, is_course = await self._bookable_occurrences(request)
         values = values | {"all": "1"} if is_course else values
         await self._pages.load_branding(request, organizer, bookable[0].event.id)
         event, language = self._pages.translated(request, bookable[0].event), self._pages.language(request)
         fmt, now_ms, terms = self._pages.formatter(request), self._ports.clock.now_ms(), event.spec.payment
-        limiting_occurrence = _limiting_occurrence(bookable, is_course=is_course)
-        page_view = _booking_event_view(bookable[0], event, language, now_ms, limiting_occurrence)
+        page_view = _booking_event_view(bookable, event, language, now_ms, is_course=is_course)
         tickets = _selected_tickets(values, event.spec, page_view)
         selected = _selected_occurrences(values, bookable)
         course = Course.beginning_with(min(bookable, key=_starts_ms).event.spec) if is_course else None
@@ -547,7 +546,6 @@ class BookingPages:
         preselected = page_view.on_sale if len(page_view.on_sale) == 1 else []
         priced = tickets if orders else page_view.on_sale
         choices = _occurrence_choices(bookable, quotes, priced, language, now_ms, course)
-        series_id = await self._series_pages.id_in_path(request)
         series = await self._series_pages.find(organizer, series_id)
         details = await self._issuer_details.offered(organizer)
         return self._pages.render_form(
