@@ -416,7 +416,7 @@ async def test_an_event_says_that_payment_is_only_for_practice(provider, practis
     async with a_house(payment_providers={"stripe": SimulatedProvider()}) as house:
         await house.adopted()
         event = await house.open_event(payment={"online": {}, "at_door": True})
-        words = "Test mode: no real money moves, and the tickets aren’t valid"
+        words = "Test mode: online payments are simulated, and their tickets aren’t valid. Other orders"
         assert words not in (await house.public.get(f"/e/{event}")).text
         account = {"provider": provider, "secret": "rk_test_1"}
         assert (await house.organizer.put("/v1/payment-account", json=account)).is_success
