@@ -10,6 +10,7 @@ import msgspec
 
 from veltrix.console.common.event_days import day_entry
 from veltrix.console.common.events import read_event
+from veltrix.console.common.mail_forecast import mail_forecast
 from veltrix.console.common.pages import (
     ConsolePages,
     Fields,
@@ -233,6 +234,7 @@ async def _cancel_dialog(
         and any(category.price.amount_minor for category in event.categories),
         has_day_tickets=any(day.key in (category.days or ()) for category in event.categories),
         impact=impact,
+        forecast=await mail_forecast(visitor, event.time_zone, impact.people, bulk=False) if impact else "",
         fields=fields,
         reasons=list(visitor.faults(problem).values()),
         mailed=_mail_sentence(visitor, impact.people if impact else 0),

@@ -11,6 +11,7 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.console.common.confirmation import ask, confirmed, people_of
 from veltrix.console.common.cookies import cookies_of
 from veltrix.console.common.events import is_paid, read_event, summary_of, text_of, titles_of
+from veltrix.console.common.mail_forecast import mail_forecast
 from veltrix.console.common.pages import (
     ConsolePages,
     Fields,
@@ -229,10 +230,11 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
     invited = (await visitor.api.read(InvitationPage, f"{path}/invitations", limit=1)).counts
     people += invited.none - invited.unsent
     impact = await visitor.api.read(CancellationImpact, f"{path}/cancellation-impact")
-    words, note = visitor.text["questions"]["choices"], ""
+    words = visitor.text["questions"]["choices"]
+    note = await mail_forecast(visitor, event.time_zone, people, bulk=False)
     if impact.paid_elsewhere:
         amount = visitor.fmt.money(impact.elsewhere_minor, event.categories[0].price.currency)
-        note = words["paid_elsewhere"].format(count=impact.paid_elsewhere, money=amount)
+        note = f"{words['paid_elsewhere'].format(count=impact.paid_elsewhere, money=amount)} {note}".strip()
     if sums is not None and impact.written_off_minor:
         amount = visitor.fmt.money(impact.written_off_minor, sums.currency)
         note = f"{words['written_off'].format(money=amount)} {note}".strip()

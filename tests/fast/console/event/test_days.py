@@ -8,6 +8,7 @@ import pytest
 from tests.support.console.browsing import a_console
 from tests.support.console.forms import form_of
 from tests.support.house import person
+from tests.support.messaging.accounts import a_post_office
 from tests.support.payments.shop import eventually
 from veltrix.console.common.event_days import split_into_days
 from veltrix.console.event import days as day_pages
@@ -237,3 +238,17 @@ def test_a_printed_ticket_lists_the_days():
     days = [Day(f"day-{day}", f"2031-05-{day}T{hour}:00", f"2031-05-{day}T21:00") for day, hour in HOURS]
     listed = list_days(days, "UTC", Formatter("en", days[0].starts_ms("UTC")))
     assert words(listed) == "18:00 to 21:00 · 10 May, 17 May (19:00 to 21:00), 24 May"
+
+
+async def test_cancelling_warns_if_the_sending_limit_delays_the_news(tmp_path):
+    async with a_post_office(tmp_path) as office:
+        ada = await office.sign_in()
+        event = await a_course(office.house, ada)
+        path, warning = f"/console/events/{event}", "The last e-mail leaves on"
+        for name in ("Bo", "Cy"):
+            await office.house.register(event, person(name, category="ticket"))
+        assert warning not in await ada.open(f"{path}/days/day-3/cancel")
+        await office.save(sending_limits={"per_day": 1})
+        assert warning in await ada.open(f"{path}/days/day-3/cancel")
+        question = await ada.client.post(path, data=ada.hidden() | {"action": "cancel"})
+        assert warning in question.text
