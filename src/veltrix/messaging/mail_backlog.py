@@ -6,7 +6,8 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.mail.budget import MailBudget
-from veltrix.ports.notification.notices import EMAIL, account_target
+from veltrix.domain.mail.spec import Priority
+from veltrix.ports.notification.notices import EMAIL, OVER_BUDGET, account_target
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
 from veltrix.records.mail_accounts import MailAccountStore
@@ -26,6 +27,17 @@ class MailBacklog:
         if account is None:
             return EMAIL, self._notification.mail_budget
         return account_target(organizer), account.budget
+
+    async def is_over_limit(self, organizer: str) -> bool:
+        """Whether the budget delays the organizer's mail for long, and not only bulk mail."""
+        target, budget = await self.route(organizer)
+        deliveries, now_ms = self._notification.deliveries, self._clock.now_ms()
+        if not budget or OVER_BUDGET not in await deliveries.pending_details(target, organizer):
+            return False
+        usage, _ = await deliveries.mail_usage(target)
+        next_ms = budget.due_ms(usage, Priority.NORMAL, now_ms)
+        last_ms = budget.due_ms(usage, Priority.NORMAL, now_ms, await deliveries.over_budget(target))
+        return next_ms > now_ms and last_ms > now_ms + limits.MAIL_OVERDUE_MS
 
     async def wait_ms(self, organizer: str, last_action: int) -> int:
         """When to ask again. 0 if this admin action is carried out, and no mail in the organizer's queue is

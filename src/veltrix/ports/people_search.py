@@ -20,11 +20,17 @@ class Pending(StrEnum):
     """What the organizer has to settle for a registration."""
 
     TRANSFER = "transfer"
+    SHORTFALL = "shortfall"
     REFUND_ELSEWHERE = "refund_elsewhere"
 
     def applies(self, event: Event, registration: Registration) -> bool:
         if self is Pending.TRANSFER:
             return registration.overdue_since_ms is not None
+        if self is Pending.SHORTFALL:
+            payment = registration.payment
+            return bool(
+                registration.hold_deadline_ms and payment and payment.overdue and not payment.questions
+            )
         return elsewhere_refund_minor(event, registration) > 0
 
 
@@ -88,13 +94,14 @@ class Totals:
     left of payments, by source. `with_ticket` has the active registrations that have a ticket of a category.
     `entered` has the tickets that undecided entries ask for. `complete` is as in `PeopleFound`.
     `transfer_hours` has the holds for a bank transfer, by the hour in which they end.
+    `practice` has the `tickets` and the `paid` money of test orders, which the other counts include.
     `tags` has how many registrations have a tag, and `metadata` how many have an entry with this key.
     `mail_returned` counts those whose mail came back, and `twice` those of people who have several.
     """
 
     COUNTED: ClassVar = (
         "registrations", "taken", "waiting", "checked_in", "with_ticket", "payments", "money", "received",
-        "entered", "transfer_hours",
+        "entered", "transfer_hours", "practice",
     )  # fmt: skip
 
     counted: dict[str, dict[str, int]]

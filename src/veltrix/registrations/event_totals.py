@@ -51,6 +51,9 @@ class EventTotals:
         if statement is not None:
             counts["money"]["priced"] += times * (seated and registration.has_price())
             self._add_money(statement, times)
+            if registration.is_practice:
+                counts["practice"]["tickets"] += times * seated * len(registration.tickets())
+                counts["practice"]["paid"] += times * sum(line.held_minor for line in statement.payments)
 
     def _add_money(self, statement: Statement, times: int) -> None:
         money = self._counts["money"]

@@ -94,8 +94,9 @@ SEARCHES: Final = (
     ),
     QueryParam(
         "pending",
-        "`transfer`: only overdue bank transfers in their grace period. `refund_elsewhere`: only tickets "
-        "that were paid elsewhere, and that you have yet to refund.",
+        "`transfer`: only overdue bank transfers in their grace period. `shortfall`: only reservations that "
+        "are nearly paid, and past their deadline. `refund_elsewhere`: only tickets that were paid "
+        "elsewhere, and that you have yet to refund.",
         {"type": "string", "enum": [pending.value for pending in Pending]},
     ),
     QueryParam(

@@ -41,9 +41,9 @@ class EventCauses:
     invitations: InvitationStore
     deliveries: Deliveries
 
-    async def count(self, event: Event) -> tuple[list[Task], int, list[int]] | None:
-        """The tasks that only a fact can change, what has been paid, and the hours in which holds for a bank
-        transfer end without a grace period. None while the index is loading."""
+    async def count(self, event: Event) -> tuple[list[Task], int, int, list[int]] | None:
+        """The tasks that only a fact can change, the real money paid, the test tickets, and the hours in
+        which holds for a bank transfer end without a grace period. None while the index is loading."""
         async with self.indexes.open(event.id) as index:
             totals = await index.totals(event.id)
             if not totals.complete:
@@ -61,14 +61,18 @@ class EventCauses:
                 applied = await index.find(
                     PeopleQuery(Filter(event.id, frozenset({RegistrationStatus.APPLIED})))
                 )
+                underpaid = await index.find(PeopleQuery(Filter(event.id), pending=Pending.SHORTFALL))
                 tasks += [
                     Task.of(TaskKind.APPLICATIONS, event.id, applied.registrations, event.spec.starts_ms()),
                     await self._overdue_transfers(event, index),
+                    Task.of(TaskKind.SHORTFALLS, event.id, underpaid.registrations, event.spec.starts_ms()),
                     Task(TaskKind.SUSPICIOUS, event.id, sum(group.seats for group in totals.suspicious)),
                 ]
         if event.status is EventStatus.CANCELLED and not event.spec.archived:
             tasks.append(Task(TaskKind.MONEY_KEPT, event.id, money.get("payers", 0)))
-        return [task for task in tasks if task.count], money.get("paid", 0), expiries_ms
+        practice = totals.counted["practice"]
+        paid_minor = money.get("paid", 0) - practice.get("paid", 0)
+        return [task for task in tasks if task.count], paid_minor, practice.get("tickets", 0), expiries_ms
 
     async def _overdue_transfers(self, event: Event, index: PeopleSearch) -> Task:
         """The deadline is that of the oldest order."""

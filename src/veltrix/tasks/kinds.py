@@ -86,6 +86,7 @@ class TaskKind(StrEnum):
     MAIL_NOT_SET_UP = "mail_not_set_up", _BROKEN_MAIL
     MAIL_FAILING = "mail_failing", _BROKEN_MAIL
     MAIL_DEFERRED = "mail_deferred", TaskSpec(_MAIL_ACCOUNT_PAGE, notify=Notify.BY_WEBHOOK)
+    MAIL_OVER_LIMIT = "mail_over_limit", TaskSpec(_MAIL_ACCOUNT_PAGE, urgent=True)
     MAIL_WAITING = "mail_waiting", TaskSpec(_MAIL_ACCOUNT_PAGE, urgent=True)
     RETURNED_MAILS = "returned_mails", TaskSpec("/people?mail=returned", urgent=True)
     RETURNED_INVITATIONS = "returned_invitations", TaskSpec("/invitations?delivery=undeliverable")
@@ -109,6 +110,7 @@ class TaskKind(StrEnum):
     STOP_REFUNDS = "stop_refunds", TaskSpec("/payments/online", urgent=True, detail=_balance)
     TRANSFERS_DUE = "transfers_due", TaskSpec("/payments/files", urgent=True)
     TRANSFERS_OVERDUE = "transfers_overdue", TaskSpec("/people?pending=transfer", urgent=True)
+    SHORTFALLS = "shortfalls", TaskSpec("/people?pending=shortfall")
     REFUNDS_ELSEWHERE = "refunds_elsewhere", TaskSpec("/people?pending=refund_elsewhere")
     NO_REFERENCE = "no_reference", TaskSpec("/payments")
     UNCLEAR_PAYMENTS = "unclear_payments", TaskSpec("/payments")

@@ -62,7 +62,8 @@ class Heard(msgspec.Struct):
         sales = []
         for event, view in listing.views.items():
             tickets_before, paid_before = before = self.sold.get(event, (0, 0))
-            tickets, paid_minor = after = occupancy(view)[0], listing.snapshots[event].paid_minor
+            snapshot = listing.snapshots[event]
+            tickets, paid_minor = after = occupancy(view)[0] - snapshot.test_tickets, snapshot.paid_minor
             if after != before:
                 self.sold[event] = after
                 if 0 < self.summary_ms < view.event.spec.ends_ms():

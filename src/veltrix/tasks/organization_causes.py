@@ -18,6 +18,7 @@ from veltrix.invoices.issuer import InvoiceDetailsOperations
 from veltrix.jobs.runner import JobRunner
 from veltrix.jobs.stalls import Stalls, WorkKind
 from veltrix.messaging.bounce_inboxes import BounceInboxes
+from veltrix.messaging.mail_backlog import MailBacklog
 from veltrix.messaging.mail_state import MailStates
 from veltrix.messaging.unsent_mails import UnsentMails
 from veltrix.payments.bank.unmatched_payments import Reason, UnmatchedPaymentStore, one_for_each_payment
@@ -53,6 +54,7 @@ class OrganizationCauses:
     notification: NotificationPorts
     settings: LiveSettings
     mail_states: MailStates
+    backlog: MailBacklog
     unsent: UnsentMails
     inboxes: BounceInboxes
     stalls: Stalls
@@ -89,6 +91,8 @@ class OrganizationCauses:
         if state is MailState.WORKING:
             yield Task(TaskKind.MAIL_DEFERRED, count=await self.mail_states.count_deferred(organizer))
             yield Task(TaskKind.MAIL_WAITING, count=await self.unsent.count_waiting(organizer))
+            if await self.backlog.is_over_limit(organizer):
+                yield Task(TaskKind.MAIL_OVER_LIMIT)
         else:
             yield Task(TaskKind.MAIL_FAILING if state is MailState.FAILING else TaskKind.MAIL_NOT_SET_UP)
 

@@ -33,12 +33,13 @@ _ID: Final = str(zlib.crc32(" ".join(sorted(TaskKind)).encode()))
 
 
 class Snapshot(msgspec.Struct, frozen=True, omit_defaults=True):
-    """`counted`, `paid_minor` and `expiries_ms` include the decisions before `next_offset`."""
+    """All but `polled` includes the decisions before `next_offset`."""
 
     next_offset: int = -1
     counted_ms: int = 0
     counted: list[Task] = []
     paid_minor: int = 0
+    test_tickets: int = 0
     expiries_ms: list[int] = []
     polled: list[Task] = []
 

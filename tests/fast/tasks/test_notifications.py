@@ -8,7 +8,8 @@ import pytest
 
 from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import a_restored_shop
-from tests.support.tasks.causes import register, starting_in
+from tests.support.payments.shop import practised
+from tests.support.tasks.causes import exhaust_sending_limit, register, starting_in
 from tests.support.tasks.stage import an_organization, crash_once, let_review, listed, mails, member, posted
 from veltrix.console.common.sessions import Profile
 from veltrix.domain import limits
@@ -114,6 +115,31 @@ async def test_sales_are_summarized_once_a_day():
         await shop.settle()
         await let_review(DAY)
         assert (await subjects(shop))[1:] == ["Daily summary: 1 ticket fewer"]
+
+
+@in_simulated_time
+async def test_a_summary_leaves_out_test_orders():
+    """Nor does their deletion lower the first real sales."""
+    async with an_organization() as shop:
+        await let_review()
+        await shop.house.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        await practised(shop.house, shop.event)
+        await let_review(DAY)
+        assert await mails(shop) == []
+        await shop.house.organizer.put("/v1/payment-account", json=shop.double.account)
+        await let_review()
+        await shop.buy("Bo", 2)
+        await let_review(DAY)
+        ((_, text),) = await mails(shop)
+        assert "2 more tickets · €50 · now 2 of 20" in text
+
+
+@pytest.mark.parametrize("limit", [{"per_minute": 10}, {"per_day": 13}], ids=["briefly", "only bulk mail"])
+@in_simulated_time
+async def test_an_ordinary_wait_for_the_sending_limit_is_no_task(limit):
+    async with an_organization() as shop:
+        await exhaust_sending_limit(shop, **limit)
+        assert await listed(shop, "mail_over_limit") == []
 
 
 @in_simulated_time

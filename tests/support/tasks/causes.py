@@ -18,7 +18,7 @@ from tests.support.restores import paused
 from tests.support.restores import restored as take_precautions
 from tests.support.site.camp import CAMP, upload
 from tests.support.spots import THEATRE
-from tests.support.tasks.stage import let_review
+from tests.support.tasks.stage import let_review, listed
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.jobs.runner import Job
@@ -26,7 +26,16 @@ from veltrix.notification.retry import put_back
 from veltrix.ports.documents import Document
 from veltrix.ports.notification.accounts import AccountFault
 from veltrix.ports.notification.channel import Attempt, Sent
-from veltrix.ports.notification.notices import EMAIL, WRITTEN_TO_FILE, Notice, NoticeStatus, Planned, Result
+from veltrix.ports.notification.notices import (
+    EMAIL,
+    OVER_BUDGET,
+    WRITTEN_TO_FILE,
+    Notice,
+    NoticeStatus,
+    Planned,
+    Result,
+    account_target,
+)
 from veltrix.records.restores import Pause
 
 
@@ -115,6 +124,24 @@ async def mail_deferred(shop):
     yield
     (claim,) = await notices.claim(now_ms, 1, LEASE_MS)
     await notices.finish([result(claim, NoticeStatus.ACCEPTED)])
+
+
+async def exhaust_sending_limit(shop, **sending_limits):
+    """The organizer's account has just sent ten mails, and another one waits."""
+    account = {"host": "mail.example.org", "sender": "club@example.org", "password": "secret"}
+    await _send(shop, "PUT", "/v1/mail-account", account | {"sending_limits": sending_limits})
+    notices, now_ms = shop.house.notices, shop.house.clock.now_ms()
+    assert await notices.change_mail_usage(account_target("acme"), [(now_ms, 10)], 0)
+    await plan(notices, replace(notice(1), organizer="acme", own_account=True))
+    (claim,) = await notices.claim(now_ms, 1, LEASE_MS)
+    await notices.finish([put_back(claim, OVER_BUDGET, now_ms, 0)])
+
+
+async def mail_over_limit(shop):
+    await exhaust_sending_limit(shop, per_day=10)
+    yield
+    (claim,) = await shop.house.notices.claim(shop.house.clock.now_ms(), 1, LEASE_MS)
+    await shop.house.notices.finish([result(claim, NoticeStatus.ACCEPTED)])
 
 
 async def inbox_failing(shop):
@@ -268,6 +295,18 @@ async def transfers_overdue(shop):
     await let_review(11 * 24 * 60)
     yield
     await shop.post(f"/v1/registrations/{held['id']}/release")
+
+
+async def shortfalls(shop):
+    """Releasing all overdue reservations must not end this one."""
+    desk = Desk(shop.house, await shop.house.open_event(**TERMS, transfer_grace_days=7))
+    reference = (await desk.registered("Ada Berg"))["payment"]["reference"]
+    await desk.send(f"{reference};24,00")
+    await desk.answer(*await desk.questions())
+    await let_review(11 * 24 * 60)
+    yield
+    assert await listed(shop, "transfers_overdue") == []
+    await desk.send(f"{reference};1,00")
 
 
 async def refunds_elsewhere(shop):

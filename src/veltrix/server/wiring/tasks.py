@@ -5,6 +5,7 @@ from __future__ import annotations
 from veltrix.invoices.issuer import InvoiceDetailsOperations
 from veltrix.jobs.runner import JobRunner
 from veltrix.messaging.bounce_inboxes import BounceInboxes
+from veltrix.messaging.mail_backlog import MailBacklog
 from veltrix.messaging.record_webhooks import RecordWebhooks
 from veltrix.messaging.unsent_mails import UnsentMails
 from veltrix.payments.bank.refund_files import RefundFiles
@@ -43,6 +44,7 @@ class TaskParts:
             base.notification,
             base.settings,
             base.mail_states,
+            MailBacklog(ports.clock, base.notification, stores.mail_accounts),
             UnsentMails(ports, base.signer, base.event_cache, base.notification),
             inboxes,
             stores.stalls,
