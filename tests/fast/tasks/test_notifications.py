@@ -137,6 +137,7 @@ async def test_a_summary_leaves_out_test_orders():
 @pytest.mark.parametrize("limit", [{"per_minute": 10}, {"per_day": 13}], ids=["briefly", "only bulk mail"])
 @in_simulated_time
 async def test_an_ordinary_wait_for_the_sending_limit_is_no_task(limit):
+    """Otherwise every large message would alarm the owner."""
     async with an_organization() as shop:
         await exhaust_sending_limit(shop, **limit)
         assert await listed(shop, "mail_over_limit") == []

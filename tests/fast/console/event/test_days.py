@@ -241,6 +241,7 @@ def test_a_printed_ticket_lists_the_days():
 
 
 async def test_cancelling_warns_if_the_sending_limit_delays_the_news(tmp_path):
+    """For a day, and for the whole event."""
     async with a_post_office(tmp_path) as office:
         ada = await office.sign_in()
         event = await a_course(office.house, ada)
