@@ -34,21 +34,15 @@ def replica_settings(url: object, **more: object) -> dict[str, str]:
 class S3:
     """SeaweedFS behind a relay, which drops all connections while the storage `is_away`."""
 
-    def __init__(self, server_port: int, filer_port: int, sftp_settings: dict[str, str]) -> None:
+    def __init__(self, server_port: int, sftp_settings: dict[str, str]) -> None:
         self.sftp_settings = sftp_settings
         self._server_port = server_port
-        self._filer_port = filer_port
         self.port = free_port()
         self.is_away = False
 
     def settings(self, path: str) -> dict[str, str]:
         url = f"s3://replicas/{path}?endpoint=http://127.0.0.1:{self.port}&region=us-east-1"
         return replica_settings(url, access_key_id=_ACCESS_KEY, password=_SECRET)
-
-    def has_sftp_snapshot(self, name: str) -> bool:
-        url = f"http://127.0.0.1:{self._filer_port}/replica/{name}/ltx/9/"
-        listing = httpx.get(url, headers={"accept": "application/json"}, trust_env=False, timeout=60)
-        return listing.is_success and any(file["FileSize"] for file in listing.json()["Entries"] or ())
 
     async def relay(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         far_reader, far_writer = await asyncio.open_connection("127.0.0.1", self._server_port)
@@ -86,7 +80,7 @@ async def an_s3_server(parent: Path) -> AsyncIterator[S3]:
         async with httpx.AsyncClient(trust_env=False, timeout=60) as filer:
             first_file = f"http://127.0.0.1:{ports['filer.port']}/buckets/replicas/first"
             (await filer.put(first_file, content=b"creates the bucket")).raise_for_status()
-        storage = S3(ports["s3.port"], ports["filer.port"], sftp)
+        storage = S3(ports["s3.port"], sftp)
         with closing(await asyncio.start_server(storage.relay, "127.0.0.1", storage.port)):
             yield storage
 
@@ -95,7 +89,7 @@ def _sftp_login(directory: Path, port: int) -> dict[str, str]:
     """Create the server's key and its only user, and return the settings for them."""
     user = {"Username": "tickets", "Password": _SECRET, "HomeDir": "/", "Permissions": {"/": ["*"]}}
     (directory / "users.json").write_text(json.dumps([user]))
-    url = f"sftp://tickets@127.0.0.1:{port}/replica"
+    url = f"sftp://tickets@127.0.0.1:{port}/buckets/replicas/sftp"  # the bucket already has volumes
     return replica_settings(url, password=_SECRET, host_key=_new_ssh_key(directory / "host"))
 
 

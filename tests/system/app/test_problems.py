@@ -155,6 +155,14 @@ async def late_replica(machine):
 
 
 @asynccontextmanager
+async def unusable_replica(machine):
+    status, current = machine.data / "replica.json", {"synced_ms": 2**62, "error": ""}
+    status.write_text(json.dumps(current | {"restore_error": "log.db: its copy is damaged"}))
+    yield
+    status.write_text(json.dumps(current | {"restore_error": ""}))
+
+
+@asynccontextmanager
 async def damaged_page(machine):
     path = machine.data / "members.db"
     with closing(sqlite3.connect(path)) as connection:
@@ -219,6 +227,7 @@ async def stalled_jobs(machine):
 CAUSES = {
     failed_backup: (ProblemKind.BACKUP_FAILED, "the last backup failed"),
     old_backup: (ProblemKind.BACKUP_OLD, "the latest backup is old"),
+    unusable_replica: (ProblemKind.REPLICA, "the replica could not be restored on trial"),
     late_replica: (ProblemKind.REPLICA, "the replica is behind"),
     damaged_page: (ProblemKind.DATABASE, "members.db is damaged"),
     low_disk: (ProblemKind.DISK, "is nearly full"),

@@ -20,7 +20,7 @@ LATEST_BACKUP: Final = "backed-up"
 FAILED_BACKUP: Final = "backup-failed"
 """The file that has the error of a failed backup, until a backup succeeds."""
 REPLICA_STATUS: Final = "replica.json"
-"""The file that says until when the replica is complete, and why not further."""
+"""The file that says until when the replica is complete, why not further, and why it cannot be restored."""
 
 
 class StorageChecks:
@@ -80,4 +80,11 @@ class StorageChecks:
                     ProblemKind.REPLICA,
                     f"the replica is behind: by {behind_s:,.0f} s ({status['error'] or 'no error'})",
                     "check the storage in replica.url, its credentials, and the network to it",
+                )
+            elif error := status.get("restore_error"):
+                yield Diagnosis(
+                    ProblemKind.REPLICA,
+                    f"the replica could not be restored on trial: {error}",
+                    "run veltrix backup; unless the network or this machine's disk was the cause, set "
+                    "replica.url and any vault_replica.url to empty destinations, and restart Veltrix",
                 )

@@ -43,7 +43,11 @@ async def _replicating(directory: Path, litestream: Litestream | None) -> AsyncI
         if error and not logged:
             _log.error("replica_failed", error=error)
         logged = error
-        status = {"synced_ms": replicator.synced_ms, "error": error}
+        status = {
+            "synced_ms": replicator.synced_ms,
+            "error": error,
+            "restore_error": replicator.restore_error,
+        }
         write_durably(directory / REPLICA_STATUS, json.dumps(status).encode())
 
     async with _repeating(report, limits.REPLICA_STATUS_S):

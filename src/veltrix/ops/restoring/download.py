@@ -5,7 +5,7 @@ from __future__ import annotations
 import shutil
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from datetime import datetime
 from pathlib import Path
 
@@ -75,14 +75,10 @@ def staging_directory(data: DataDirectory) -> Iterator[Path]:
 
 
 def download_latest(litestream: Litestream, name: str, directory: Path) -> None:
-    """Over SFTP, a machine that dies can leave its last upload incomplete."""
-    newest = litestream.transactions(name)[:2]
-    if not newest:
+    transactions = litestream.transactions(name)
+    if not transactions:
         raise Mismatch(f"the replica has no {name}; check replica.url")
-    with suppress(Unavailable):
-        litestream.restore(name, directory / name, newest[0])
-        return
-    litestream.restore(name, directory / name, newest[-1])
+    litestream.restore(name, directory / name, transactions[0])
 
 
 def _refuse_damaged(data: DataDirectory, staging: Path) -> None:

@@ -2,10 +2,8 @@
 
 import os
 import sqlite3
-import time
 from contextlib import closing
 from datetime import UTC, datetime
-from functools import partial
 
 import psutil
 
@@ -14,8 +12,6 @@ from tests.support.replica.advice import follow_advice
 from tests.support.replica.disaster import a_sale
 from tests.support.replica.machine import a_machine
 from tests.support.replica.storage import an_s3_server, replica_settings
-from veltrix.app.replica.setup import REPLICATED
-from veltrix.domain import limits
 
 
 async def register(machine, event, number, **changes):
@@ -106,24 +102,22 @@ async def test_an_earlier_time_brings_no_erased_person_back(tmp_path):
         assert (await machine.run("audit"))[0] == 0
 
 
-async def test_a_machine_that_dies_between_compactions_is_restored_over_sftp(tmp_path):
-    """Uploads over SFTP are not atomic. The next test has an incomplete one."""
+async def test_a_machine_that_dies_is_restored_over_sftp(tmp_path):
+    """At any moment, and replication continues afterwards."""
     async with an_s3_server(tmp_path) as storage, a_machine(tmp_path, storage.sftp_settings) as machine:
         key = await machine.key()
         event = await machine.open_event(key)
-        for name in REPLICATED:
-            await until(partial(storage.has_sftp_snapshot, name), f"the snapshot of {name}")
         await register(machine, event, 1)
         await machine.replicated()
-        await until(lambda: 0.3 < time.time() / limits.REPLICA_COMPACTION_S % 1 < 0.9, "a pause")
         await machine.lose()
         await machine.restore()
         await machine.start()
         assert len(await machine.export(key, event)) == 1
+        await machine.replicated()
 
 
-async def test_a_restore_names_an_incomplete_snapshot(tmp_path):
-    """Without that file, nothing is lost."""
+async def test_a_restore_skips_an_incomplete_snapshot(tmp_path):
+    """Nothing is lost, and the file stays."""
     replica = tmp_path / "replica"
     async with a_machine(tmp_path, replica_settings(replica)) as machine:
         key = await machine.key()
@@ -133,12 +127,9 @@ async def test_a_restore_names_an_incomplete_snapshot(tmp_path):
         await machine.replicated()
         await machine.lose()
         snapshot = max(replica.glob("vault.db/ltx/9/*.ltx"))
-        for size in (100, 0):  # only its header, or nothing
-            os.truncate(snapshot, size)
-            code, out = await machine.run("restore", "--replica", "--master-key", str(machine.saved_key))
-            assert (code, f"helps: {snapshot.relative_to(replica)}" in out) == (3, True), out
-        snapshot.unlink()
+        os.truncate(snapshot, 100)
         await machine.restore()
+        assert snapshot.stat().st_size == 100
         await machine.start()
         assert len(await machine.export(key, event)) == 1
 

@@ -13,29 +13,41 @@ import threading
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from datetime import datetime
 from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from typing import Final
 
+from veltrix.adapters.sqlite.litestream.storage import Settings, reading, scheme
+from veltrix.adapters.sqlite.litestream.uploads import Upload, complete_chain, interrupted, repair
 from veltrix.domain import limits
 from veltrix.ports.errors import Unavailable
 
 VERSION: Final = "0.5.10"
-"""`wal_guard.py` depends on how this version takes checkpoints."""
+"""`wal_guard.py` depends on how this version takes checkpoints, and `Daemon` on what it logs."""
 _WITH_LIFELINE: Final = ("/bin/sh", "-c", 'exec 3<&0; (read _ <&3; kill -9 0) & exec "$@"', "sh")
 """Kills a command when its standard input is closed, so that it never outlives this process."""
-_UNREADABLE_FILE: Final = re.compile("decode database|invalid ltx file")
+_LOGGED_FILE: Final = re.compile(r" db=(\S+)")
+_ERROR: Final = re.compile(" level=ERROR |^(panic|fatal error): ")
+"""Its log also has the banner of an SFTP server."""
+_SNAPSHOT_BEGUN_OR_SKIPPED: Final = re.compile('msg=(snapshot|"no compaction".* level=9) ')
+_SNAPSHOT_FAILED: Final = re.compile('msg="compaction failed".* level=9 ')
+_UPLOAD_FAILED: Final = re.compile('msg=("monitor error"|"compaction failed".* level=1) ')
+_TOP_COMPACTION_FAILED: Final = re.compile('msg="compaction failed".* level=2 ')
+"""Harmless over SFTP, where it can read a file during its upload. The next one repeats its work."""
 _POLL_S: Final = 0.05
+
+
+class UploadFailed(Unavailable):
+    """Litestream was killed, because it would not repeat the upload properly."""
 
 
 @dataclass(frozen=True, slots=True)
 class ReplicatedFile:
-    """`replica` has Litestream's settings for the destination."""
-
     path: Path
-    replica: Mapping[str, str | None]
+    replica: Settings
     checkpoint_pages: int
 
 
@@ -58,36 +70,53 @@ class Litestream:
 
     def transactions(self, name: str) -> list[int]:
         """The transactions to which a file can be restored, the newest first."""
-        return sorted({int(last, 16) for _, _, last, *_ in self._uploads(name)}, reverse=True)
+        uploads, replica = self.uploads(name), self.files[name].replica
+        if uploads and scheme(replica) != "s3":
+            with reading(replica) as open_file:
+                uploads -= interrupted(uploads, open_file)
+        return sorted({upload.last for upload in uploads}, reverse=True)
 
-    def restore(self, name: str, target: Path, point: int | str) -> None:
-        """`point` is a transaction, or a time in RFC 3339."""
-        choice = ("-txid", f"{point:016x}") if isinstance(point, int) else ("-timestamp", point)
+    def uploads(self, name: str) -> set[Upload]:
+        rows = self._run("ltx", self.files[name], limits.REPLICA_REQUEST_S, "-level", "all")
+        return set(map(Upload.parse, rows.splitlines()[1:]))
+
+    def restore(self, name: str, target: Path, point: int | str, timeout_s: float | None = None) -> None:
+        """`point` is a transaction, or a time in RFC 3339. Changes nothing in the replica."""
         try:
-            self._run("restore", name, "-o", str(target), *choice)
-        except Unavailable as error:
-            if not _UNREADABLE_FILE.search(str(error)) or not (copies := self._latest_copies(name)):
+            self._restore(self.files[name], target, point, timeout_s)
+        except Unavailable:
+            if scheme(self.files[name].replica) == "s3":
                 raise
-            raise Unavailable(
-                f"{error}; an upload may be incomplete. Move one of these files out of the replica, repeat "
-                f"the command, and put the file back unless that helps: {', '.join(copies)}"
-            ) from error
+            self._restore_complete_uploads(name, target, point)
 
-    def _uploads(self, name: str) -> list[list[str]]:
-        """Each begins with its level, and its first and last transaction."""
-        return [row.split() for row in self._run("ltx", name, "-level", "all").splitlines()[1:]]
+    def _restore(self, file: ReplicatedFile, target: Path, point: int | str, timeout_s: float | None) -> None:
+        choice = ("-txid", f"{point:016x}") if isinstance(point, int) else ("-timestamp", point)
+        self._run("restore", file, timeout_s, "-o", str(target), *choice)
 
-    def _latest_copies(self, name: str) -> list[str]:
-        """The paths of the last snapshot and compactions. They repeat what other files have."""
-        latest = {level: f"{first}-{last}" for level, first, last, *_ in sorted(self._uploads(name))}
-        return [f"{name}/ltx/{level}/{span}.ltx" for level, span in reversed(latest.items()) if level != "0"]
+    def _restore_complete_uploads(self, name: str, target: Path, point: int | str) -> None:
+        """Litestream cannot skip a file, so it gets a local replica with only the files to use."""
+        file, uploads = self.files[name], self.uploads(name)
+        if isinstance(point, str):
+            at = datetime.fromisoformat(point)
+            point = max((upload.last for upload in uploads if upload.created < at), default=0)
+        with tempfile.TemporaryDirectory(dir=target.parent) as directory, reading(file.replica) as open_file:
+            for upload in complete_chain(uploads, point, open_file):
+                path = Path(directory, upload.path)
+                path.parent.mkdir(parents=True, exist_ok=True)
+                with open_file(upload.path) as source, path.open("wb") as copy:
+                    shutil.copyfileobj(source, copy)
+            self._restore(replace(file, replica={"path": directory}), target, point, None)
 
     @contextmanager
     def daemon(self) -> Iterator[Daemon]:
+        over_sftp = {name for name, file in self.files.items() if scheme(file.replica) == "sftp"}
+        for name in over_sftp:
+            if uploads := self.uploads(name):
+                repair(uploads, self.files[name].replica)
         for file in self.files.values():  # its positions are void after writes that it has not seen
             shutil.rmtree(file.path.with_name(f".{file.path.name}-litestream"), ignore_errors=True)
         with (
-            self._configured() as config,
+            self._configured("debug", *self.files.values()) as config,
             subprocess.Popen(  # noqa: S603 - our own arguments
                 [*_WITH_LIFELINE, *self._command("replicate", config)],
                 stdin=subprocess.PIPE,
@@ -97,7 +126,7 @@ class Litestream:
                 env=_environment(),
                 start_new_session=True,
             ) as process,
-            closing(Daemon(process, config.with_name("socket"))) as daemon,
+            closing(Daemon(process, config.with_name("socket"), over_sftp)) as daemon,
         ):
             daemon.wait_until_listening()
             config.unlink()  # it has passwords
@@ -106,13 +135,12 @@ class Litestream:
     def _command(self, command: str, config: Path) -> list[str]:
         return [self._program, command, "-config", str(config), "-no-expand-env"]
 
-    def _run(self, command: str, name: str, *options: str) -> str:
-        with self._configured() as config:
-            arguments = [*self._command(command, config), *options, str(self.files[name].path)]
-            return _output(arguments, None if command == "restore" else limits.REPLICA_REQUEST_S)
+    def _run(self, command: str, file: ReplicatedFile, timeout_s: float | None, *options: str) -> str:
+        with self._configured("error", file) as config:
+            return _output([*self._command(command, config), *options, str(file.path)], timeout_s)
 
     @contextmanager
-    def _configured(self) -> Iterator[Path]:
+    def _configured(self, log_level: str, *files: ReplicatedFile) -> Iterator[Path]:
         """Litestream's own timers for syncing are off, because `replicator.py` chooses time and order."""
         databases = [
             {
@@ -124,7 +152,7 @@ class Litestream:
                 "truncate-page-n": 0,
                 "replica": {**file.replica, "sync-interval": "8760h"},
             }
-            for file in self.files.values()
+            for file in files
         ]
         compaction_s, snapshot_s = limits.REPLICA_COMPACTION_S, limits.REPLICA_SNAPSHOT_S
         with tempfile.TemporaryDirectory(prefix="litestream-") as directory:
@@ -140,7 +168,7 @@ class Litestream:
                     "retention": f"{self._retention_s + snapshot_s / 2}s",
                 },
                 "shutdown-sync-timeout": "0s",
-                "logging": {"level": "error", "stderr": True},
+                "logging": {"level": log_level, "stderr": True},
             }
             config = Path(directory, "litestream.yml")
             config.write_text(json.dumps(settings, ensure_ascii=False), "utf-8")
@@ -150,12 +178,15 @@ class Litestream:
 class Daemon:
     """A running `litestream replicate`, controlled through its socket."""
 
-    def __init__(self, process: subprocess.Popen[str], socket_path: Path) -> None:
+    def __init__(self, process: subprocess.Popen[str], socket_path: Path, over_sftp: set[str]) -> None:
         self._process = process
         self._socket_path = socket_path
-        self._started_s = time.monotonic()
+        self._over_sftp = over_sftp
+        self._started_s = time.time()
+        self._snapshots_s: dict[str, float] = {}
+        self._failure = ""
         self._error, self._error_s = "", 0.0
-        self._reader = threading.Thread(target=self._read_errors, name="litestream", daemon=True)
+        self._reader = threading.Thread(target=self._read_log, name="litestream", daemon=True)
         self._reader.start()
 
     @property
@@ -164,6 +195,8 @@ class Daemon:
         return self._error if time.monotonic() - self._error_s < 1.5 * limits.REPLICA_COMPACTION_S else ""
 
     def require_running(self) -> None:
+        if self._failure:
+            raise UploadFailed(self._failure)
         if self._process.poll() is not None:
             raise Unavailable(f"Litestream has ended with code {self._process.returncode}: {self._error}")
 
@@ -179,19 +212,24 @@ class Daemon:
     def upload(self, path: Path) -> int:
         """Capture and upload. Returns the last transaction that the replica has."""
         body = {"path": str(path), "wait": True, "timeout": limits.REPLICA_UPLOAD_S}
-        return int(json.loads(self._request("/sync", body, limits.REPLICA_UPLOAD_S))["replicated_txid"])
+        try:
+            return int(json.loads(self._request("/sync", body, limits.REPLICA_UPLOAD_S))["replicated_txid"])
+        except Unavailable as error:
+            if path.name in self._over_sftp:
+                self._fail(str(error))
+            raise
 
-    def is_taking_snapshot(self) -> bool:
-        """Also just before one. Only its stack traces tell.
+    def is_snapshot_pending(self, name: str) -> bool:
+        """Whether the file's snapshot is due, or any is running.
 
-        A round of snapshots takes one file after the other, and looks like a compaction between two files.
+        Each file has one turn after the start and one each day. The log tells when that begins, but only the
+        stack traces always tell when it has ended.
         """
-        if -time.time() % limits.REPLICA_SNAPSHOT_S < limits.REPLICA_LOCK_S:
+        soon_s = time.time() + limits.REPLICA_LOCK_S
+        due_s = max(self._started_s, soon_s - soon_s % limits.REPLICA_SNAPSHOT_S)
+        if self._snapshots_s.get(name, 0) < due_s and soon_s < due_s + limits.REPLICA_SNAPSHOT_ROUND_S:
             return True
-        stacks = self._request("/debug/pprof/goroutine?debug=1", None, limits.REPLICA_REQUEST_S)
-        round_age_s = min(time.monotonic() - self._started_s, time.time() % limits.REPLICA_SNAPSHOT_S)
-        is_in_round = round_age_s < limits.REPLICA_SNAPSHOT_ROUND_S and b"CompactDB" in stacks
-        return is_in_round or b"Snapshot" in stacks
+        return b"Snapshot" in self._request("/debug/pprof/goroutine?debug=1", None, limits.REPLICA_REQUEST_S)
 
     def kill(self) -> None:
         """End it without the last upload that `close` allows."""
@@ -205,9 +243,20 @@ class Daemon:
         self._process.stdin.close()
         self._reader.join()
 
-    def _read_errors(self) -> None:
+    def _fail(self, error: str) -> None:
+        self._failure = self._failure or error
+        self.kill()
+
+    def _read_log(self) -> None:
         for line in self._process.stderr or ():
-            self._error, self._error_s = line.strip(), time.monotonic()
+            name = match[1] if (match := _LOGGED_FILE.search(line)) else ""
+            is_sftp = name in self._over_sftp
+            if _SNAPSHOT_BEGUN_OR_SKIPPED.search(line):
+                self._snapshots_s[name] = time.time()
+            elif _ERROR.search(line) and not (is_sftp and _TOP_COMPACTION_FAILED.search(line)):
+                self._error, self._error_s = line.strip(), time.monotonic()
+                if _SNAPSHOT_FAILED.search(line) or (is_sftp and _UPLOAD_FAILED.search(line)):
+                    self._fail(self._error)
 
     def _request(self, target: str, body: object, timeout_s: float) -> bytes:
         try:
@@ -219,6 +268,7 @@ class Daemon:
                 response = connection.getresponse()
                 content = response.read()
         except (OSError, HTTPException) as error:
+            self.require_running()
             raise Unavailable(f"Litestream does not respond: {error}") from error
         if response.status != HTTPStatus.OK:
             raise Unavailable(f"Litestream: {json.loads(content)['error']}")

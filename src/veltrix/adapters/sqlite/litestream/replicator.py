@@ -13,7 +13,8 @@ from typing import Final
 
 from veltrix.adapters.sqlite.database import connect_existing
 from veltrix.adapters.sqlite.litestream.manifest import LOG, VAULT, Manifest, read_manifest, write_manifest
-from veltrix.adapters.sqlite.litestream.program import Daemon, Litestream
+from veltrix.adapters.sqlite.litestream.program import Daemon, Litestream, UploadFailed
+from veltrix.adapters.sqlite.litestream.trial import TrialRestore
 from veltrix.adapters.sqlite.litestream.wal_guard import WalGuard
 from veltrix.domain import limits
 from veltrix.ports.errors import Mismatch, PortError, Unavailable
@@ -23,29 +24,54 @@ _MARKER: Final = "veltrix-replica"
 
 
 class Replicator:
-    """Works in its own thread. Everything before `synced_ms` is in the replica; `error` says why not more."""
+    """Works in its own threads. Everything before `synced_ms` is in the replica; `error` says why not more.
+
+    `restore_error` says why the last trial restore failed.
+    """
 
     def __init__(self, litestream: Litestream, synced_ms: int) -> None:
-        self.synced_ms, self.error = synced_ms, ""
+        self.synced_ms, self.error, self.restore_error = synced_ms, "", ""
+        self._transactions: dict[str, int] = {}
+        self._trial = TrialRestore(litestream, self._transactions)
         self._litestream = litestream
         self._stopping, self._abandoned = threading.Event(), False
         self._thread = threading.Thread(target=self._run, name="replicator", daemon=True)
 
     def start(self) -> None:
+        self._trial.clean_up()
         self._thread.start()
+        threading.Thread(target=self._run_trials, name="trial-restore", daemon=True).start()
 
     def stop(self) -> None:
         """Upload the rest, unless that takes too long."""
         self._stopping.set()
         self._thread.join(limits.REPLICA_STOP_S)
         self._abandoned = True
+        self._trial.clean_up()
+
+    def _run_trials(self) -> None:
+        pause_s = limits.REPLICA_FIRST_TRIAL_S
+        while not self._stopping.wait(pause_s):
+            pause_s = limits.REPLICA_TRIAL_RETRY_S
+            if LOG in self._transactions:
+                self.restore_error = self._trial.run()
+                if not self.restore_error:
+                    pause_s = limits.REPLICA_TRIAL_S
 
     def _run(self) -> None:
+        pause_s = limits.REPLICA_RETRY_S
         while not self._stopping.is_set():
+            began_s = time.monotonic()
             try:
                 self._check_destination()
                 with ExitStack() as stack:
-                    self._replicate(_Session(self._litestream, stack))
+                    self._replicate(_Session(self._litestream, self._transactions, stack))
+            except UploadFailed as error:  # backs off, because each session uploads a full copy
+                self.error = str(error)
+                if time.monotonic() - began_s > limits.REPLICA_RETRY_MAX_S:
+                    pause_s = limits.REPLICA_RETRY_S
+                self._stopping.wait(pause_s)
+                pause_s = min(2 * pause_s, limits.REPLICA_RETRY_MAX_S)
             except (PortError, sqlite3.Error, OSError) as error:
                 self.error = str(error)
                 self._stopping.wait(limits.REPLICA_RETRY_S)
@@ -54,7 +80,7 @@ class Replicator:
         """Also fails while the storage is away, before any WAL is held."""
         log = self._litestream.files[LOG].path
         is_new = read_manifest(log) is None
-        if self._litestream.transactions(LOG) and is_new:
+        if self._litestream.uploads(LOG) and is_new:
             raise Mismatch("replica.url has a replica of other data; choose an empty destination")
         for directory in self._litestream.directories:
             _prepare(directory, is_new=is_new)
@@ -83,9 +109,9 @@ class Replicator:
 
 
 class _Session:
-    """One run of Litestream, which begins with a full copy of each file."""
+    """One run of Litestream, which begins with a full copy of each file. Updates `transactions`."""
 
-    def __init__(self, litestream: Litestream, stack: ExitStack) -> None:
+    def __init__(self, litestream: Litestream, transactions: dict[str, int], stack: ExitStack) -> None:
         self._files = files = litestream.files
         self._directories = {path: _identity(path) for path in litestream.directories}
         self._guards = {name: stack.enter_context(closing(WalGuard(files[name].path))) for name in files}
@@ -98,18 +124,17 @@ class _Session:
         self.daemon: Daemon = stack.enter_context(litestream.daemon())
         for file in files.values():
             self.daemon.capture(file.path, limits.REPLICA_UPLOAD_S)
-        self._first_snapshots_s = time.monotonic() + limits.REPLICA_FIRST_SNAPSHOTS_S
         self._versions: dict[str, int] = {}
-        self._transactions: dict[str, int] = {}
+        self._transactions = transactions
         self._listed: dict[str, int] = {}
         self._ledger_due_s = 0.0
 
     def upload(self, now_ms: int, *, is_last: bool) -> None:
         """The ledger changes most, and a restore decides its missing end again, so it goes less often."""
         self._require_same_directories()
-        names = self._files.keys() - {LOG, _LEDGER}
-        if is_last or time.monotonic() >= self._ledger_due_s:
-            names.add(_LEDGER)
+        names = self._files.keys() - {LOG}
+        if not is_last and time.monotonic() < self._ledger_due_s:
+            names.discard(_LEDGER)
         uploads = {name: self.pool.submit(self._upload, name) for name in names if self._has_changed(name)}
         wait(uploads.values())
         for upload in uploads.values():
@@ -122,12 +147,10 @@ class _Session:
             self._listed = dict(self._transactions)
 
     def shorten_wals(self) -> None:
-        """Not during a snapshot, which reads the WAL without a lock. The first ones follow the start."""
-        if time.monotonic() < self._first_snapshots_s:
-            return
+        """Not during a snapshot, which reads the WAL without a lock."""
         for name, guard in self._guards.items():
             file = self._files[name]
-            if guard.pages() >= file.checkpoint_pages and not self.daemon.is_taking_snapshot():
+            if guard.pages() >= file.checkpoint_pages and not self.daemon.is_snapshot_pending(name):
                 capture = partial(self.daemon.capture, file.path)
                 capture(limits.REPLICA_UPLOAD_S)  # leaves little to do while writers wait
                 guard.restart(partial(capture, limits.REPLICA_LOCK_S), truncate=name == VAULT)

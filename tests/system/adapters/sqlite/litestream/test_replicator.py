@@ -22,7 +22,6 @@ FILES = {"log.db": 50, "ledger.db": 50, "vault.db": limits.REPLICA_VAULT_WAL_PAG
 async def litestream(tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", replica_settings(tmp_path)["PATH"])
     monkeypatch.setattr(limits, "REPLICA_SYNC_S", 0.1)
-    monkeypatch.setattr(limits, "REPLICA_FIRST_SNAPSHOTS_S", 3.0)
     await (await SqliteVault.open(tmp_path / "data/vault.db")).close()
     for name in ("log.db", "ledger.db"):
         with closing(sqlite3.connect(tmp_path / "data" / name)) as database:
@@ -74,7 +73,6 @@ def test_no_transaction_is_lost_at_a_checkpoint(litestream, tmp_path):
 async def test_a_destroyed_key_leaves_the_machine_and_the_replica(litestream, tmp_path, monkeypatch):
     """After the retention period no file has it, and other keys can still be restored."""
     monkeypatch.setattr(limits, "REPLICA_SNAPSHOT_S", 6.0)
-    monkeypatch.setattr(limits, "REPLICA_SNAPSHOT_ROUND_S", 1.0)
     monkeypatch.setattr(limits, "REPLICA_COMPACTION_S", 0.1)
     vault = await SqliteVault.open(tmp_path / "data/vault.db")
     with replicating(litestream):
