@@ -8,7 +8,9 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from tests.support.conformance.notice_examples import notice, plan
 from tests.support.house import a_house
+from veltrix.adapters.memory.notices import MemoryNotices
 from veltrix.adapters.system import SystemClock
 from veltrix.app.problems.alerts import OperatorAlerts
 from veltrix.app.problems.announced import KIND, Announced, AnnouncedFile, AnnouncedRecord
@@ -138,6 +140,17 @@ async def test_delayed_mail_and_failing_accounts_are_problems():
     )
     subjects = [problem.subject async for problem in check_mail(deliveries, SystemClock())]
     assert subjects == ["mail is delayed", "the mail account of acme fails"]
+
+
+async def test_held_mails_are_a_problem_until_they_are_released():
+    """After a restore, they would otherwise wait for ever under "Mail works"."""
+    store = MemoryNotices()
+    await plan(store, notice(1), notice(2))
+    await store.hold(0, 9)
+    (problem,) = [problem async for problem in check_mail(store, SystemClock())]
+    assert problem.problem.startswith("mails are held: 2 ")
+    await store.release(send=False)
+    assert [problem async for problem in check_mail(store, SystemClock())] == []
 
 
 def test_urls_may_have_tokens_which_no_error_repeats():

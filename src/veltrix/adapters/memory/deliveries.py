@@ -75,6 +75,7 @@ class MemoryDeliveries(NoticeRows):
                     default=None,
                 ),
                 min((each.due_ms for each in theirs if each.due_ms is not None), default=None),
+                sum(row.held for row in theirs),
             )
             for target, theirs in sorted(waiting.items())
         ]

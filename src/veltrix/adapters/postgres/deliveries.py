@@ -90,7 +90,7 @@ WITH moved AS (
 _BACKLOG: Final = f"""
 SELECT {_TARGET}, min({_CHANNEL}), count(*),
     min(created_ms) FILTER (WHERE NOT ({_IS_HELD} OR detail = '{OVER_BUDGET}' AND channel <> '{EMAIL}')),
-    min(due_ms)
+    min(due_ms), count(*) FILTER (WHERE {_IS_HELD})
 FROM notification.notices WHERE {_WAITING} GROUP BY 1 ORDER BY 1
 """
 

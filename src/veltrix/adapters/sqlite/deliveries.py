@@ -71,7 +71,7 @@ _BACKLOG: Final = f"""
 SELECT {TARGET}, min({_CHANNEL}), count(*),
     min(CASE WHEN {IS_HELD} OR detail = '{OVER_BUDGET}' AND channel <> '{EMAIL}'
         THEN NULL ELSE created_ms END),
-    min(due_ms)
+    min(due_ms), count(*) FILTER (WHERE {IS_HELD})
 FROM notices WHERE {WAITING} GROUP BY {TARGET} ORDER BY {TARGET}
 """
 _REPLAY: Final = """

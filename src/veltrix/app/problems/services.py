@@ -29,8 +29,14 @@ async def check_mail(deliveries: Deliveries, clock: Clock) -> AsyncIterator[Diag
     failing = {
         target.name: target for target in await deliveries.targets() if target.state is not TargetState.CLOSED
     }
-    now_ms = clock.now_ms()
-    for queue in await deliveries.backlog():
+    now_ms, queues = clock.now_ms(), await deliveries.backlog()
+    if held := sum(queue.held for queue in queues if queue.channel == EMAIL):
+        yield Diagnosis(
+            ProblemKind.MAIL,
+            f"mails are held: {held:,} may not have been sent",
+            "see veltrix notice list --held, then run veltrix notice release --organizer NAME",
+        )
+    for queue in queues:
         overdue_ms = now_ms - (queue.oldest_due_ms or now_ms)
         if queue.target == EMAIL and EMAIL in failing:
             yield Diagnosis(

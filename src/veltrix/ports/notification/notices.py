@@ -448,6 +448,7 @@ class Backlog:
     waiting: int
     oldest_created_ms: int | None
     oldest_due_ms: int | None
+    held: int = 0
 
 
 class BudgetReads(Protocol):

@@ -438,6 +438,7 @@ async def test_the_backlog_is_told_by_target(deliveries: Subject[WholeNotices]):
     ]
     await deliveries.it.hold(0, 9)
     assert [each.oldest_created_ms for each in await deliveries.it.backlog()] == [None, None]
+    assert [queue.held for queue in await deliveries.it.backlog()] == [2, 2]
 
 
 async def test_an_account_has_a_queue_of_its_own(deliveries: Subject[WholeNotices]):
