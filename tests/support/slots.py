@@ -27,6 +27,16 @@ MUSEUM: dict[str, Any] = EVENING | {
         item("roof", "19:15", once=True),
     ],
 }
+EXAM: dict[str, Any] = EVENING | {
+    "categories": [
+        {"key": "std", "days": [], "price": {"amount_minor": 12_000}},
+        {"key": "tour", "addon_to": []},
+    ],
+    "programme": [item("oral", "19:00")],
+    "payment": {"at_door": True},
+    "refund_steps": [{"hours": 0, "percent": 75}],
+}
+"""The ticket has the price, and is valid only for its slots."""
 
 
 def visit(name: str, entry: str, *tours: str, tickets: int = 1) -> dict[str, Any]:

@@ -30,7 +30,7 @@ from veltrix.domain.currencies import SEPA_CURRENCY
 from veltrix.domain.event import Category, Event, EventStatus
 from veltrix.domain.money.allocation import is_undecided, settle
 from veltrix.domain.money.day_refunds import apply_missed_reductions, pending_days
-from veltrix.domain.money.fees import charge_cancellation_fees
+from veltrix.domain.money.fees import charge_cancellation_fees, waive_called_off
 from veltrix.domain.money.orders import refund_recipient
 from veltrix.domain.passes import set_withdrawn
 from veltrix.domain.registration import SEATED, PaymentState, Registration, RegistrationStatus, Seat
@@ -377,7 +377,8 @@ def if_cancelled(event: Event, registration: Registration, numbers: Set[int], no
         after.seats = tuple(
             replace(seat, active=False) if seat.number in numbers else seat for seat in after.seats
         )
-    charge_cancellation_fees(event, registration, after, numbers, now_ms)
+    charged = waive_called_off(event, registration, after, numbers)
+    charge_cancellation_fees(event, registration, after, charged, now_ms)
     settle(event, after)
     return after
 

@@ -34,7 +34,8 @@ def slots_label(spec: EventSpec, keys: Iterable[str], fmt: Formatter) -> str:
 
 
 def seat_label(spec: EventSpec, kind: str, fmt: Formatter, locale: str = "") -> str:
-    """The name of a `Seat.kind`. An add-on in a slot has the name of its programme item."""
+    """The name of a `Seat.kind`. An add-on in a slot has the name of its programme item. A ticket has
+    both names if it could choose between items."""
     key, slot_key = split_seat_kind(kind)
     category, slot = spec.category(key), find_slot(spec, slot_key)
     if category is None:
@@ -42,4 +43,10 @@ def seat_label(spec: EventSpec, kind: str, fmt: Formatter, locale: str = "") -> 
     title = (slot.title if slot and category.addon_to is not None else category.title).best(
         locale or fmt.language
     )
-    return slot_label(spec, slot, fmt, title) if slot else title
+    if slot is None:
+        return title
+    if category.addon_to is None and any(
+        item.title != slot.title for item in spec.programme if item.slots and key in item.slots.categories
+    ):
+        title += f" · {slot.title.best(locale or fmt.language)}"
+    return slot_label(spec, slot, fmt, title)

@@ -277,6 +277,7 @@ class ImportRun:
                     str(body.metadata.get(ORDER_KEY, "")),
                 )
                 checked.warnings = row.warnings + self._missing_answers(body, checked.version)
+                checked.warnings += self._missing_slots(body)
                 checked.arrangement = self._arrangement(row, body)
                 person_key, row_number = (
                     (checked.wanted.person, checked.wanted.name),
@@ -307,6 +308,18 @@ class ImportRun:
         chosen = [(seat.category, *(seat.addons or ())) for seat in body.seats]
         faults = check_answers(form, body.answers, [seat.answers or {} for seat in body.seats], chosen)
         return [fault for fault in faults if fault.code in UNANSWERED]
+
+    def _missing_slots(self, body: RegisterBody) -> list[FieldFault]:
+        """No column is read as a time slot, although a list may have times."""
+        spec = self._entry.event.spec
+        for index, seat in enumerate(body.seats):
+            if seat.slot or (category := spec.category(seat.category)) is None:
+                continue
+            if sum(row.count for row in spec.slot_rows if category.key in row.categories) > 1:
+                return [FieldFault(f"/seats/{index}/slot", "slot_assigned")]
+            if category.valid_days == () and not (seat.timed_addons or seat.addons):
+                return [FieldFault(f"/seats/{index}/timed_addons", "slot_unassigned")]
+        return []
 
     def _request_of(self, row: ImportRow) -> RequestIdentity:
         return replace(self._request, key=f"{self._request.key}/{row.number}")

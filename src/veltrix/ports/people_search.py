@@ -13,6 +13,7 @@ from veltrix.domain.event import Event
 from veltrix.domain.journal import EntryKind
 from veltrix.domain.money.paid_elsewhere import elsewhere_refund_minor
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
+from veltrix.domain.slots.schedule import tickets_without_slot
 from veltrix.ports.queries import Filter
 
 
@@ -22,8 +23,14 @@ class Pending(StrEnum):
     TRANSFER = "transfer"
     SHORTFALL = "shortfall"
     REFUND_ELSEWHERE = "refund_elsewhere"
+    SLOT = "slot"
 
     def applies(self, event: Event, registration: Registration) -> bool:
+        if self is Pending.SLOT:
+            return registration.status is RegistrationStatus.CONFIRMED and any(
+                ticket.price_minor or ticket.arranged
+                for ticket in tickets_without_slot(event.spec, registration)
+            )
         if self is Pending.TRANSFER:
             return registration.overdue_since_ms is not None
         if self is Pending.SHORTFALL:

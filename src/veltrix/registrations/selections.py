@@ -96,7 +96,7 @@ SEARCHES: Final = (
         "pending",
         "`transfer`: only overdue bank transfers in their grace period. `shortfall`: only reservations that "
         "are nearly paid, and past their deadline. `refund_elsewhere`: only tickets that were paid "
-        "elsewhere, and that you have yet to refund.",
+        "elsewhere, and that you have yet to refund. `slot`: only sold tickets that lack a time slot.",
         {"type": "string", "enum": [pending.value for pending in Pending]},
     ),
     QueryParam(

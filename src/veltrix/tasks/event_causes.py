@@ -52,6 +52,9 @@ class EventCauses:
             elsewhere = await index.find(PeopleQuery(Filter(event.id), pending=Pending.REFUND_ELSEWHERE))
             if not event.spec.archived:
                 tasks.append(Task.of(TaskKind.REFUNDS_ELSEWHERE, event.id, elsewhere.registrations))
+            if event.status in UPCOMING and event.spec.slot_rows:
+                cases = (await index.find(PeopleQuery(Filter(event.id), pending=Pending.SLOT))).registrations
+                tasks.append(Task.of(TaskKind.MISSING_SLOTS, event.id, cases, event.spec.starts_ms()))
             expiries_ms = []
             if event.status in UPCOMING:
                 hours_ms = sorted(int(hour) * HOUR_MS for hour in totals.counted["transfer_hours"])

@@ -95,6 +95,7 @@ class TaskKind(StrEnum):
     STALLED = "stalled", TaskSpec("/people", urgent=True, detail=_work)
 
     APPLICATIONS = "applications", TaskSpec("/guests")
+    MISSING_SLOTS = "missing_slots", TaskSpec("/people?pending=slot")
     SUSPICIOUS = "suspicious", TaskSpec("/people?suspicious=true")
     TURNED_AWAY = "turned_away", TaskSpec("/settings/unpaid")
     UPLOADS_FULL = "uploads_full", TaskSpec("/answer-files", urgent=True)

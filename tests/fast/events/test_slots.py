@@ -13,7 +13,7 @@ import pytest
 from tests.support.house import EVENT, a_house, notices_of, person, strong_key
 from tests.support.payments.refunds import paid
 from tests.support.payments.shop import a_shop, eventually
-from tests.support.slots import EVENING, MUSEUM, item, visit
+from tests.support.slots import EVENING, EXAM, MUSEUM, item, visit
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.encoding.public_facts import encode_public_fact
 from veltrix.schemas.slots import slots_out
@@ -133,6 +133,50 @@ async def test_a_cancelled_slot_is_refunded_whatever_the_terms():
         await eventually(is_refunded)
         assert "undecided_minor" not in (await current(house, ada))["payment"]
         assert await act(house, ada, "addons", seat=1, category="tour", slot="tour/1") == "slot_not_offered"
+
+
+@pytest.mark.parametrize(
+    ("slots", "cause", "refund"),
+    [(["oral/1"], "organizer", 120), (["oral/1", "oral/2"], "organizer", 90), (["oral/1"], "holder", 90)],
+)
+async def test_a_ticket_whose_last_slot_was_cancelled_is_returned_without_a_fee(slots, cause, refund):
+    """The page promises the same amount."""
+    async with a_house() as house:
+        event = await house.open_event(**EXAM)
+        ada = await book(house, event, "Ada", "", *slots)
+        path = f"/v1/registrations/{ada['registration']['id']}"
+        await house.organizer.post(f"{path}/payments", json={"amount_minor": 12_000})
+        if cause == "organizer":
+            await house.organizer.post(f"/v1/events/{event}/slots/cancel", json={"slots": ["oral/1"]})
+        else:
+            assert await act(house, ada, "cancel", seat=2) == "ok"
+
+        async def has_lost_the_slot():
+            return not (await house.ledger.registration(ada["registration"]["id"])).seats[1].active
+
+        await eventually(has_lost_the_slot)
+        assert f"You get €{refund} back" in (await house.public.get(f"/r/{ada['link']}/cancel")).text
+        assert await act(house, ada, "cancel") == "ok"
+        payment = (await current(house, ada))["payment"]
+        assert (payment["refund_minor"], payment.get("undecided_minor")) == (refund * 100, None)
+
+
+@pytest.mark.parametrize(("body", "warning"), [(MUSEUM, "earliest free time slot"), (EXAM, "no time slot")])
+async def test_an_import_says_that_it_reads_no_times(body, warning):
+    """People on a paper list were promised a time."""
+    async with a_house() as house:
+        path = f"/v1/events/{await house.open_event(**body)}/imports?dry_run=true"
+        rows = "name,email,categories\nAda,ada@example.org,std\n"
+        response = await house.organizer.post(path, content=rows, headers={"content-type": "text/csv"})
+        assert warning in response.text
+
+
+async def test_a_ticket_names_its_item_if_there_is_a_choice():
+    """Time and ticket type do not say which examiner was booked."""
+    async with a_house() as house:
+        programme = [item(key, "19:00", "std") for key in ("oral", "written")]
+        ada = await book(house, await house.open_event(**EVENING, programme=programme), "Ada", "oral/1")
+        assert "std · Oral (19:00" in (await house.public.get(f"/r/{ada['link']}/tickets")).text
 
 
 async def test_an_online_payment_for_a_cancelled_slot_is_refunded_automatically():

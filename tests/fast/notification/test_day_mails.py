@@ -465,7 +465,7 @@ async def test_a_volunteer_hears_only_of_their_own_shift():
     await plan("18:10", closed=(2,))
     await stage.ask(Cancel(ada.id, 3), event, actor=Actor.SYSTEM)
     ((_, _, body, (ended,)),) = await new_mails(stage)
-    assert "has cancelled this time slot" in body
+    assert "has cancelled this time slot. Please choose another time" in body
     assert [(entry["uid"], entry.start.minute, entry["status"]) for entry in (swapped, moved, ended)] == [
         (booked["uid"], 30, "CONFIRMED"),
         (booked["uid"], 40, "CONFIRMED"),

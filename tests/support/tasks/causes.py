@@ -17,6 +17,7 @@ from tests.support.payments.unpaid import SALE, order
 from tests.support.restores import paused
 from tests.support.restores import restored as take_precautions
 from tests.support.site.camp import CAMP, upload
+from tests.support.slots import EXAM
 from tests.support.spots import THEATRE
 from tests.support.tasks.stage import let_review, listed
 from veltrix.domain import limits
@@ -315,6 +316,12 @@ async def refunds_elsewhere(shop):
     await shop.post(f"/v1/registrations/{order}/cancel")
     yield
     await shop.post(f"/v1/registrations/{order}/money-returns", elsewhere=True)
+
+
+async def missing_slots(shop):
+    order = await register(shop, await shop.house.open_event(**EXAM))
+    yield
+    await shop.post(f"/v1/registrations/{order}/addons", seat=1, category="tour", slot="oral/1")
 
 
 async def transfers_due(shop):

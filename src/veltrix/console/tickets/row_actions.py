@@ -31,7 +31,9 @@ def open_row(fields: Fields) -> Row | None:
 def with_open_row(fields: Fields, edit: str, add: str) -> Fields:
     """The fields with an existing row open, or with a new one of this letter."""
     if add in LETTERS:
-        return fields | {f"{add}{len(Row(fields, {}).rows(add))}.open": "1"}
+        rows = Row(fields, {}).rows(add)
+        inherited = ["slots_only"] if rows and all(row.text("slots_only") for row in rows) else []
+        return fields | {f"{add}{len(rows)}.{name}": "1" for name in ("open", *inherited)}
     row = find_row(fields, edit)
     return fields if row is None else fields | {f"{row.prefix}open": "1"}
 

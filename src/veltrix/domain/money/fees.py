@@ -22,12 +22,26 @@ from veltrix.domain.money.day_refunds import bought_days, price_without
 from veltrix.domain.money.refunds import may_return, percent_back, refund_minor, seat_refund_minor
 from veltrix.domain.money.repricing import reprice_after_return
 from veltrix.domain.registration import SEATED, Registration, RegistrationStatus, Seat
+from veltrix.domain.slots.cancelled_days import seats_on_refunded_days
+from veltrix.domain.slots.schedule import closed_slots, seats_in_slots, stranded_tickets
 
 
 def is_firm(registration: Registration, seat: Seat) -> bool:
     """Whether the seat is confirmed. Giving up a hold or a waitlist position is free."""
     is_confirmed = registration.status is RegistrationStatus.CONFIRMED
     return is_confirmed and seat.has_place and seat.held_until_ms is None
+
+
+def waive_called_off(event: Event, before: Registration, after: Registration, numbers: Set[int]) -> set[int]:
+    """Refund in full the cancelled seats whose slots or days do not take place, whatever the terms say.
+    Returns the numbers of the other cancelled seats."""
+    spec = event.spec
+    in_closed_slots = seats_in_slots(before, closed_slots(spec, before)) | stranded_tickets(spec, before)
+    if called_off := numbers & (in_closed_slots | seats_on_refunded_days(spec, before)):
+        set_fees(
+            after, {seat.number: 0 for seat in before.seats if seat.number in called_off and seat.price_minor}
+        )
+    return set(numbers - called_off)
 
 
 def charge_cancellation_fees(

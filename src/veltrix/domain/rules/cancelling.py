@@ -19,7 +19,7 @@ from veltrix.domain.facts import (
 )
 from veltrix.domain.money.allocation import settle
 from veltrix.domain.money.course_fees import with_fee
-from veltrix.domain.money.fees import charge_cancellation_fees, promise_refunds, set_fees
+from veltrix.domain.money.fees import charge_cancellation_fees, promise_refunds, waive_called_off
 from veltrix.domain.money.paid_elsewhere import retain_fees_elsewhere
 from veltrix.domain.money.refunds import may_return
 from veltrix.domain.outcomes import Decided, Refusal
@@ -37,7 +37,7 @@ from veltrix.domain.rules.lookup import (
     not_active,
 )
 from veltrix.domain.rules.settlement import confirm_if_paid, grant_paid_addons
-from veltrix.domain.slots.cancelled_days import seats_on_cancelled_days, seats_on_refunded_days
+from veltrix.domain.slots.cancelled_days import seats_on_cancelled_days
 from veltrix.domain.slots.schedule import closed_slots, has_begun_slot, seats_in_slots
 
 
@@ -94,16 +94,12 @@ def cancel(context: Context, body: Cancel) -> Decided:
 
 
 def _called_off_reason(context: Context, registration: Registration, numbers: set[int]) -> str | None:
-    if _in_cancelled_slots(context, registration) >= numbers:
+    spec = context.event.event.spec
+    if seats_in_slots(registration, closed_slots(spec, registration)) >= numbers:
         return SLOT_CANCELLED
-    if seats_on_cancelled_days(context.event.event.spec, registration) >= numbers:
+    if seats_on_cancelled_days(spec, registration) >= numbers:
         return DAYS_CANCELLED
     return None
-
-
-def _in_cancelled_slots(context: Context, registration: Registration) -> set[int]:
-    """These seats are refunded in full, whatever the terms say."""
-    return seats_in_slots(registration, closed_slots(context.event.event.spec, registration))
 
 
 def _mark_suspicious(after: Registration) -> None:
@@ -172,11 +168,7 @@ def _apply_refund_terms(
     cancels, the promised refund is due and the organizer decides about the rest; a pass has no such promise.
     """
     spec, now_ms = context.event.event.spec, context.now_ms
-    if called_off := numbers & (_in_cancelled_slots(context, before) | seats_on_refunded_days(spec, before)):
-        set_fees(
-            after, {seat.number: 0 for seat in before.seats if seat.number in called_off and seat.price_minor}
-        )
-        numbers = numbers - called_off
+    numbers = waive_called_off(context.event.event, before, after, numbers)
     if context.by_registrant:
         charge_cancellation_fees(context.event.event, before, after, numbers, now_ms)
         was_confirmed = before.status is RegistrationStatus.CONFIRMED

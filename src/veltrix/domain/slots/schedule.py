@@ -145,6 +145,23 @@ def seats_in_slots(registration: Registration, slots: Collection[str]) -> set[in
     return own | {seat.number for seat in seats if seat.addon and seat.addon.ticket in own}
 
 
+def tickets_without_slot(spec: EventSpec, registration: Registration) -> list[Seat]:
+    """The unused tickets that are valid only for their slots, and have none."""
+    return [
+        ticket
+        for ticket in registration.tickets()
+        if (category := spec.category(ticket.category)) and category.valid_days == ()
+        if ticket.checked_in_ms is None and not ticket_schedule(spec, registration, ticket)
+    ]
+
+
+def stranded_tickets(spec: EventSpec, registration: Registration) -> set[int]:
+    """The numbers of those `tickets_without_slot` whose slot the organizer has cancelled."""
+    closed = closed_slots(spec, registration)
+    affected = {seat.addon.ticket for seat in registration.seats if seat.addon and seat.slot in closed}
+    return affected & {ticket.number for ticket in tickets_without_slot(spec, registration)}
+
+
 def has_begun_slot(spec: EventSpec, seats: Iterable[Seat], now_ms: int) -> bool:
     slots = (find_slot(spec, seat.slot) for seat in seats if seat.has_place)
     return any(slot.starts_ms <= now_ms for slot in slots if slot)

@@ -122,6 +122,7 @@ class Variant(NamedTuple):
     span: Day | None = None
     """The time of the reader's tickets, if they are valid only for slots or for cancelled days."""
     slot_cancelled: bool = False
+    needs_slot: bool = False
     days_cancelled: bool = False
     moved_slots: tuple[str, ...] = ()
     """The keys of the reader's slots that have moved, and are now at the time of `overlapped_slots`."""
@@ -396,6 +397,7 @@ class PreparedTemplate:
     def _slot_values(self, variant: Variant) -> dict[str, str | bool]:
         return {
             "slot_cancelled": variant.slot_cancelled,
+            "needs_slot": variant.needs_slot,
             "moved_slots": clean(slots_label(self._event.spec, variant.moved_slots, self._fmt)),
             "overlapped_slots": clean(slots_label(self._event.spec, variant.overlapped_slots, self._fmt)),
         }

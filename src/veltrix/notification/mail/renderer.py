@@ -53,6 +53,7 @@ from veltrix.domain.slots.schedule import (
     party_schedule,
     slot_entry,
     slots_span,
+    stranded_tickets,
 )
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.domain.statement import statement_of
@@ -390,7 +391,15 @@ def _with_schedule(variant: Variant, data: NoticeData, schedule: Sequence[Schedu
         days=tuple(day.key for day in spec.coming_days(data.notice.created_ms)),
         span=span,
         slot_cancelled=data.fact.reason == SLOT_CANCELLED,
+        needs_slot=data.fact.reason == SLOT_CANCELLED and _has_lost_last_slot(data),
         days_cancelled=data.fact.reason == DAYS_CANCELLED,
+    )
+
+
+def _has_lost_last_slot(data: NoticeData) -> bool:
+    seats, stranded = data.registration.seats, stranded_tickets(data.event.spec, data.registration)
+    return any(
+        seat.addon and seat.addon.ticket in stranded for seat in seats if seat.number == data.fact.seat
     )
 
 

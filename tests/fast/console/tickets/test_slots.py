@@ -11,7 +11,7 @@ from tests.support.console.browsing import a_console
 from tests.support.console.forms import form_of
 from tests.support.payments.shop import eventually
 from tests.support.series.series import a_series, settled
-from tests.support.slots import EVENING, MUSEUM, visit
+from tests.support.slots import EVENING, EXAM, MUSEUM, visit
 from veltrix.domain.events.local_times import instant_ms
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -85,6 +85,14 @@ async def test_a_typed_ticket_code_is_compared_with_its_entry_time(time, heading
         result = await submit(ada, f"{path}?show=ticket", {"ticket": code})
         assert f"<h2>{heading}" in result
         assert "Entry (19:30 to 20:00)" in result
+
+
+async def test_a_further_ticket_type_needs_an_appointment_too():
+    """A reduced fee is not sold without a time."""
+    async with a_console() as (house, _, browser):
+        ada, event = await browser(), await house.open_event(**EXAM)
+        await submit(ada, f"/console/events/{event}/tickets?add=t", {"t1.title": "Reduced", "t1.price": "60"})
+        assert "Please choose a time" in (await order(house, event, "n.reduced=1", "Bo", {})).text
 
 
 async def test_a_family_chooses_and_changes_its_entry_time():
