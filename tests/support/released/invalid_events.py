@@ -45,7 +45,11 @@ def invalid_creations(partition: Partition) -> None:
         for part in (_texts_and_times, _tickets, _forms, _admission)
         for changes in part()
     ]
-    for number, spec in enumerate([*specs, *_draws()]):
+    refuse_creations(partition, [*specs, *_draws()])
+
+
+def refuse_creations(partition: Partition, specs: list[EventSpec]) -> None:
+    for number, spec in enumerate(specs):
         decision = partition.ask(
             commands.CreateEvent(replace(spec, slug=f"event-{number}"), "key_hash")
         ).decision

@@ -24,7 +24,7 @@ from tests.support.domain.partition import (
     with_capacity,
 )
 from tests.support.draws import PartitionDraw
-from tests.support.released import rare_decisions
+from tests.support.released import rare_decisions, rare_orders, rare_seating
 from veltrix.adapters.memory import MemoryLog
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor, Envelope
@@ -48,6 +48,11 @@ ABOUT_EVENTS: Final = (
     commands.GiveUpBeacon(),
     commands.MarkRestored(NOW_MS, skip_seats=100),
 )
+RARE_SCENARIOS: Final = {
+    **dict.fromkeys(rare_decisions.SCENARIOS, rare_decisions.FIRST_RULES),
+    **dict.fromkeys((*rare_orders.SCENARIOS, *rare_seating.SCENARIOS), 12),
+}
+"""Each scenario with its first rules version."""
 
 
 @dataclass(frozen=True)
@@ -189,10 +194,12 @@ def logs_at_limits(rules_version: int) -> list[Log]:
 
 
 def rare_logs(rules_version: int) -> Iterator[Log]:
-    """Yield a log for each scenario of `rare_decisions`, and one that repeats a malformed command."""
+    """Yield a log for each of the `RARE_SCENARIOS`, and one that repeats a malformed command."""
     if rules_version < rare_decisions.FIRST_RULES:
         return
-    for scenario in rare_decisions.SCENARIOS:
+    for scenario, first_version in RARE_SCENARIOS.items():
+        if rules_version < first_version:
+            continue
         scenario(partition := under_rules(rules_version))
         yield adopting(_log_of(scenario.__name__.replace("_", " "), partition), rules_version)
     rare_decisions.accounts_of_rules_10(partition := under_rules(10), rules_version)

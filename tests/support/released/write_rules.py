@@ -39,7 +39,7 @@ from tests.support.released.rules_sources import Log
 from veltrix import __version__, domain
 from veltrix.domain.decider import RULES
 from veltrix.domain.state import PartitionState
-from veltrix.lab.simulator.explore import FIRST_DISASTER_SEED, features_of, seeds_with
+from veltrix.lab.simulator.explore import FIRST_DISASTER_SEED, FIRST_SPOTS_SEED, features_of, seeds_with
 from veltrix.processing.batch import Poisoned
 
 API_TESTS: Final = (
@@ -62,6 +62,19 @@ API_TESTS: Final = (
     "tests/fast/imports/test_moving_in.py",
     "tests/fast/notification/test_day_mails.py",
     "tests/fast/notification/test_ticket_mails.py",
+    "tests/fast/door/test_box_office.py",
+    "tests/fast/events/test_announcements.py",
+    "tests/fast/events/test_cancelled_days.py",
+    "tests/fast/events/test_slots.py",
+    "tests/fast/imports/test_arrangements.py",
+    "tests/fast/invitations/test_second_thoughts.py",
+    "tests/fast/ops/restoring/test_pauses.py",
+    "tests/fast/payments/bank/test_calendar.py",
+    "tests/fast/payments/online/books/test_disputes.py",
+    "tests/fast/payments/test_course_refunds.py",
+    "tests/fast/registrations/test_questions.py",
+    "tests/fast/released/test_slot_fixes.py",
+    "tests/fast/site/registration/test_spots.py",
 )
 TESTS: Final = (
     "tests/fast/domain",
@@ -74,6 +87,8 @@ CONFERENCE_RULES: Final = 7
 """The simulator's conferences need this rules version."""
 COURSE_RULES: Final = 11
 """So do its courses."""
+SEATING_RULES: Final = 12
+"""So do its time slots, reserved seats, and draws that prove their winners."""
 
 SEEDS_OF_A_KIND: Final = 3
 SIMULATED_RECORDS: Final = 300
@@ -218,6 +233,8 @@ def _simulated(rules_version: int) -> list[Candidate]:
         kinds.append(seeds_with({"invoices", "bookings", "cards"}, 100 * rules_version))
     if rules_version >= COURSE_RULES:
         kinds.append(seeds_with({"courses", "rebookings"}, FIRST_DISASTER_SEED))
+    if rules_version >= SEATING_RULES:
+        kinds.append(seeds_with({"slots", "spots", "draws"}, FIRST_SPOTS_SEED))
     seeds = [seed for kind in kinds for seed in itertools.islice(kind, SEEDS_OF_A_KIND)]
     logs = [log for seed in seeds for log in sources.simulated_logs(rules_version, seed)]
     return [measure(log, rules_version) for log in logs]

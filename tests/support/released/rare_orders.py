@@ -1,0 +1,108 @@
+"""Rare decisions of rules 12 about forms, discounts, chargebacks and other money."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from tests.support.domain.online_payments import TRY
+from tests.support.domain.partition import Partition, event_spec, text
+from tests.support.released.invalid_events import PASS, TITLE, refuse_creations
+from tests.support.released.rare_decisions import AT_DOOR, DAYS, HOLDER, PROVIDER, STD, Sale
+from veltrix.domain import commands, limits
+from veltrix.domain.account import MoneySource
+from veltrix.domain.commands import Actor
+from veltrix.domain.event import AccessCode, Form, Question, QuestionKind, QuestionScope, RefundStep
+from veltrix.domain.events.questions import Condition
+from veltrix.domain.events.terms import QuantityDiscount
+from veltrix.domain.money.payment_reference import payment_reference
+
+
+def invalid_options(partition: Partition) -> None:
+    parent = Question("diet", TITLE, QuestionKind.YES_NO)
+    options = (
+        {"only_if": Condition("diet", ("maybe",))},
+        {"only_if": Condition("diet", ("true",)), "scope": QuestionScope.SEAT},
+        {"help": text("")},
+        {"allow_later": True},
+        {"min_age": 8},
+        {"kind": QuestionKind.NUMBER, "minimum": 2, "maximum": 1},
+    )
+    discounts = (
+        (QuantityDiscount(2, 10),) * (limits.QUANTITY_DISCOUNTS_MAX + 1),
+        (QuantityDiscount(1, 10),),
+        (QuantityDiscount(2, 0),),
+        (QuantityDiscount(2, 10, categories=("unknown",)),),
+    )
+    specs = [event_spec(form=Form(questions=(parent, Question("more", TITLE, **more)))) for more in options]
+    specs += [event_spec(quantity_discounts=steps) for steps in discounts]
+    refuse_creations(partition, [*specs, event_spec(transfer_grace_days=-1)])
+
+
+def reversed_chargebacks(partition: Partition) -> None:
+    """Of a cancellation fee, a downgrade fee, and the price of a course that was cancelled midway."""
+    sale = Sale(partition, days=DAYS, ends_local=DAYS[-1].ends_local, refund_steps=(RefundStep(24, 50),))
+    cancelled, downgraded, _ = orders = [sale.order("vip") for _ in range(3)]
+    for order in orders:
+        sale.pay(order, 7000, TRY, PROVIDER)
+    sale.ask(commands.Cancel(cancelled), **HOLDER)
+    sale.ask(commands.Move(downgraded, sale.seat(downgraded), "std"), **HOLDER)
+
+    def charge_back(amount_minor: int) -> None:
+        for order in orders:
+            payment = sale[order].account.payments[0].id
+            sale.ask(commands.RecordDispute(order, payment, amount_minor, amount_minor, amount_minor > 0))
+
+    for amount_minor in (-1, 7000, 7000):
+        charge_back(amount_minor)
+    partition.now_ms = DAYS[1].starts_ms("Europe/Berlin")
+    sale.ask(commands.CancelEvent())
+    charge_back(0)
+
+
+def lost_discounts(partition: Partition) -> None:
+    """A free second ticket remains, of a buyer and of a later holder. Then the event is partly refunded."""
+    sale = Sale(partition, quantity_discounts=(QuantityDiscount(2, 100),))
+    orders = sale.paid_order("vip", "std"), sale.transfer(sale.paid_order("vip", "std"))
+    for order in orders:
+        sale.ask(commands.Cancel(order, sale.seat(order)), **HOLDER | {"holder": sale[order].holder})
+    sale.ask(commands.CancelEvent())
+    sale.ask(commands.ReturnMoney(orders[0], percent=50))
+
+
+def late_orders(partition: Partition) -> None:
+    """A transfer for a pass after its sale began, and a prorated ticket whose days are over."""
+    course = {"days": DAYS, "ends_local": DAYS[-1].ends_local, "prorated": True}
+    past = Sale(partition, categories=(replace(STD, valid_days=("day-1",)),), **course)
+    fields = {"ends_local": "2027-12-01T18:00", "transfers_in_time": True}
+    passes = Sale(partition, categories=(replace(STD, card=PASS),), **fields)
+    partition.now_ms = DAYS[1].starts_ms("Europe/Berlin")
+    past.order(actor=Actor.ORGANIZER, payment=AT_DOOR)
+    passes.order()
+
+
+def late_approval_with_code(partition: Partition) -> None:
+    sale = Sale(partition, needs_approval=True, access_codes=(AccessCode("code", uses=1),))
+    order = sale.order(access_code="code")
+    sale.ask(commands.Decline(order, sale[order].person))
+    sale.ask(commands.Approve(order, sale[order].person))
+
+
+def transfers_after_restores(partition: Partition) -> None:
+    sale = Sale(partition)
+    order = sale.order()
+    for _ in range(2):
+        partition.later(3600)
+        sale.ask(commands.MarkRestored(partition.now_ms, skip_seats=100), actor=Actor.SYSTEM)
+        reference = payment_reference(sale[order])
+        sale.transfer(order)
+        sale.pay(order, 100, reference, MoneySource.TRANSFER)
+
+
+SCENARIOS = (
+    invalid_options,
+    reversed_chargebacks,
+    lost_discounts,
+    late_orders,
+    late_approval_with_code,
+    transfers_after_restores,
+)

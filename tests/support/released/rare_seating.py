@@ -1,0 +1,135 @@
+"""Rare decisions of rules 12 about seating plans, time slots and day tickets."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from random import Random
+from typing import Any
+
+from msgspec import UNSET
+
+from tests.support.domain.partition import Partition, category, event_spec, text
+from tests.support.draws import draw_spec
+from tests.support.released.invalid_events import refuse_creations
+from tests.support.released.rare_decisions import AT_DOOR, DAYS, HOLDER, MEAL, STD, VIP, Sale
+from veltrix.domain import commands, limits
+from veltrix.domain.commands import Actor, ChosenAddOn
+from veltrix.domain.event import PoolSpec
+from veltrix.domain.events.programme import ProgrammeItem, SlotRow
+from veltrix.domain.spots.hall import parse_hall
+
+HALL = """\N{BYTE ORDER MARK}= Empty
+
+= Stalls
+[MAIN]
+Best B
+A \N{EN DASH} B: 1-5 __ 6-9
+C: 1c 2w 3W 4c 5, 6a 7x 8w
+= Balcony
+2-1, 4: 7-1/2 [box] 2-4/2
+"""
+"""Uses the whole grammar."""
+
+
+def _item(key: str = "entry", time: str = "10:00", **fields: Any) -> ProgrammeItem:
+    return ProgrammeItem(time, text("Slots"), slots=replace(SlotRow(key, 10, 3, 2, ("std",)), **fields))
+
+
+def _plan(hall: str) -> dict[str, Any]:
+    capacities = {"standing": 5} | parse_hall(hall).capacities
+    return {"hall": hall, "pools": tuple(PoolSpec(*pool) for pool in capacities.items())}
+
+
+def _theatre(partition: Partition) -> Sale:
+    plan = _plan(HALL)
+    categories = tuple(category(pool.key, pool.key) for pool in plan["pools"])
+    return Sale(partition, categories=categories, choose_spots=True, **plan)
+
+
+def invalid_plans(partition: Partition) -> None:
+    halls = [
+        *("", "\a", "stage", "?: 1", "A:", "A: 1\nA: 2", "A: 1 1", "A: 1c", "A: 1\nbest B", "A: 1"),
+        " " * (limits.HALL_MAX_BYTES + 1),
+        f"A: 0-{limits.ROW_CELLS_MAX}",
+        f"0-{limits.HALL_ROWS_MAX}: 1",
+        f"1-{limits.HALL_ROWS_MAX}: {'_' * limits.ROW_CELLS_MAX}",
+    ]
+    numbered_addon = event_spec(hall="[main]\nA: 1-10", categories=(STD, MEAL))
+    refuse_creations(partition, [*(event_spec(hall=hall) for hall in halls), numbered_addon])
+
+
+def full_house(partition: Partition) -> None:
+    """The costs of seats are numbers, which no branch shows. So parties fill the hall in several ways."""
+    spots = [*parse_hall(HALL).spots, "unknown"]
+    for seed in range(4):
+        random, sale = Random(seed), _theatre(partition)
+        for _ in range(16):
+            party = ["main"] * random.randint(1, 6) + random.choice([[], [], ["wheelchair"], ["box"]])
+            wishes = tuple(random.choice(spots) if random.random() < seed / 8 else None for _ in party)
+            sale.order(*party, spots=wishes)
+
+
+def changed_spots(partition: Partition) -> None:
+    sale = _theatre(partition)
+    order = sale.order("main", "wheelchair", "standing", spots=("Stalls/A/1", "Stalls/C/2", "Stalls/A/2"))
+    for old, new in (("1c 2w", "2w"), ("1-5 ", "2-5 "), ("7x", "[standing] 7"), ("7x", "7")):
+        sale.change(**_plan(HALL.replace(old, new)))
+    sale.ask(commands.CheckIn(sale.seat(order), 1, "scan-1"))
+    for spot in ("Stalls/A/1", "Stalls/A/3"):
+        sale.ask(commands.ChangeSpots(order, (sale.seat(order),), (spot,)), **HOLDER)
+    for key in ("box", "standing"):
+        sale.ask(commands.Move(order, sale.seat(order, 1), key))
+
+
+def invalid_slots(partition: Partition) -> None:
+    programmes = [
+        *((_item(categories=keys),) for keys in ((), ("unknown",), ("std", "meal"))),
+        *((item,) for item in (_item("?"), _item(closed=(4,)), _item(day="day-1"), _item(place=text("")))),
+        (_item(), _item()),
+        tuple(_item(key, minutes=1, count=limits.SLOTS_MAX // 2 + 1) for key in ("first", "second")),
+    ]
+    specs = [event_spec(categories=(STD, MEAL), programme=programme) for programme in programmes]
+    specs += [event_spec(categories=(STD, replace(other, valid_days=("day-1",)))) for other in (VIP, MEAL)]
+    refuse_creations(partition, [*specs, draw_spec(programme=(_item(),))])
+
+
+def changed_slots(partition: Partition) -> None:
+    most = limits.TIMED_ADDONS_PER_TICKET_MAX
+    meals = _item("meal", categories=("meal",), count=most + 1)
+    rows = _item(), meals, _item("night", "01:00", categories=("vip",), count=1)
+    sale = Sale(partition, programme=rows)
+    slots = ("entry/1", *(f"meal/{number + 1}" for number in range(most + 1)))
+    sale.order(addons=(ChosenAddOn(0, "meal"),) * (most + 1), slots=slots)
+    sale.order("vip")
+    order = sale.paid_order("std", "std", slots=("entry/1",) * 2)
+    for slot in ("entry/9", "entry/3"):
+        sale.ask(commands.AddTicket(order, "std", slot=slot))
+        sale.ask(commands.ChooseAddOn(order, sale.seat(order), "meal", slot))
+    sale.ask(commands.AddTicket(order, "std"))
+    for others in ((99,), (sale.seat(order, 1), sale.seat(order, 2)), (sale.seat(order, 1),)):
+        sale.ask(commands.Move(order, sale.seat(order), "std", slot="entry/2", together=others), **HOLDER)
+    for entry in (_item(count=2), _item(closed=(2,)), _item(place=text("Gate"))):
+        sale.change(programme=(entry, *rows[1:]))
+    partition.now_ms = partition.event(sale.event).spec.starts_ms() + 15 * 60_000
+    sale.ask(commands.Move(order, sale.seat(order), "std", slot="entry/3"), **HOLDER)
+    sale.order(actor=Actor.ORGANIZER)
+
+
+def day_tickets(partition: Partition) -> None:
+    categories = replace(STD, valid_days=()), replace(VIP, valid_days=("day-2",)), replace(MEAL, addon_to=())
+    lunch = _item("lunch", categories=("meal",), day="day-1", count=1)
+    sale = Sale(
+        partition,
+        days=DAYS,
+        ends_local=DAYS[-1].ends_local,
+        categories=categories,
+        programme=(lunch, ProgrammeItem("15:00", text("Talk"))),
+    )
+    order, _ = (sale.order(key, payment=AT_DOOR, addons=(ChosenAddOn(0, "meal"),)) for key in ("std", "vip"))
+    sale.ask(commands.Move(order, sale.seat(order), "vip"))
+    partition.now_ms = DAYS[0].starts_ms("Europe/Berlin")
+    for key in (UNSET, "day-1", "lunch"):
+        sale.ask(commands.CheckIn(sale.seat(order), 1, f"scan-{partition.asked}", list_key=key))
+
+
+SCENARIOS = (invalid_plans, full_house, changed_spots, invalid_slots, changed_slots, day_tickets)
