@@ -34,7 +34,7 @@ async def admit(platform: Platform) -> None:
 
 
 async def _combined_mail(platform: Platform) -> None:
-    """An office orders so often that its mails are combined."""
+    """An office orders so often that its mails are combined, and then lifts that limit."""
     event = await platform.event(
         "acme",
         "outing",
@@ -53,6 +53,7 @@ async def _combined_mail(platform: Platform) -> None:
         for mail in mails:
             if link := re.search(r"/a/([\w-]+)/tickets", mail.get_body(("plain",)).get_content()):
                 platform.example("", proof=link[1])
+                await platform.api("", "DELETE", f"/v1/addresses/{link[1]}/mail-limit")
                 return True
         return False
 

@@ -7,9 +7,10 @@ import json
 import zipfile
 from collections import Counter
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime, timedelta
 from typing import Any
 
+from tests.support.filling.conference import TRANSFER
 from tests.support.filling.money import COMPANY, MERCHANT, PAID_EVENT, PRICE_MINOR, SELLER
 from tests.support.filling.platform import Platform, send
 from tests.support.filling.provider import Provider
@@ -17,6 +18,7 @@ from tests.support.filling.served import MovedClock
 from tests.support.house import strong_key
 from tests.support.notification.mail_server import MailServer
 from veltrix.domain import limits
+from veltrix.encoding.wire import rfc3339
 
 Json = dict[str, Any]
 HISTORY_MS = 4 * limits.DAY_MS
@@ -42,6 +44,7 @@ class Incident:
     provider: Provider
     clock: MovedClock
     _event: str = ""
+    _paused_event: str = ""
     _payer: Json = field(default_factory=dict)
 
     async def before_backup(self) -> None:
@@ -54,7 +57,14 @@ class Incident:
         form = {"questions": [{"key": "diet", "label": "Diet"}]}
         past = await platform.event(MERCHANT, "past", answers_kept_days=1, form=form, **times)
         await platform.guest(past, "Pia Past", answers={"diet": "vegan"})
+        course = await self._open_course(day)
+        grace = {"transfer_grace_days": 2 * limits.HOLD_AFTER_RESTORE_DAYS}  # or the restore sets a deadline
+        terms = grace | {"payment": {"transfer": TRANSFER | {"days": 2, "remind_days": 1}}}
+        ball = await platform.event(MERCHANT, "ball", transfers_in_time=True, **PAID_EVENT | terms)
+        await platform.guest(ball, "Ove Overdue", payment="transfer")
         await self.clock.later(HISTORY_MS / 1000)
+        await self._cancel_begun_course(course)
+        self._paused_event = await platform.event(MERCHANT, "matinee", **PAID_EVENT)
         self._event = await platform.event(MERCHANT, "concert", **PAID_EVENT)
         await platform.member(MERCHANT, "owner", name="Olive Owner", email="olive@example.org", role="owner")
         await self._api("PUT", "/v1/print-design", {"lists": {"signature": True}})
@@ -68,15 +78,20 @@ class Incident:
         for action in ("cancel", "money-returns"):
             await platform.act(refunded["id"], action, who=MERCHANT)
         await self._import_long_list()
+        await self._wait_for(f"/v1/events/{ball}/registrations", step_s=0, version=2)  # the grace period
+        closes_at = rfc3339(self.clock.now_ms() // 1000 * 1000 + 120_000)  # between backup and restore
+        await platform.event(MERCHANT, "raffle", draw={"closes_at": closes_at, "beacon": False})
 
     async def after_backup(self) -> None:
         """The restore loses these orders."""
         for name in ("Lena Lost", "Leo Lost"):
             await self._buy_online(name)
+        await self._buy_online("Mats Matinee", event=self._paused_event)
 
     async def after_restore(self, mail_server: MailServer) -> None:
         """Ends during both outages, with the clock stopped."""
-        lost, _ = (await self._api("GET", "/v1/unaccounted-payments"))["items"]
+        await self._resume_concert()
+        *_, lost = (await self._api("GET", "/v1/unaccounted-payments"))["items"]
         await self._api("POST", f"/v1/unaccounted-payments/{lost['id']}/settle", {"action": "handled"})
         await self._api("POST", self._path("transfer-refunds/confirm"), {"sent": False})
         statement = f"Date,Amount,Currency,Name,Purpose\n{datetime.now(UTC).date()},12.00,EUR,Kim,Tickets\n"
@@ -91,10 +106,33 @@ class Incident:
         await self._queue_mails()
         self.clock.stop()
 
-    async def _buy_online(self, name: str, *, signed: bool = True) -> Json:
-        buyer = await self.platform.guest(self._event, name, payment="online")
+    async def _open_course(self, first_day: date) -> str:
+        times = {"starts_at": f"{first_day}T10:00", "ends_at": f"{first_day}T12:00"}
+        fields = PAID_EVENT | times | {"ends_at": f"{first_day + timedelta(weeks=3)}T12:00"}
+        days = times | {"rule": "FREQ=WEEKLY;COUNT=4"}
+        return await self.platform.event(MERCHANT, "course", days=days, prorated=True, **fields)
+
+    async def _cancel_begun_course(self, course: str) -> None:
+        """Somebody pays for the remaining three days, and gets two of them back."""
+        late = await self.platform.guest(course, "Lasse Late", payment="transfer")
+        money = {"amount_minor": late["payment"]["total_minor"]}
+        await self.platform.act(late["id"], "payments", money, who=MERCHANT)
+        await self._api("POST", f"/v1/events/{course}/cancel")
+        await self.platform.act(late["id"], "money-returns", {"from_day": "day-3"}, who=MERCHANT)
+
+    async def _resume_concert(self) -> None:
+        """A lost buyer is added first. The matinee and the draw stay paused."""
+        fields = {"while_closed": True, "arrangement": "paid_elsewhere"}
+        await self.platform.guest(self._event, "Lena Lost", who=MERCHANT, **fields)
+        restore = await self._api("POST", "/v1/restore/resolve", {"resume_sales": [self._event]})
+        assert restore["paused_sales"] and restore["paused_draws"], restore
+
+    async def _buy_online(self, name: str, *, event: str = "", signed: bool = True) -> Json:
+        event = event or self._event
+        payments = f"/v1/events/{event}/online-payments"
+        buyer = await self.platform.guest(event, name, payment="online")
         payment = (await self.platform.act(buyer["link"], "online-payments"))["id"]
-        await self._wait_for(self._path("online-payments"), id=payment, state="open")
+        await self._wait_for(payments, id=payment, state="open")
         self.provider.pay(self.provider.session_of(payment).id)
         _, _, content = self.provider.notices.pop()
         signature = self.provider.signature(content if signed else b"", self.clock.now_ms() / 1000)
@@ -102,7 +140,7 @@ class Incident:
         assert (
             await self.platform.connect().post(path, content=content, headers=headers)
         ).is_success == signed
-        await self._wait_for(self._path("online-payments"), id=payment, state="paid")
+        await self._wait_for(payments, id=payment, state="paid")
         return buyer | {"online_payment": payment}
 
     async def _add_to_wallet(self, buyer: Json) -> None:

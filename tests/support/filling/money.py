@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from datetime import datetime
+from functools import partial
 from typing import Any
 from zoneinfo import ZoneInfo
 
@@ -72,6 +74,8 @@ class Merchant:
         await self._platform.act(self._early_buyer["id"], "cancel", seat, who=MERCHANT)
         await self._platform.act(self._early_buyer["id"], "money-returns", who=MERCHANT)
         await self._refund_online()
+        await self._dispute_payments()
+        await self._refund_in_dashboard()
         await self._refund_by_transfer()
         await self._reverse_mistake()
         await self._pass_ticket_on()
@@ -97,7 +101,7 @@ class Merchant:
         await self._platform.until(was_refused)
 
     async def _refund_online(self) -> None:
-        """Refunds that are done, on their way and failed, a dispute, and a payment that is still open."""
+        """Refunds that are done, on their way and failed, and a payment that is still open."""
         outcomes = {
             "Dana Done": (PRICE_MINOR, "succeeded", "done"),
             "Wanda Way": (1_000, "pending", "on_its_way"),
@@ -115,17 +119,36 @@ class Merchant:
             self._provider.settle_refund(self._provider.session_of(payment).refunds[0].id, provider_state)
             await self._deliver_notices()
             await self._wait_for_refund(payment, state)
-        _, disputed = await self._buy_online(self._concert, "Dirk Dispute")
-        await self._clock.later(6)  # a notice right after a payment is taken to be about the payment
-        self._provider.dispute(self._provider.session_of(disputed).id)
-        await self._deliver_notices()
-
-        async def is_disputed() -> bool:
-            return bool((await self._payment(disputed))["disputed"])
-
-        await self._platform.until(is_disputed)
         undecided = await self._platform.guest(self._concert, "Opal Open", payment="online")
         await self._open_payment(undecided["link"])
+
+    async def _dispute_payments(self) -> None:
+        """Disputes that are open, lost and won."""
+        provider, payments = self._provider, []
+        for name in ("Dirk Dispute", "Lotte Lost", "Wanja Won"):
+            _, payment = await self._buy_online(self._concert, name)
+            await self._change_at_provider(payment, provider.dispute, "dispute_status")
+            payments.append(payment)
+        await self._change_at_provider(payments[1], provider.lose_dispute, "dispute_status")
+        await self._change_at_provider(payments[2], provider.win_dispute, "dispute_status")
+
+    async def _refund_in_dashboard(self) -> None:
+        _, payment = await self._buy_online(self._concert, "Dash Board")
+        await self._change_at_provider(
+            payment, partial(self._provider.refund_in_dashboard, amount=900), "refunds"
+        )
+
+    async def _change_at_provider(self, payment: str, change: Callable[[str], None], field: str) -> None:
+        """Change a payment's session, and wait until the payment has a new value in `field`."""
+        before = (await self._payment(payment)).get(field)
+        await self._clock.later(6)  # a notice right after a payment is taken to be about the payment
+        change(self._provider.session_of(payment).id)
+        await self._deliver_notices()
+
+        async def has_changed() -> bool:
+            return (await self._payment(payment)).get(field) != before
+
+        await self._platform.until(has_changed)
 
     async def _refund_without_balance(self) -> None:
         """A refund that waits at the provider until the organizer tops up."""

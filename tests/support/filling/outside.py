@@ -1,4 +1,4 @@
-"""What a platform talks to: a receiver of webhooks, and a provider of identities."""
+"""What a platform talks to: a receiver of webhooks, providers of identities, and a beacon."""
 
 from __future__ import annotations
 
@@ -9,7 +9,10 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from tests.support.console.identity_provider import CLIENT, SECRET, Provider
+from tests.support.drand import PUBLIC_KEY, DrandDouble, drand_double
+from tests.support.messaging.microsoft import Microsoft, a_microsoft
 from tests.support.serving import served_app
+from veltrix.adapters.system import SystemClock
 
 SETTINGS = """
 [notification]
@@ -26,18 +29,26 @@ name = "Example ID"
 """
 
 
+def beacon_settings(beacon: DrandDouble, key: str | None = PUBLIC_KEY) -> str:
+    """The section of a configuration that leads to a local beacon. Without a key, drand's own applies."""
+    return f'[draws]\nbeacon_urls = ["{beacon.url}"]\n' + (f'test_beacon_key = "{key}"\n' if key else "")
+
+
 class Outside(Provider):
     """Takes webhooks at /hooks, wants none at /gone, and has accounts."""
 
-    def __init__(self) -> None:
+    def __init__(self, beacon: DrandDouble, microsoft: Microsoft) -> None:
         super().__init__()
+        self.beacon = beacon
+        self.microsoft = microsoft
         for path, status in {"/hooks": 204, "/gone": 410, "/broken": 500}.items():
             self.app.router.routes.append(Route(path, _always(status), methods=["POST"]))
 
     @property
     def settings(self) -> str:
         """What a platform's configuration says about it."""
-        return SETTINGS.format(url=self.url, client=CLIENT, secret=SECRET)
+        own = SETTINGS.format(url=self.url, client=CLIENT, secret=SECRET)
+        return f'{own}{beacon_settings(self.beacon)}[smtp]\nmicrosoft_url = "{self.microsoft.url}"\n'
 
 
 def _always(status: int):
@@ -50,7 +61,9 @@ def _always(status: int):
 @asynccontextmanager
 async def outside():
     """It answers on this machine."""
-    made = Outside()
-    async with served_app(made.app) as url:
-        made.url = url
-        yield made
+    with drand_double(lambda: SystemClock().now_ms()) as beacon:  # follows `moved_clock`
+        async with a_microsoft() as microsoft:
+            made = Outside(beacon, microsoft)
+            async with served_app(made.app) as url:
+                made.url = url
+                yield made

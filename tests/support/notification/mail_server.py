@@ -149,8 +149,8 @@ async def serving(
             enable_SMTPUTF8=True,
             tls_context=None if implicit else tls,
             require_starttls=tls is not None and not implicit,
-            auth_required=login,
-            auth_require_tls=not implicit,
+            auth_required=login and tls is not None,
+            auth_require_tls=not implicit and (tls is not None or not login),
             authenticator=authenticator if login else None,
             loop=asyncio.get_running_loop(),
         )

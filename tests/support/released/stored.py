@@ -68,6 +68,10 @@ class Release:
         """When the release gave its answers."""
         return int(self._about(of)["time_ms"])
 
+    def beacon_key(self, of: str) -> str | None:
+        """The key of the local beacon; None for releases that were recorded without one."""
+        return self._about(of).get("beacon_key")
+
     def provider_state(self, of: str) -> dict[str, Any] | None:
         """What the payment provider knew; None for releases that were recorded without one."""
         file = self.folder / f"{of}-provider.json.xz"
@@ -127,6 +131,8 @@ async def _answer(client: httpx.AsyncClient, question: Question) -> Any:
             return await _first_event(answer)
         await answer.aread()
     match media_type:
+        case "application/json" if question.path == "/v1/tasks" and not answer.json()["complete"]:
+            return await _answer(client, question)  # a release with other kinds of tasks counts them anew
         case "application/json":
             return answer.json()
         case "application/x-ndjson":

@@ -23,9 +23,14 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from tests.support.drand import PUBLIC_KEY
+from tests.support.filling.announcements import CLUB, announce, count_tasks
+from tests.support.filling.beacon_draw import finish_beacon_draw, open_beacon_draw
 from tests.support.filling.fill import fill
+from tests.support.filling.guest_lists import change_guest_lists
+from tests.support.filling.mail_accounts import MICROSOFT_CUSTOMER, own_mail_accounts
 from tests.support.filling.money import MERCHANT, Merchant
-from tests.support.filling.outside import outside
+from tests.support.filling.outside import Outside, outside
 from tests.support.filling.platform import Platform
 from tests.support.filling.provider import Provider
 from tests.support.filling.served import (
@@ -40,6 +45,7 @@ from tests.support.filling.served import (
     served,
     spooled,
 )
+from tests.support.filling.venues import fill_venues
 from tests.support.moving.prepared import Cluster
 from tests.support.paths import RELEASED
 from tests.support.released.offered import offered
@@ -59,7 +65,7 @@ from veltrix.domain import limits
 from veltrix.lab.cluster.tools import Tools
 
 PARTITIONS = 12
-ORGANIZERS = ("acme", "beta", MERCHANT)
+ORGANIZERS = ("acme", "beta", MERCHANT, CLUB, MICROSOFT_CUSTOMER)
 ADVANCE_SALE_MS = 32 * limits.DAY_MS
 """How long ago the first invoices were written: in an earlier month, whatever the day."""
 SERVICES = (Kind.PROCESSING, Kind.TICKER, Kind.NOTIFICATION, Kind.REGISTRATION)
@@ -71,7 +77,7 @@ def write_lines(path: Path, lines: Iterable[Any]) -> None:
     path.write_bytes(lzma.compress(text.encode(), preset=9))
 
 
-async def use(platform: Platform, provider: Provider, clock: MovedClock) -> list[str]:
+async def use(platform: Platform, others: Outside, provider: Provider, clock: MovedClock) -> list[str]:
     """Fill a platform whose clock is `ADVANCE_SALE_MS` behind, and choose the questions.
 
     Leaves the clock stopped. Returns the paths of all GET operations.
@@ -79,21 +85,29 @@ async def use(platform: Platform, provider: Provider, clock: MovedClock) -> list
     merchant = Merchant(platform, provider, clock)
     await merchant.sell_in_advance()
     await clock.later(ADVANCE_SALE_MS / 1000)
-    await fill(platform)
-    await merchant.sell()
-    await merchant.leave_refund_requested()
+    # `fill` moves the clock ahead of PostgreSQL's, which delays mails. So all that waits for one precedes it.
+    await announce(platform)
+    async with own_mail_accounts(platform, others.microsoft):
+        draw = await open_beacon_draw(platform)
+        await change_guest_lists(platform)  # its erasure would delete the bank statement that `fill` uploads
+        await fill(platform)
+        await fill_venues(platform)
+        await finish_beacon_draw(platform, draw)
+        await merchant.sell()
+        await merchant.leave_refund_requested()
     for payout in provider.payouts:
         platform.example(MERCHANT, payout=payout.id)
     for organizer in ORGANIZERS:
         platform.examples += [example async for example in listed_examples(platform, organizer)]
+        await count_tasks(platform, organizer)
     operations = get_operations(await platform.api("", "GET", "/openapi.json"))
     platform.questions += questions_for(operations, platform.examples)
     return list(operations)
 
 
 def write_context(folder: Path, of: str, platform: Platform, provider: Provider, time_ms: int) -> None:
-    """What is needed to ask again: the time, the users, and the state of the payment provider."""
-    about = {"time_ms": time_ms, "users": platform.users}
+    """What is needed to ask again: the time, the users, the beacon's key, and the provider's state."""
+    about = {"time_ms": time_ms, "users": platform.users, "beacon_key": PUBLIC_KEY}
     (folder / f"{of}.json").write_text(json.dumps(about, indent=1) + "\n", encoding="utf-8")
     write_lines(folder / f"{of}-provider.json.xz", [provider.state()])
 
@@ -120,7 +134,7 @@ async def write_embedded(folder: Path, directory: Path) -> None:
             keys = {name: await new_key(config, name, EVERYTHING) for name in ORGANIZERS}
             async with served(config) as connect:
                 platform = Platform(connect, URL, others.url, clock.later, partial(spooled, config), keys)
-                operations = await use(platform, provider, clock)
+                operations = await use(platform, others, provider, clock)
             write_context(folder, "embedded", platform, provider, clock.now_ms())
             write_data_directory(folder, config.data.directory)
             async with served(config, decides=False) as connect:
@@ -162,7 +176,7 @@ async def write_cluster(folder: Path, directory: Path, engines: Engines) -> None
         async with run_in_cluster(config, *SERVICES) as connect:
             url = str(config.http.public_url)
             platform = Platform(connect, url, others.url, clock.later, partial(spooled, config), keys)
-            operations = await use(platform, provider, clock)
+            operations = await use(platform, others, provider, clock)
         write_context(folder, "cluster", platform, provider, clock.now_ms())
         await write_stores(folder, cluster)
         async with run_in_cluster(config, Kind.REGISTRATION) as connect:

@@ -9,9 +9,12 @@ import asyncio
 import shutil
 import sys
 import tempfile
-from contextlib import closing
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, closing
 from pathlib import Path
+from unittest.mock import patch
 
+from tests.support.filling.announcements import count_tasks
 from tests.support.filling.incident import HISTORY_MS, Incident
 from tests.support.filling.money import MERCHANT
 from tests.support.filling.platform import Platform
@@ -19,6 +22,7 @@ from tests.support.filling.provider import Provider
 from tests.support.filling.served import (
     EVERYTHING,
     URL,
+    Connect,
     MovedClock,
     config_of,
     moved_clock,
@@ -28,16 +32,20 @@ from tests.support.filling.served import (
 )
 from tests.support.moving.prepared import Cluster
 from tests.support.notification.mail_server import MailServer, serving
+from tests.support.observability.chat import Chat
 from tests.support.paths import RELEASED
 from tests.support.planning import CALIBRATION
 from tests.support.released import write
 from tests.support.released.parts import write_parts
 from tests.support.released.questions import get_operations, listed_examples, questions_for
+from tests.support.serving import served_app
 from tests.support.shared_engines import Engines, hosting
 from tests.support.site.wallet_settings import wallet_files
 from veltrix.adapters.sql.documents import SqlDocuments
 from veltrix.adapters.sqlite import DocumentsFile
 from veltrix.app.engines import Kind
+from veltrix.app.problems.announced import AnnouncedFile
+from veltrix.domain import limits
 from veltrix.planning.store import save_calibration
 
 SETTINGS = """
@@ -68,6 +76,21 @@ async def _veltrix(directory: Path, *arguments: str | Path) -> int:
     return await (await asyncio.create_subprocess_exec(*command)).wait()
 
 
+@asynccontextmanager
+async def _served_until_alert(directory: Path, settings: str) -> AsyncIterator[Connect]:
+    """After the block, the platform runs until it has stored that the operator was alerted to a problem."""
+    with patch.multiple(limits, ALERT_INTERVAL_S=0.5, PROBLEM_CHECK_INTERVAL_S=0.5):
+        async with served_app(Chat()) as url:
+            config = config_of(directory, f'{settings}[alerts]\nchat_url = "{url}"\n')
+
+            async def is_announced() -> bool:
+                return any((await AnnouncedFile(config.data.directory / "announced.json").load()).values())
+
+            async with served(config) as connect:
+                yield connect
+                await Platform.until(is_announced)
+
+
 async def _play(
     directory: Path, settings: str, provider: Provider, mail_server: MailServer, clock: MovedClock
 ) -> Platform:
@@ -88,11 +111,12 @@ async def _play(
     documents = SqlDocuments(await DocumentsFile.open(config.data.directory / "documents.db"))
     await save_calibration(documents, CALIBRATION)
     await documents.close()
-    async with served(config_of(directory, settings)) as connect:
+    async with _served_until_alert(directory, settings) as connect:
         platform = incident.platform
         platform.reconnect(connect)
         await incident.after_restore(mail_server)
         platform.examples += [example async for example in listed_examples(platform, MERCHANT)]
+        await count_tasks(platform, MERCHANT)
         operations = get_operations(await platform.api("", "GET", "/openapi.json"))
     del operations["/v1/events/{event}/plan"]  # a calibration holds only for its version
     platform.questions += questions_for(operations, platform.examples)

@@ -11,9 +11,10 @@ import httpx
 import pytest
 
 from tests.support.conformance.on_postgres import execute
+from tests.support.drand import drand_double
 from tests.support.engines import PostgresServer
 from tests.support.filling.incident import QUEUED_MAILS
-from tests.support.filling.outside import SETTINGS
+from tests.support.filling.outside import SETTINGS, beacon_settings
 from tests.support.filling.platform import Platform, Question
 from tests.support.filling.provider import restored_provider
 from tests.support.filling.served import (
@@ -66,16 +67,16 @@ def release(request: pytest.FixtureRequest) -> Release:
 
 @pytest.fixture
 def embedded_settings(release: Release) -> Iterator[str]:
-    """Settings that lead to a local payment provider, in the state that the embedded platform left."""
-    with restored_provider(release.provider_state("embedded")) as provider:
-        yield OUTSIDE + provider.settings
+    """Settings that lead to a local beacon, and to a provider as the embedded platform left it."""
+    with restored_provider(release.provider_state("embedded")) as provider, drand_double() as beacon:
+        yield OUTSIDE + provider.settings + beacon_settings(beacon, release.beacon_key("embedded"))
 
 
 @pytest.fixture
 def cluster_settings(release: Release) -> Iterator[str]:
     """The same for the cluster."""
-    with restored_provider(release.provider_state("cluster")) as provider:
-        yield OUTSIDE + provider.settings
+    with restored_provider(release.provider_state("cluster")) as provider, drand_double() as beacon:
+        yield OUTSIDE + provider.settings + beacon_settings(beacon, release.beacon_key("cluster"))
 
 
 async def sound(config: Config) -> int:

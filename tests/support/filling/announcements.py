@@ -1,0 +1,82 @@
+"""What a club tells its attendees and its team: changes, pinned messages, and tasks."""
+
+from __future__ import annotations
+
+from tests.support.filling.platform import Platform
+
+CLUB = "delta"
+TASK_FORMATS = ("cloudevents", "slack", "ntfy")
+
+
+async def announce(platform: Platform) -> None:
+    branding = {"name": "Delta Club", "region": "US", "languages": ["en", "es"]}
+    await platform.api(CLUB, "PUT", "/v1/branding", branding)
+    await _task_channels(platform)  # first, because reviews pause for minutes while nobody listens
+    await _new_time_and_place(platform)
+    await _pinned_message(platform)
+    platform.example(CLUB, q="Marta")
+
+
+async def _new_time_and_place(platform: Platform) -> None:
+    """Two changes are announced, and one is silent."""
+    event = await platform.event(CLUB, "lecture", venue="Customs House", languages=["en", "es", "pl"])
+    guest = await platform.guest(event, "Marta Moved", locale="es")
+    for change in (
+        {"venue": "Fire Station, Hill Road 9", "change_note": "A pipe burst."},
+        {"starts_at": "2031-06-10T10:00"},
+        {"venue": "Fire Station, Hill Road 8", "notify": False},
+    ):
+        await platform.api(CLUB, "PATCH", f"/v1/events/{event}", change)
+    platform.ask("", f"/r/{guest['link']}", has=["Customs House", "A pipe burst."])
+
+
+async def _pinned_message(platform: Platform) -> None:
+    """It goes to all dates of a series, which also share a door link."""
+    first = await platform.event(CLUB, "choir")
+    body = {"event": first, "rule": "FREQ=WEEKLY;COUNT=2", "open": True}
+    series = f"/v1/series/{(await platform.api(CLUB, 'POST', '/v1/series', body))['id']}"
+
+    async def has_all_dates() -> bool:
+        return not (await platform.api(CLUB, "GET", series))["unmade"]
+
+    await platform.until(has_all_dates)
+    for date in (await platform.api(CLUB, "GET", f"{series}/dates"))["items"]:
+        guest = await platform.guest(date["event"], "Pina Pinned")
+    texts = {"en": {"subject": "News", "text": "Bring a cup."}}
+    message = {"texts": texts, "pinned": True, "dates": "all", "send": {"when": "now"}}
+    await platform.api(CLUB, "POST", f"/v1/events/{first}/messages", message)
+    await platform.api(CLUB, "POST", f"/v1/events/{first}/doors", {"label": "All term", "all_dates": True})
+
+    async def is_pinned() -> bool:
+        return "Bring a cup." in await platform.api("", "GET", f"/r/{guest['link']}")
+
+    await platform.until(is_pinned)
+    platform.ask("", f"/r/{guest['link']}", has=["Bring a cup."])
+
+
+async def _task_channels(platform: Platform) -> None:
+    """A member and an endpoint of each format hear of an application."""
+    endpoints = []
+    for name in TASK_FORMATS:
+        body = {"url": f"{platform.outside}/hooks", "format": name, "kinds": ["tasks.waiting"]}
+        endpoints.append((await platform.api(CLUB, "POST", "/v1/endpoints", body))["endpoint"]["id"])
+    await platform.member(CLUB, "club-owner", name="Della Delta", email="della@example.org", role="owner")
+    (member,) = (await platform.api(CLUB, "GET", "/v1/members"))["items"]
+    notifications = {"tasks": True, "summary": True, "language": "fr"}
+    await platform.api(CLUB, "PATCH", f"/v1/members/{member['id']}", {"notifications": notifications})
+    event = await platform.event(CLUB, "audition", needs_approval=True)
+    await platform.guest(event, "Abby Applies")
+
+    async def is_notified() -> bool:
+        notices = await platform.api(CLUB, "GET", "/v1/notices?channel=webhook&status=accepted")
+        return bool(notices["items"])
+
+    await platform.until(is_notified)
+    for endpoint in endpoints:  # opening the data posts nothing
+        await platform.api(CLUB, "PATCH", f"/v1/endpoints/{endpoint}", {"enabled": False})
+
+
+async def count_tasks(platform: Platform, organizer: str) -> None:
+    """Update the stored tasks of every event. The list of all tasks updates only those it has time for."""
+    for event in (await platform.api(organizer, "GET", "/v1/events?limit=100"))["items"]:
+        await platform.api(organizer, "GET", f"/v1/tasks?event={event['id']}")

@@ -1,0 +1,28 @@
+"""A draw that the beacon decides, and whose proof names the winners."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+
+from tests.support.filling.admission import confirm_by_mail
+from tests.support.filling.fill import ENTERING_S
+from tests.support.filling.platform import Platform
+
+
+async def open_beacon_draw(platform: Platform) -> str:
+    """Three people enter for one seat and one place on the waitlist. Needs a clock at the real time."""
+    soon = (datetime.now(UTC) + timedelta(seconds=ENTERING_S)).isoformat(timespec="seconds")
+    fields = {"pools": [{"key": "room", "capacity": 1}], "waitlist": {"size": 1}}
+    event = await platform.event("acme", "lottery", draw={"closes_at": soon}, **fields)
+    for entry in [await platform.guest(event, f"{name} Lot") for name in ("Lina", "Loki", "Lutz")]:
+        await confirm_by_mail(platform, entry)
+        platform.example("", ref=entry["link"])
+    return event
+
+
+async def finish_beacon_draw(platform: Platform, event: str) -> None:
+    async def is_done() -> bool:
+        await platform.later(0.25)
+        return (await platform.api("", "GET", f"/v1/events/{event}/draw"))["phase"] == "done"
+
+    await platform.until(is_done)

@@ -1,0 +1,61 @@
+"""Guest lists that change afterwards, and money that was paid elsewhere."""
+
+from __future__ import annotations
+
+from tests.support.filling.admission import PAID
+from tests.support.filling.platform import Platform
+
+MEMBERS = """Name,Email,Status,Amount paid
+Pelle Part,pelle@example.org,on board,20.00
+Fulvia Full,fulvia@example.org,on board,60.00
+Abel Absent,abel@example.org,ashore,
+"""
+
+
+async def change_guest_lists(platform: Platform) -> None:
+    await _late_companion(platform)
+    await _applications(platform)
+    await _paid_elsewhere(platform)
+
+
+async def _late_companion(platform: Platform) -> None:
+    """A private dinner moves while one invitation is unanswered."""
+    fields = {"invited_only": True, "hides_details": True, "venue": "Boathouse", "seats_per_registration": 2}
+    event = await platform.event("acme", "dinner", **fields)
+    path = f"/v1/events/{event}"
+    invitees = {"addresses": "mute@example.org, conny@example.org", "companions": 1}
+    await platform.api("acme", "POST", f"{path}/invitations", invitees)
+    newest, _ = (await platform.api("acme", "GET", f"{path}/invitations"))["items"]
+    guest = await platform.guest(event, "Conny Company", invitation=newest["url"].rpartition("/")[2])
+    await platform.act(guest["link"], "seats", {"category": "seat"})
+    await platform.api("acme", "PATCH", path, {"venue": "Clubhouse"})
+
+
+async def _applications(platform: Platform) -> None:
+    """One is approved after it was declined, and one is withdrawn by an erasure."""
+    event = await platform.event("acme", "residency", needs_approval=True, one_application=True)
+    declined = await platform.guest(event, "Delia Declined")
+    for action in ("decline", "approve"):
+        await platform.act(declined["id"], action, who="acme")
+    await platform.guest(event, "Erna Erased")
+    await platform.api("acme", "POST", f"/v1/events/{event}/erasures", {"email": "erna@example.org"})
+
+
+async def _paid_elsewhere(platform: Platform) -> None:
+    """A list with its own statuses and a partial payment, and a refund outside the platform."""
+    event = await platform.event("acme", "cruise", **PAID)
+    path = f"/v1/events/{event}/uploads"
+    upload = await platform.api("acme", "POST", path, content=MEMBERS, content_type="text/csv")
+    mapping = {
+        "columns": {"A": "name", "B": "email", "C": "status", "D": "paid"},
+        "statuses": {"on board": "attending", "ashore": ""},
+        "category": "seat",
+    }
+    job = await platform.job(
+        "acme", await platform.api("acme", "POST", f"{path}/{upload['id']}/import", mapping)
+    )
+    await platform.api("acme", "POST", f"/v1/jobs/{job['id']}/begin")
+    assert (await platform.job("acme", job))["status"] == "done"
+    guest = await platform.guest(event, "Elmo Elsewhere", who="acme", arrangement="paid_elsewhere")
+    await platform.act(guest["id"], "cancel", who="acme")
+    await platform.act(guest["id"], "money-returns", {"elsewhere": True}, who="acme")

@@ -1,0 +1,112 @@
+"""Numbered seats, time slots and day tickets, sold in advance and at the box office."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from tests.support.filling.conference import TRANSFER
+from tests.support.filling.platform import Platform
+from tests.support.slots import item
+
+HALL = "= Stalls\n[front]\nbest B\nA-B: 1-3 _ 4-6\nC: 1w 2c 3-4 5-6x\n= Balcony\n[back]\nA: 1-3/2\nB: 2-1"
+
+
+def _category(key: str, price_minor: int, *pools: str, **fields: Any) -> dict[str, Any]:
+    price = {"amount_minor": price_minor, "currency": "EUR"}
+    return {"key": key, "title": key.title(), "price": price, "pools": pools, **fields}
+
+
+async def fill_venues(platform: Platform) -> None:
+    await _box_office(platform, await _opera(platform))
+    await _festival(platform)
+
+
+async def _opera(platform: Platform) -> str:
+    """One wish for a seat is replaced. A party with a quantity discount sits apart, and then shrinks."""
+    event = await platform.event(
+        "acme",
+        "opera",
+        hall=HALL,
+        choose_spots=True,
+        categories=[_category(pool, 3000, pool) for pool in ("front", "back", "wheelchair")],
+        quantity_discounts=[{"min_tickets": 3, "percent": 10, "all_tickets": True, "categories": ["back"]}],
+        payment={"at_door": True, "transfer": TRANSFER},
+        seats_per_registration=4,
+        returning=True,
+    )
+    for name in ("Wilma Wish", "Wolf Wish"):
+        late = await platform.guest(
+            event, name, {"category": "front", "spot": "Stalls/A/1"}, payment="at_door"
+        )
+    assert late["seats"][0]["wished_spot"], late
+    payment = {"registration": late["id"], "amount_minor": 3000, "scan_id": "payment-1", "terminal": True}
+    await platform.api("door", "POST", f"/v1/events/{event}/door-payments", payment)
+    party = await platform.guest(event, "Greta Group", *["back"] * 3, payment="transfer")
+    await platform.act(party["id"], "payments", {"amount_minor": 8100, "source": "transfer"}, who="acme")
+    await platform.act(party["link"], "cancel", {"seat": party["seats"][2]["number"]})
+    platform.example("", ref=party["link"])
+    return event
+
+
+async def _box_office(platform: Platform, event: str) -> None:
+    """Sales in cash and by card, a reservation, a returned ticket, and an undone sale."""
+    path = f"/v1/events/{event}"
+
+    async def sell(scan_id: str, *categories: str, **fields: Any) -> Any:
+        basket = {"scan_id": scan_id, "seats": [{"category": key} for key in categories], **fields}
+        return await platform.api("acme", "POST", f"{path}/door-sales", basket)
+
+    await sell("sale-in-cash", "wheelchair", paid_by="at_door", check_in=True)
+    await sell("reservation", "front", name="Resi Reserved", email="resi@example.org")
+    pair = await sell("sale-by-card", "front", "front", paid_by="terminal")
+    refund = {"scan_id": "refund-1", "ticket": pair["codes"][0]}
+    await platform.api("acme", "POST", f"{path}/door-refunds", refund)
+    mistake = (await sell("sale-by-mistake", "front", paid_by="at_door"))["registration"]
+    await platform.api("acme", "POST", f"{path}/door-sales/{mistake}/undo", {"scan_id": "undo-sale-1"})
+
+
+async def _festival(platform: Platform) -> None:
+    """An invoiced workshop is swapped, somebody waits for a tour, and a booked slot and day are cancelled."""
+    event = await platform.event(
+        "acme",
+        "festival",
+        days=[{"starts_at": f"2031-06-{day}T09:00", "ends_at": f"2031-06-{day}T17:00"} for day in (10, 11)],
+        pools=[{"key": key, "capacity": 20} for key in ("day-1", "day-2", "extras")],
+        categories=[
+            _category("both", 5000, "day-1", "day-2"),
+            _category("second", 3000, "day-2", days=["day-2"]),
+            _category("tour", 500, "extras", addon_to=[]),
+            *(_category(key, 1000, "extras", addon_to=[], group="noon") for key in ("knots", "radar")),
+        ],
+        programme=[item("tour", "10:00", day="day-1", once=True, place="Gate")],
+        payment={"at_door": True},
+        waitlist={"size": 5},
+    )
+    path = f"/v1/events/{event}"
+    first, second, third = [slot["key"] for slot in (await platform.api("", "GET", f"{path}/slots"))["items"]]
+
+    async def book(name: str, slot: str, *addons: str) -> dict[str, Any]:
+        tour = {"category": "tour", "slot": slot}
+        return await platform.guest(
+            event, name, {"category": "both", "addons": addons, "timed_addons": [tour]}
+        )
+
+    swapper = await book("Swen Swap", first, "knots")
+    await platform.act(swapper["link"], "invoices")
+    seats = {seat["category"]: seat["number"] for seat in swapper["seats"]}
+    await platform.act(swapper["link"], "move", {"seat": seats["knots"], "category": "radar"})
+    await platform.act(swapper["link"], "move", {"seat": seats["tour"], "category": "tour", "slot": second})
+    await book("Wally Waits", second)
+    await book("Carlo Cancelled", third)
+    await platform.api("acme", "POST", f"{path}/slots/cancel", {"slots": [third]})
+    for job in (await platform.api("acme", "GET", f"/v1/jobs?event={event}"))["items"]:
+        await platform.job("acme", job)
+    visitor = await platform.guest(event, "Sunny Second", "second")
+    await platform.api("acme", "POST", f"{path}/days/day-2/cancel", {"refund": True})
+
+    async def is_cancelled() -> bool:
+        view = await platform.api("acme", "GET", f"/v1/registrations/{visitor['id']}")
+        return view["registration"]["status"] == "cancelled"
+
+    await platform.until(is_cancelled)
+    platform.example("", ref=swapper["link"])
