@@ -43,11 +43,13 @@ class Incident:
     platform: Platform
     provider: Provider
     clock: MovedClock
+    _course: str = ""
+    _ball: str = ""
     _event: str = ""
     _paused_event: str = ""
     _payer: Json = field(default_factory=dict)
 
-    async def before_backup(self) -> None:
+    async def days_earlier(self) -> None:
         """Mails are only written to files so far. Ends `HISTORY_MS` later."""
         platform = self.platform
         await self._api("PUT", "/v1/payment-account", self.provider.account)
@@ -57,13 +59,18 @@ class Incident:
         form = {"questions": [{"key": "diet", "label": "Diet"}]}
         past = await platform.event(MERCHANT, "past", answers_kept_days=1, form=form, **times)
         await platform.guest(past, "Pia Past", answers={"diet": "vegan"})
-        course = await self._open_course(day)
+        self._course = await self._open_course(day)
         grace = {"transfer_grace_days": 2 * limits.HOLD_AFTER_RESTORE_DAYS}  # or the restore sets a deadline
         terms = grace | {"payment": {"transfer": TRANSFER | {"days": 2, "remind_days": 1}}}
-        ball = await platform.event(MERCHANT, "ball", transfers_in_time=True, **PAID_EVENT | terms)
-        await platform.guest(ball, "Ove Overdue", payment="transfer")
+        self._ball = await platform.event(MERCHANT, "ball", transfers_in_time=True, **PAID_EVENT | terms)
+        await platform.guest(self._ball, "Ove Overdue", payment="transfer")
         await self.clock.later(HISTORY_MS / 1000)
-        await self._cancel_begun_course(course)
+
+    async def before_backup(self) -> None:
+        """A transfer becomes overdue only now, because running services distrust a jump of the clock."""
+        platform = self.platform
+        await self._wait_for(f"/v1/events/{self._ball}/registrations", step_s=0, status="held", version=2)
+        await self._cancel_begun_course(self._course)
         self._paused_event = await platform.event(MERCHANT, "matinee", **PAID_EVENT)
         self._event = await platform.event(MERCHANT, "concert", **PAID_EVENT)
         await platform.member(MERCHANT, "owner", name="Olive Owner", email="olive@example.org", role="owner")
@@ -78,7 +85,6 @@ class Incident:
         for action in ("cancel", "money-returns"):
             await platform.act(refunded["id"], action, who=MERCHANT)
         await self._import_long_list()
-        await self._wait_for(f"/v1/events/{ball}/registrations", step_s=0, version=2)  # the grace period
         closes_at = rfc3339(self.clock.now_ms() // 1000 * 1000 + 120_000)  # between backup and restore
         await platform.event(MERCHANT, "raffle", draw={"closes_at": closes_at, "beacon": False})
 

@@ -100,6 +100,9 @@ async def _play(
     clock.set(clock.now_ms() - HISTORY_MS - 600_000)  # the commands below have the real time, and come later
     async with served(config) as connect:
         incident = Incident(Platform(connect, URL, "", clock.later, dict, keys), provider, clock)
+        await incident.days_earlier()
+    async with served(config) as connect:
+        incident.platform.reconnect(connect)
         await incident.before_backup()
     clock.ahead_ms = 0
     assert await _veltrix(directory, "backup", directory / "backups") == 0
