@@ -26,14 +26,21 @@ from veltrix.ops.stores import audit_journal
 PARTITIONS = 16
 
 
-def shown_balances(answer):
-    """The total and the paid amount of each registration anywhere in an answer."""
-    if isinstance(answer, dict) and str(answer.get("id")).startswith("reg_") and answer.get("payment"):
-        payment = answer["payment"]
-        if "total_minor" in payment and not payment.get("practice"):
-            yield answer["id"], (payment["total_minor"], payment["paid_minor"])
+def registrations_in(answer):
+    if isinstance(answer, dict) and str(answer.get("id")).startswith("reg_"):
+        yield answer
     for part in answer.values() if isinstance(answer, dict) else answer if isinstance(answer, list) else ():
-        yield from shown_balances(part)
+        yield from registrations_in(part)
+
+
+def shown_balances(answers):
+    """The total and the paid amount of each registration. Test orders are in no journal."""
+    registrations = list(registrations_in(answers))
+    test_orders = {registration["id"] for registration in registrations if registration.get("practice")}
+    for registration in registrations:
+        payment = registration.get("payment") or {}
+        if "total_minor" in payment and registration["id"] not in test_orders:
+            yield registration["id"], (payment["total_minor"], payment["paid_minor"])
 
 
 @pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.folder.name)
