@@ -57,7 +57,10 @@ class ReplicaDestination:
     password_file: Path | None = password_file()
     ssh_key_file: Path | None = setting(FilePath(), None, "Private key for SFTP.", derived="`password`")
     host_key: str | None = setting(
-        Text(max_chars=4_096), None, "The SFTP server's public key, from `ssh-keyscan`.", derived="none"
+        Text(max_chars=4_096),
+        None,
+        "The SFTP server's public key, from `ssh-keyscan`: ECDSA, if it has one.",
+        derived="none",
     )
 
 
