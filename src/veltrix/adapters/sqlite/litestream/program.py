@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Final
 
 from veltrix.adapters.sqlite.litestream.storage import Settings, reading, scheme
-from veltrix.adapters.sqlite.litestream.uploads import Upload, complete_chain, interrupted, repair
+from veltrix.adapters.sqlite.litestream.uploads import Upload, complete_chain, furthest, interrupted, repair
 from veltrix.domain import limits
 from veltrix.ports.errors import Unavailable
 
@@ -75,6 +75,18 @@ class Litestream:
             with reading(replica) as open_file:
                 uploads -= interrupted(uploads, open_file)
         return sorted({upload.last for upload in uploads}, reverse=True)
+
+    def overtaken(self) -> dict[str, int]:
+        """The files whose snapshot got further than their single transactions, with its last transaction.
+
+        Over SFTP, `repair` closes that gap.
+        """
+        newest = {
+            name: furthest(self.uploads(name))
+            for name, file in self.files.items()
+            if scheme(file.replica) != "sftp"
+        }
+        return {name: upload.last for name, upload in newest.items() if upload and upload.level}
 
     def uploads(self, name: str) -> set[Upload]:
         rows = self._run("ltx", self.files[name], limits.REPLICA_REQUEST_S, "-level", "all")

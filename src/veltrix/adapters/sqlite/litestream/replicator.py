@@ -64,6 +64,7 @@ class Replicator:
             began_s = time.monotonic()
             try:
                 self._check_destination()
+                self._skip_used_numbers()
                 with ExitStack() as stack:
                     self._replicate(_Session(self._litestream, self._transactions, stack))
             except UploadFailed as error:  # backs off, because each session uploads a full copy
@@ -86,6 +87,17 @@ class Replicator:
             _prepare(directory, is_new=is_new)
         if is_new:
             write_manifest(log, Manifest(0, {}))
+
+    def _skip_used_numbers(self) -> None:
+        """Litestream continues after its last single transaction, even if a snapshot got further. A restore
+        would then skip the session's full copy, so a session before it uses up those numbers."""
+        if overtaken := self._litestream.overtaken():
+            with ExitStack() as stack:
+                session = _Session(self._litestream, {}, stack)
+                for name, last in overtaken.items():
+                    while session.advance(name) < last:
+                        if self._abandoned:
+                            raise Unavailable("replication was stopped")
 
     def _replicate(self, session: _Session) -> None:
         is_last = False
@@ -145,6 +157,11 @@ class _Session:
             write_manifest(self._files[LOG].path, Manifest(now_ms, self._transactions))
             self._upload(LOG)
             self._listed = dict(self._transactions)
+
+    def advance(self, name: str) -> int:
+        """Upload another transaction, and return its number."""
+        self._guards[name].write()
+        return self.daemon.upload(self._files[name].path)
 
     def shorten_wals(self) -> None:
         """Not during a snapshot, which reads the WAL without a lock."""

@@ -52,6 +52,11 @@ class Upload(NamedTuple):
         return bool(0 < index_size < self.size and not unused and checksum & _CHECKSUM_FLAG)
 
 
+def furthest(uploads: set[Upload]) -> Upload | None:
+    """The file with the last transaction, at the lowest level that has it."""
+    return max(uploads, key=lambda each: (each.last, -each.level), default=None)
+
+
 def interrupted(uploads: set[Upload], open_file: Opener) -> set[Upload]:
     """Reads only the end of the newest file of each level."""
     newest = {upload.level: upload for upload in sorted(uploads)}
@@ -84,7 +89,7 @@ def repair(uploads: set[Upload], replica: Settings) -> None:
         for upload in incomplete:
             client.remove(upload.path)
         kept = uploads - incomplete
-        newest = max(kept, key=lambda each: (each.last, -each.level), default=None)
+        newest = furthest(kept)
         if newest is None or newest.level == 0:
             return
         with client.open(newest.path) as file:

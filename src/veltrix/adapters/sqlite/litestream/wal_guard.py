@@ -32,7 +32,7 @@ class WalGuard:
             CREATE TABLE IF NOT EXISTS _litestream_seq (id INTEGER PRIMARY KEY, seq INTEGER);
             CREATE TABLE IF NOT EXISTS _litestream_lock (id INTEGER);
         """)
-        self._write()
+        self.write()
 
     def pages(self) -> int:
         """The length of the WAL; -1 during another connection's checkpoint."""
@@ -51,7 +51,13 @@ class WalGuard:
         finally:
             self._hold()
             self._writer.execute("ROLLBACK")
-        self._write()
+        self.write()
+
+    def write(self) -> None:
+        """Commit a small transaction. The first one after a complete checkpoint restarts the WAL."""
+        self._writer.execute(
+            "INSERT INTO _litestream_seq VALUES (1, 1) ON CONFLICT DO UPDATE SET seq = seq + 1"
+        )
 
     def close(self) -> None:
         self._reader.close()
@@ -60,9 +66,3 @@ class WalGuard:
     def _hold(self) -> None:
         self._reader.execute("BEGIN")
         self._reader.execute("SELECT count(*) FROM sqlite_master").fetchall()
-
-    def _write(self) -> None:
-        """The first write after a complete checkpoint restarts the WAL."""
-        self._writer.execute(
-            "INSERT INTO _litestream_seq VALUES (1, 1) ON CONFLICT DO UPDATE SET seq = seq + 1"
-        )

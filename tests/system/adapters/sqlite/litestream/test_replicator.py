@@ -1,5 +1,6 @@
 """The real Litestream replicates busy files, with days shortened to seconds."""
 
+import shutil
 import sqlite3
 import time
 from contextlib import closing, contextmanager, suppress
@@ -139,3 +140,32 @@ async def test_an_incomplete_last_upload_is_left_out(litestream, tmp_path):
     (tmp_path / f"replica/log.db/ltx/0/{following}-{following}.ltx").touch()
     download_latest(litestream, "log.db", tmp_path)
     assert read_manifest(tmp_path / "log.db") == read_manifest(tmp_path / "data/log.db")
+
+
+async def test_a_snapshot_that_overtook_its_transactions_hides_no_later_write(litestream, tmp_path):
+    """A kill has left the snapshot without them, so Litestream would use their numbers again."""
+    path, replica = tmp_path / "data/log.db", tmp_path / "replica/log.db/ltx"
+    tables = []
+
+    def write():
+        tables.append(f"t{len(tables)}")
+        with closing(sqlite3.connect(path, timeout=60)) as log:
+            log.execute(f"CREATE TABLE {tables[-1]} AS SELECT '{tables[-1]}'")
+
+    async def replicate(writes):
+        with replicating(litestream) as replicator:
+            for _ in range(writes):
+                write()
+                now_ms = time.time() * 1000
+                await until(lambda since_ms=now_ms: replicator.synced_ms > since_ms, "the write")
+            await until(lambda: any(replica.glob("9/*.ltx")), "the snapshot")
+
+    await replicate(3)
+    shutil.rmtree(replica / "9")
+    await replicate(1)
+    for file in sorted(replica.glob("[012]/*.ltx"))[1:]:
+        file.unlink()
+    await replicate(8)
+    download_latest(litestream, "log.db", tmp_path)
+    with closing(sqlite3.connect(tmp_path / "log.db")) as restored:
+        assert [restored.execute(f"SELECT * FROM {name}").fetchone()[0] for name in tables] == tables
