@@ -172,6 +172,8 @@ class Difference:
 
 OPAQUE = ("after", "as_of", "exported_at", "next_cursor", "seen_at")
 """Fields that only say how far something was read, or when."""
+OF_THE_PROCESS = ("/readyz", "problems")
+"""A path and its field that depend on the engines' clocks, and on which checks have run so far."""
 
 
 def differences(before: Answers, today: Answers) -> Iterator[Difference]:
@@ -183,7 +185,7 @@ def differences(before: Answers, today: Answers) -> Iterator[Difference]:
 def _changes(path: str, field: str, about: tuple[str, ...], was: Any, now: Any) -> Iterator[Difference]:
     if isinstance(was, dict) and isinstance(now, dict):
         for name, value in was.items():
-            if name in OPAQUE:
+            if name in OPAQUE or (path, name) == OF_THE_PROCESS:
                 continue
             yield from _changes(path, f"{field}.{name}".lstrip("."), about, value, now.get(name))
     elif isinstance(was, list) and isinstance(now, list):

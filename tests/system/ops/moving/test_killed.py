@@ -136,7 +136,8 @@ def test_an_upgrade_killed_anywhere_is_completed_by_the_next_start(
 ) -> None:
     """All files have the same tables and rows as without the kill, and the log still leads to the ledger."""
     settings = tmp_path / "veltrix.toml"
-    settings.write_text("[http]\nprocesses = 0\n[log]\npartitions = 2\n")
+    beacon = f'test_beacon_key = "{key}"' if (key := release.beacon_key("embedded")) else ""
+    settings.write_text(f"[http]\nprocesses = 0\n[log]\npartitions = 2\n[draws]\n{beacon}\n")
     stored, data = tmp_path / "stored", tmp_path / "data"
     stored.mkdir()
     release.unpack_embedded(stored)
@@ -153,7 +154,7 @@ def test_an_upgrade_killed_anywhere_is_completed_by_the_next_start(
         again = veltrix(tmp_path, *start)
         assert again.code == 0, f"killed before change {number}: {again.said}"
         assert dumps(data) == upgraded, f"killed before change {number}"
-    audited = veltrix(tmp_path, "audit", "--data", data)
+    audited = veltrix(tmp_path, "audit", "--data", data, "--config", settings)
     assert audited.code == 0, audited.said
 
 
