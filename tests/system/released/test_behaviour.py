@@ -26,7 +26,7 @@ from veltrix import __version__
 from veltrix.lab.simulator.explore import FIRST_DISASTER_SEED, seeds_with
 
 pytestmark = pytest.mark.timeout(900)
-SEEDS, SEEDS_IN_FULL = 3, 24
+SEEDS, SEEDS_IN_FULL = (0, 1, 2, 9), 24
 UNRECORDED_SEED = 5_000
 REPLAY = """
 import pathlib, sys
@@ -58,7 +58,8 @@ def last_release(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def test_only_intended_behaviour_differs(last_release: Path, tmp_path: Path, full: bool):
     """Statuses, fields, webhooks, exit codes and the recipients of mails are those of the last release."""
     only = os.environ.get("STORIES")
-    released, current = play(last_release, ROOT, tmp_path, only or ".*", SEEDS_IN_FULL if full else SEEDS)
+    seeds = range(SEEDS_IN_FULL) if full else SEEDS
+    released, current = play(last_release, ROOT, tmp_path, only or ".*", seeds)
     assert released
     assert [label for label, seen in released.items() if ": examples" in label and seen["exit_code"]] == []
     found = changes(released, current)

@@ -9,6 +9,7 @@ import shutil
 import socket
 import subprocess
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -22,7 +23,7 @@ _WORDING = re.compile(r"(.*\.)?(detail|message|meaning|problem)")
 
 
 def play(
-    earlier: Path, later: Path, work: Path, only: str = ".*", seeds: int = 0
+    earlier: Path, later: Path, work: Path, only: str = ".*", seeds: Sequence[int] = ()
 ) -> tuple[Observations, Observations]:
     """Return what the stories whose names match `only` observe in two checkouts."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("VELTRIX_")}
@@ -33,7 +34,7 @@ def play(
         def observe(checkout: Path, output: Path) -> Observations:
             sockets, source = [front.fileno(), outside.fileno()], checkout / "src"
             task = {"source": source, "output": output, "earlier_output": work / "earlier"}
-            task |= {"manual": earlier / "docs/api", "only": only, "seeds": seeds, "sockets": sockets}
+            task |= {"manual": earlier / "docs/api", "only": only, "seeds": list(seeds), "sockets": sockets}
             subprocess.run(
                 [sys.executable, "-m", f"{__package__}.player", json.dumps(task, default=str)],
                 env=environment | {"PYTHONPATH": f"{source}{os.pathsep}{ROOT}", "PYTHONHASHSEED": "0"},

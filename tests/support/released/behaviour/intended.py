@@ -26,6 +26,19 @@ INTENDED = [
         today=None,
     ),
     Corrected(
+        "An erasure withdraws the person's application, because nobody could use its seats.",
+        "seed 9: POST .*/erasures #1",
+        r"webhooks\[\]",
+        before=None,
+        today=lambda webhook: webhook["name"].startswith("veltrix.registration.cancelled."),
+    ),
+    Corrected("So the application is listed as cancelled.", "seed 9: GET .*", r".*status", today="cancelled"),
+    Corrected(
+        "So its version and the counts change.",
+        "seed 9: GET /v1/events/evt_1/(registrations|summary) #1",
+        r".*\.(version|changed_at|registrations(\.applied|\.cancelled)?)",
+    ),
+    Corrected(
         "Rules 12 decide unless the operator pins 11.", field=r".*\.rules_version", before=11, today=12
     ),
 ]

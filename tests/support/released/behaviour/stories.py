@@ -105,7 +105,7 @@ def cancel_event(site: Site) -> None:
     site.api("POST", f"{event}/cancel")
 
 
-def stories(api_manual: Path, seeds: int) -> dict[str, list[Part]]:
+def stories(api_manual: Path, seeds: list[int]) -> dict[str, list[Part]]:
     pages = [
         page for page in sorted(api_manual.glob("*.md")) if page.stem != "index" and manual.examples(page)
     ]
@@ -119,5 +119,5 @@ def stories(api_manual: Path, seeds: int) -> dict[str, list[Part]]:
         "cancelled event": [cancel_event, shop.read_everything],
         "operations": [operations.prepare, operations.probe],
         **{f"manual {page.stem}": [partial(manual.follow, page)] for page in pages},
-        **{f"seed {seed}": seeded.parts_of(seed) for seed in range(seeds)},
+        **{f"seed {seed}": seeded.parts_of(seed) for seed in seeds},
     }

@@ -15,7 +15,7 @@ _MASKS = {
     re.compile(r"(data:image/png;base64,)[\w+/=]+"): r"\1…",  # compression may differ
     re.compile(r"(\d{4}-\d\d-\d\d[T ]\d\d:\d)\d(:\d\d(\.\d+)?)?"): r"\g<1>0",
     re.compile(r"\b(whsec|vk)_[\w+/=-]+"): r"\1_…",
-    re.compile(r"\b[A-Z0-9]{5}-[A-Z0-9]{5}\b"): "REFERENCE",
+    re.compile(r"\b[A-Z0-9]{5,6}-[A-Z0-9]{5,7}\b"): "REFERENCE",
     re.compile(r"[A-Za-z0-9]{24,}|(?<![A-Za-z0-9])[0-9a-f]{12,}"): "…",
     re.compile(r"\b[A-Z0-9]{4}(-[A-Z0-9]{4}){2}\b"): "CODE",
 }
