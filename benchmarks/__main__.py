@@ -141,7 +141,7 @@ def arguments() -> argparse.Namespace:
     if not all("=" in setting for setting in chosen.set):
         parser.error("--set takes VARIABLE=VALUE, such as VELTRIX_HTTP_PROCESSES=2")
     if chosen.quick:
-        vars(chosen).update(QUICK, situations=chosen.situations or [2, 13])
+        vars(chosen).update(QUICK)
     return chosen
 
 

@@ -31,8 +31,6 @@ def test_a_quick_run_fills_the_table(monkeypatch):
         "of parties apart",
         "a draw of 300 entries",
         "the mails to 6 winners",
-        "| half a core taken, few seats | 128 |",
-        "with the right bottleneck",
         "ceiling at 10 connections",
         "registrations at 10 connections",
         "each registration: CPU",
@@ -53,6 +51,16 @@ def test_a_quick_run_fills_the_table(monkeypatch):
     ):
         assert words in done.stdout
     assert "failed" not in done.stdout
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(600)
+def test_a_quick_run_compares_the_planner(tmp_path):
+    """Some situations run at a small size, and are compared with their predictions."""
+    command = [sys.executable, "-m", "benchmarks.plan", "--quick", tmp_path / "plan.json"]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert "| bottleneck predicted | observed |" in done.stdout
 
 
 @pytest.mark.slow
