@@ -22,6 +22,7 @@ from tests.support.api.server import Server, serving
 from tests.support.api.walking import Walk, play
 from tests.support.house import House
 from veltrix.adapters.memory import MemoryMembers
+from veltrix.formatting.sanitizing import has_visible_text
 from veltrix.ports.registration import ConsolePorts
 
 pytestmark = pytest.mark.timeout(300)  # so that this long file begins early
@@ -149,7 +150,12 @@ def check_problem(operation: str, case, response) -> None:
         }
         if absent := {name for name in missing - case.body.keys() if name.isidentifier()}:
             schema = schema | {"components": DESCRIPTION["components"]}
-            assert not jsonschema_rs.is_valid(schema, case.body), f"{operation} needs {absent}: {case.body}"
+            # A text without visible characters counts as empty, so it cannot stand in for another field.
+            body = {
+                name: "" if isinstance(value, str) and not has_visible_text(value) else value
+                for name, value in case.body.items()
+            }
+            assert not jsonschema_rs.is_valid(schema, body), f"{operation} needs {absent}: {case.body}"
 
 
 class Finished(Exception):

@@ -43,6 +43,8 @@ async def test_a_payment_survives_kill_9_at_each_step(platform: Platform) -> Non
         buyer.sent.clear()
         buyer.die_at(*moment)
         payment = await buyer.buy(event, number)
+        # The refund may be done before a delayed kill.
+        await buyer.until(f"/v1/events/{event}", lambda _, deaths=number: buyer.deaths >= deaths)
         assert buyer.deaths == number, moment
         ours = [
             page for page in double.payments.values() if page.sent["client_reference_id"] == payment["id"]
