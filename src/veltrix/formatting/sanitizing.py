@@ -215,7 +215,10 @@ def _effective_chars(
             keep = alone and _has_effect(char, previous_char, next_char, hyphens)
         if keep:
             yield char
-            last = char
+            if char == SOFT_HYPHEN:  # one is enough, and it displaces no other character
+                hyphens = False
+            else:
+                last = char
 
 
 def _joiner_has_effect(char: str, previous_char: str, next_char: str) -> bool:

@@ -88,6 +88,7 @@ def test_what_has_a_meaning_stays(text):
 
 
 @given(TEXTS, st.booleans())
+@example("1\u00ad\ufe0e1", True)
 def test_cleaning_once_is_enough(text, hyphens):
     """What is clean stays as it is, as one line and as several, and one line is one."""
     for clean in (sanitize_line, sanitize_multiline):
