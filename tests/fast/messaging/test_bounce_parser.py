@@ -200,7 +200,7 @@ def test_hostile_reports_cost_little(name):
 
 
 @given(
-    status=st.from_regex(r"5\.[0-9]{1,3}\.[0-9]{1,3}", fullmatch=True),
+    status=st.from_regex(r"5(\.(0|[1-9][0-9]{0,2})){2}", fullmatch=True),  # RFC 3463 has no leading zeros
     text=st.text(st.characters(codec="ascii", min_codepoint=32, exclude_characters="\x7f"), max_size=200),
     notice=st.from_regex(r"ntc_[0-9a-f]{32}", fullmatch=True),
 )

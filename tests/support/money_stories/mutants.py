@@ -47,7 +47,7 @@ MUTANTS = (
         48,
         Patch(
             "veltrix.domain.statement",
-            "fees(event, registration, after, numbers,",
+            "fees(event, registration, after, charged,",
             "fees(event, registration, after, set(),",
         ),
     ),
