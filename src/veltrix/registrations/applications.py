@@ -62,6 +62,7 @@ class ApplicationOperations:
         Refusal.ALREADY_REGISTERED,
         Refusal.SEATS_PER_PERSON,
         Refusal.ACCESS_CODE_USED_UP,
+        Refusal.CATEGORY_NOT_ON_SALE,
         "person_erased",
         Refusal.WAITLIST_FULL,
         body_required=False,

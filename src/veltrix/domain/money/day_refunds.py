@@ -32,7 +32,7 @@ def pending_reductions(spec: EventSpec, day: Day, registration: Registration) ->
 
 
 def apply_missed_reductions(spec: EventSpec, after: Registration) -> None:
-    """Lower the prices without `RefundDay`: of an expired registration that is active again, or a draft."""
+    """Lower the prices without `RefundDay`: of a registration that is active again, or a draft."""
     for day in spec.days:
         if (reductions := pending_reductions(spec, day, after)) and after.payment is not UNSET:
             after.seats = tuple(reduced(seat, reductions) for seat in after.seats)

@@ -14,6 +14,7 @@ from msgspec import UNSET
 from veltrix.domain.codes import find_code, times_used
 from veltrix.domain.commands import Approve, Decline
 from veltrix.domain.facts import APPROVED, Fact, FactKind
+from veltrix.domain.money.day_refunds import apply_missed_reductions
 from veltrix.domain.money.pricing import seats_across_steps
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.registration import Registration, RegistrationStatus, Seat
@@ -29,6 +30,8 @@ from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.events import finished_refusal
 from veltrix.domain.rules.lookup import find_any_registration, next_version
 from veltrix.domain.seating import can_seat, give_seats, take_seats
+from veltrix.domain.slots.cancelled_days import seats_on_cancelled_days
+from veltrix.domain.slots.schedule import closed_slots
 
 
 def approve(context: Context, body: Approve) -> Decided:
@@ -36,11 +39,12 @@ def approve(context: Context, body: Approve) -> Decided:
     application = _find_application(context, body.registration, body.declined_person or "")
     if isinstance(application, Decided):
         return application
-    if application.status is RegistrationStatus.DECLINED and (
-        refusal := _revival_refusal(context, application)
-    ):
-        return refusal
     after = next_version(context, application, approved=True)
+    if application.status is RegistrationStatus.DECLINED:
+        if refusal := _revival_refusal(context, application):
+            return refusal
+        after.status = RegistrationStatus.APPLIED
+        apply_missed_reductions(context.event.event.spec, after)
     method = applicants_method(context)
     if after.payment is not UNSET and method and after.payment.method not in offered_methods(context):
         after.payment = replace(after.payment, method=method)
@@ -110,11 +114,15 @@ def _in_later_steps(context: Context, registration: Registration) -> tuple[Seat,
 
 
 def _revival_refusal(context: Context, declined: Registration) -> Decided | None:
-    """Since it was declined, somebody may have used its code, and its contact may have applied again."""
-    tickets = declined.tickets()
+    """Since it was declined, its day or slot may have been cancelled, somebody may have used its code, and
+    its contact may have applied again."""
+    spec, tickets = context.event.event.spec, declined.tickets()
+    slots = closed_slots(spec, declined)
+    if seats_on_cancelled_days(spec, declined) or any(ticket.slot in slots for ticket in tickets):
+        return refused(Refusal.CATEGORY_NOT_ON_SALE, "its day or slot was cancelled meanwhile")
     codes = (declined.access_code, *(ticket.code for ticket in tickets))
     for hashed, uses in Counter(code for code in codes if code).items():
-        code = find_code(context.event.event.spec, hashed)
+        code = find_code(spec, hashed)
         if code and code.uses is not None and times_used(context.event.code_uses, hashed) + uses > code.uses:
             return refused(Refusal.ACCESS_CODE_USED_UP, "its access code was used meanwhile")
     person = declined.person

@@ -1,5 +1,7 @@
 """An order's money after days were cancelled does not depend on when the refund job reaches it."""
 
+from dataclasses import replace
+
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
@@ -9,9 +11,11 @@ from tests.support.domain.refunds import statement
 from veltrix.domain.commands import (
     Actor,
     AddTicket,
+    Approve,
     Cancel,
     CancelDay,
     ChooseAddOn,
+    Decline,
     Move,
     RecordPayment,
     RefundDay,
@@ -141,3 +145,33 @@ def test_a_changed_ticket_does_not_change_who_announces_a_cancelled_day(first, s
         AddTicket(order.id, second) if adds else Move(order.id, order.seats[0].number, second), event
     )
     assert is_in_fan_out(cancelled, partition.registration(order.id)) is (first == "free")
+
+
+@given(TICKETS, st.lists(st.sampled_from(["day-2", "day-4", "day-5"]), min_size=1, unique=True))
+@example("full", ["day-4"])
+def test_an_application_costs_the_same_if_it_was_declined_meanwhile(ticket, days):
+    """The job skips a declined application, so its approval takes the days off."""
+    partition = under_rules()
+    event = partition.create(replace(SPEC, needs_approval=True))
+    waiting, declined = (partition.registration(partition.registered(event, ticket)) for _ in range(2))
+    assert partition.ask(Decline(declined.id, declined.person), event).decision.refusal is None
+    for day in days:
+        partition.later(1)
+        partition.ask(CancelDay(day, refund=True), event)
+    for order in waiting, declined:
+        assert partition.ask(Approve(order.id, order.person), event).decision.refusal is None
+    first, second = (partition.registration(order.id) for order in (waiting, declined))
+    assert second.total_minor() == first.total_minor()
+    check_account(partition.event(event), second)
+
+
+def test_a_declined_application_for_a_cancelled_day_is_not_approved():
+    """Its holder would be asked to pay for a day that does not take place."""
+    partition = under_rules()
+    tickets = (*SPEC.categories, replace(category("second", price_minor=3_000), valid_days=("day-2",)))
+    event = partition.create(replace(SPEC, needs_approval=True, categories=tickets))
+    order = partition.registration(partition.registered(event, "second"))
+    partition.ask(Decline(order.id, order.person), event)
+    partition.ask(CancelDay("day-2", refund=False), event)
+    decision = partition.ask(Approve(order.id, order.person), event).decision
+    assert decision.refusal is Refusal.CATEGORY_NOT_ON_SALE
