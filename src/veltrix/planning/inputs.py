@@ -230,8 +230,8 @@ class Recovery:
     The defaults are the published times of docs/operators/recovery.md.
     """
 
-    process_s: float = 3.8
-    node_s: float = 25.6
+    process_s: float = 2.8
+    node_s: float = 24.3
     is_process_rehearsed: bool = False
     is_node_rehearsed: bool = False
 
