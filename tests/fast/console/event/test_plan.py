@@ -70,7 +70,7 @@ async def test_the_page_says_when_it_does_not_hold(language):
         text = await ada.open(f"/console/events/{event}/plan?people=500000&lang={language}")
         words = texts(language, "console")["plan"]
         assert words["no"].partition("{")[0] in text and words["effects"]["memory"] in text
-        assert words["duration"]["seconds"].format(count=24) in text
+        assert words["duration"]["seconds"].format(count=25) in text
 
 
 async def test_only_own_earlier_events_are_offered_and_mistakes_stand_at_their_fields():
