@@ -9,6 +9,7 @@ from tests.support.engines import unavailable
 from tests.support.paths import ROOT
 
 RELEASES = {
+    "0.9.0": "1a6b25bb",
     "0.8.0": "b96b5c5b",
     "0.7.0": "af5e7c82",
     "0.6.0": "4818f6e2",

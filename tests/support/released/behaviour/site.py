@@ -92,11 +92,7 @@ class Site:
             self.loop.run_until_complete(self._start(stack))
             self.memory.transcript.add("start", self._settle())
             if not self.memory.key:
-                created = self.command(
-                    f"key create --organizer {ORGANIZER} --scope write --scope admin "
-                    "--scope read --scope check-in --json"
-                )
-                self.memory.key = json.loads(created)["key"]
+                self.use_new_key()
             yield
             self.memory.elapsed_s = self.loop.time() + STEP_S
         finally:
@@ -138,6 +134,15 @@ class Site:
             except SystemExit as end:
                 self.memory.transcript.add(f"veltrix {line}", {"exit_code": int(end.code)})
         return output.getvalue()
+
+    def use_new_key(self, *more_scopes: str) -> None:
+        """Create the API key for all further requests."""
+        scopes = " ".join(
+            f"--scope {scope}" for scope in ("write", "admin", "read", "check-in", *more_scopes)
+        )
+        self.memory.key = json.loads(self.command(f"key create --organizer {ORGANIZER} {scopes} --json"))[
+            "key"
+        ]
 
     def wait(self, days: int) -> None:
         self.loop.skip(days * 86_400)
