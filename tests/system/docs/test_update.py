@@ -2,6 +2,7 @@
 
 import io
 import json
+import re
 import subprocess
 import zipfile
 
@@ -17,33 +18,17 @@ from tests.support.released.stored import PREVIOUS_RELEASE, Asked, Corrected, di
 from veltrix import __version__
 
 PREVIOUS = PREVIOUS_RELEASE.folder.name
-SETTINGS = """
+SETTINGS = f"""
 [data]
 directory = "/var/lib/veltrix"
 [http]
 public_url = "https://tickets.example.org"
 trusted_proxies = ["127.0.0.1/32"]
+[draws]
+test_beacon_key = "{PREVIOUS_RELEASE.beacon_key("embedded")}"
 [payments]
 stripe_url = "http://127.0.0.1:1"  # the release's data has an account; no provider answers
 """
-CHARGED_BACK = "reg_01a2b5d165cc0000b99ff0e5d13eed1c"
-ADOPTION = [
-    Corrected(
-        "a chargeback enters the account", field=r".*\.changed_at", before=lambda time: "45:29.032" in time
-    ),
-    Corrected("that entry is a new version", field=r".*\.version", before=lambda old: float(old) == 3),
-    *(
-        Corrected("it is listed above its payment", r"/v1/events/\w+/payments\b.*", *change)
-        for change in (
-            (r"items\[\]\.time", "2026-12-27T04:45:29.032Z"),
-            (r"items\[\]\.amount_minor", 4900, -4900),
-            (r"items\[\]\.reference", "pay_39a56ca3955430599077a04f820c0cf3", ""),
-            (r"items\[\]", None, lambda item: item["registration"] == CHARGED_BACK),
-            ("total", 13, 16),
-        )
-    ),
-]
-"""What changes in the release's data when the new rules are adopted."""
 RESTORE = [
     Corrected("organizers check what a restore may have lost", r".*/restore-tasks"),
     Corrected("open refunds may have been sent", field=r"items\[\]\.unconfirmed", before=False, today=True),
@@ -94,12 +79,12 @@ def test_the_last_release_is_updated_and_put_back(tmp_path):
         f"cp old/{new.name} .",
         update,
         f"{ask} after.json",
-        f"set +e\n{back}\nset -e",  # as in a terminal: the verdict OPEN has the exit code 1 in 0.8.0
+        back,
         f"{ask} back.json",
     ]
     said = run_as_root(tmp_path, "\n".join(steps))
     before, after, back = [answers(tmp_path / f"{name}.json") for name in ("before", "after", "back")]
-    assert [line.split()[1] for line in said.splitlines() if line.startswith("veltrix 0")] == [
+    assert re.findall(r"^veltrix (\d\S+)", said, re.MULTILINE) == [
         PREVIOUS,
         __version__,  # the last step of the update
         __version__,
@@ -107,7 +92,7 @@ def test_the_last_release_is_updated_and_put_back(tmp_path):
     ]
     assert "PASS" in said and "VERDICT OPEN" in said
     assert sum(answer.get("pages", []) != [] for answer in before.values() if isinstance(answer, dict)) > 0
-    assert unexplained(before, after, ADOPTION) == ""
+    assert unexplained(before, after) == ""
     assert [
         str(change)
         for change in differences(before, back)
