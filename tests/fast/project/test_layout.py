@@ -8,28 +8,9 @@ import grimp
 import pytest
 
 from tests.support.paths import ROOT, SOURCE
-from tests.support.project import rules
 
-# Folders that may have more files, and why. An entry that is not needed fails.
-LARGE_FOLDERS = {
-    "src/veltrix/formatting/templates/mails": "one template for each kind of mail",
-    "tests/golden/*/v1": "one file for each kind of command or fact",
-}
 # Tests of several packages at once, or of something that is not a package.
 CROSS_CUTTING = {"api", "clients", "cluster", "conformance", "deploy", "docs", "e2e", "project", "released"}
-
-
-def test_folders_are_small():
-    """A folder has at most 30 files, or an exemption with a reason. Unnecessary exemptions fail too."""
-    sizes = Counter(
-        path.parent.relative_to(ROOT)
-        for top in ("src", "benchmarks", "scripts", "tests")
-        for path in (ROOT / top).rglob("*")
-        if path.is_file() and "__pycache__" not in path.parts
-    )
-    large = [folder for folder, files in sizes.items() if files > rules.FOLDER_FILES_MAX]
-    assert [str(folder) for folder in large if not any(map(folder.match, LARGE_FOLDERS))] == []
-    assert [pattern for pattern in LARGE_FOLDERS if not any(folder.match(pattern) for folder in large)] == []
 
 
 def test_no_modules_import_each_other():

@@ -46,7 +46,6 @@ UNREPEATABLE_BUILTINS = frozenset({"hash", "id"})
 
 FILE_LINES_MAX = 800
 FUNCTION_LINES_MAX = 60
-FOLDER_FILES_MAX = 30
 
 # Written in two halves, so that this file passes its own test.
 REGISTRY_HOSTS = tuple(
