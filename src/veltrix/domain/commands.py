@@ -193,7 +193,7 @@ class Register:
     device: str | UnsetType = UNSET
     """The box office that sells it. It is paid at the door, and never joins the waitlist."""
     covered_minor: int | UnsetType = UNSET
-    """With the arrangement to pay later: the part of the total that was paid elsewhere."""
+    """What was paid elsewhere: a part with the arrangement to pay later, and otherwise the total."""
     slots: tuple[str | None, ...] | UnsetType = UNSET
     """The time slot of each ticket, followed by that of each add-on."""
     spots: tuple[str | None, ...] | UnsetType = UNSET

@@ -354,7 +354,9 @@ def unused_keys(envelope: Envelope) -> str | None:
 def _promote(
     rules: RuleSet, state: PartitionState, event: EventState | None, now_ms: int, most: int, *, offering: bool
 ) -> list[Fact]:
-    if event is None or not event.waiting.parties or not most or (event.settled and not offering):
+    if event is None or not event.waiting.parties or not most:
+        return []
+    if event.settled and not offering and not (rules.ends_lapsed and event.first_lapsed(now_ms)):
         return []
     promoted: list[Fact] = []
     while facts := rules.promotions(event, now_ms, most - len(promoted), offering=offering):

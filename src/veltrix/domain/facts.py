@@ -244,6 +244,9 @@ SLOT_CANCELLED: Final = "slot_cancelled"
 DAYS_CANCELLED: Final = "days_cancelled"
 """The reason of a cancellation because none of the ticket's days takes place."""
 
+LAPSED: Final = "lapsed"
+"""The reason of a cancellation because a waiting seat can no longer be used."""
+
 MOVED_ROW: Final = "slots."
 """Among the changed fields of an event, it precedes the key of a row of slots with a new time or place."""
 

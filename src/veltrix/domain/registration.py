@@ -25,7 +25,7 @@ from veltrix.domain.events.programme import seat_kind
 from veltrix.domain.holder_versions import HolderSkips, version_before
 from veltrix.domain.orders.payment import Arranged as Arranged
 from veltrix.domain.orders.payment import Arrangement as Arrangement
-from veltrix.domain.orders.payment import GroupPrice
+from veltrix.domain.orders.payment import GroupPrice, LateJoin
 from veltrix.domain.orders.payment import Money as Money
 from veltrix.domain.orders.payment import OpenedPayment as OpenedPayment
 from veltrix.domain.orders.payment import Payment as Payment
@@ -201,6 +201,10 @@ class Seat:
     """Its key in the seating plan. A ticket that has ended keeps the key: see `Registration.spot_of`."""
     wished_spot: str | UnsetType = UNSET
     """The spot that it asked for, if it got another one."""
+    list_minor: int | UnsetType = UNSET
+    """The price for all days when the ticket was ordered, if late joiners pay less."""
+    late_join: LateJoin | UnsetType = UNSET
+    """Replaces the order's time and days of purchase in this ticket's price."""
 
     @property
     def kind(self) -> str:
@@ -568,6 +572,9 @@ class Registration:
     def tickets(self) -> list[Seat]:
         """The active seats that are not add-ons."""
         return [seat for seat in self.seats if seat.active and seat.addon is UNSET]
+
+    def ticket_kinds(self) -> tuple[str, ...]:
+        return tuple(ticket.kind for ticket in self.tickets())
 
     def spot_of(self, seat: Seat) -> str | None:
         """The spot that one of its seats occupies."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 
 from msgspec import UNSET
@@ -192,10 +192,18 @@ def _is_paid_later(seat: Seat) -> bool:
     return seat.arranged is not UNSET and seat.arranged.kind is Arrangement.PAY_LATER
 
 
-def promotions(event: EventState, now_ms: int, most: int, *, offering: bool) -> list[Fact]:
+def promotions(
+    event: EventState,
+    now_ms: int,
+    most: int,
+    *,
+    offering: bool,
+    readmit: Callable[[Registration], object] | None = None,
+) -> list[Fact]:
     """Seat up to `most` parties and add-ons from the waitlist, in order of arrival.
 
     A party gets all its seats or none. More promotions may be due once these facts are applied.
+    `readmit` prices the new version of a party before it is seated.
 
     `offering`: seats became free, and are offered to everyone. Otherwise, with a strict waitlist, a party is
     seated only if none of its pools is short for an earlier party: a newcomer must not gain by queuing what
@@ -242,6 +250,8 @@ def promotions(event: EventState, now_ms: int, most: int, *, offering: bool) -> 
             heads[need] = following
         if addon is None:
             kind, after = FactKind.REGISTRATION_PROMOTED, waiting.following(now_ms)
+            if readmit:
+                readmit(after)
             give_seats(event, after, now_ms)
         else:
             kind, after = FactKind.ADDON_PROMOTED, _with_promoted_addon(event, waiting, addon, now_ms)
@@ -266,10 +276,13 @@ def _may_promote(event: EventState, now_ms: int) -> bool:
     return status is EventStatus.CLOSED and waitlist is not None and waitlist.promote_after_close
 
 
-def give_seats(event: EventState, after: Registration, now_ms: int) -> None:
-    """Hold or confirm the new version of a registration that has waited for its seats."""
+def give_seats(event: EventState, after: Registration, now_ms: int, *, has_waited: bool = True) -> None:
+    """Hold or confirm a registration whose tickets fit. An occurrence of a booking is always held at first,
+    until the others have seats too."""
     after.status = RegistrationStatus.CONFIRMED
-    ttl_s = first_hold_s(event, after, promoted=True)
+    ttl_s = first_hold_s(event, after, promoted=has_waited)
+    if ttl_s is None and after.booking is not UNSET and not has_waited:
+        ttl_s = limits.BOOKING_HOLD_S
     if ttl_s is None:
         after.hold_deadline_ms = None
     else:

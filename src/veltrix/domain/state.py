@@ -33,6 +33,7 @@ from veltrix.domain.events.counters import Counters
 from veltrix.domain.events.programme import split_seat_kind
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.holder_versions import floor_after_restore
+from veltrix.domain.lapses import Lapses
 from veltrix.domain.money.unpaid import unpaid_tickets
 from veltrix.domain.outcomes import Decision, Refusal
 from veltrix.domain.registration import ACTIVE, SEATED, AddOnStatus, Registration, RegistrationStatus, Seat
@@ -115,6 +116,14 @@ class EventState:
     _needs: dict[tuple[str, ...], Need] = field(default_factory=dict)
     _always_offered: dict[tuple[str, ...], bool] = field(default_factory=dict)
     _locked: frozenset[str] | None = None
+    lapses: Lapses = field(init=False, compare=False, repr=False)
+
+    def __post_init__(self) -> None:
+        self.lapses = Lapses(self.event.spec)
+
+    def first_lapsed(self, now_ms: int) -> Registration | None:
+        """The next order with a seat that waits in vain."""
+        return self.lapses.first_lapsed(self.registrations, now_ms) if self.lapses.are_possible else None
 
     @property
     def locked(self) -> frozenset[str]:
@@ -220,6 +229,7 @@ class EventState:
         if self.event.has_pending_draw and not event.has_pending_draw:
             self.entries = Entries()
         self.event = event
+        self.lapses = Lapses(event.spec)
         self._locked = None
         self.settled = False
         self._needs.clear()
@@ -376,6 +386,8 @@ def put_registration(event: EventState, new: Registration) -> None:
     if new.invoices is not UNSET:
         event.counters.last_invoice = max(event.counters.last_invoice, new.invoices[-1].number)
     _count(event, new, +1)
+    if event.lapses.are_possible:
+        event.lapses.watch(new, event.waiting.parties)
     if event.occupancy is not None:
         event.occupancy.release(old.spots().values() if old else ())
         event.occupancy.take(new.spots().values())

@@ -32,11 +32,12 @@ from veltrix.domain.money.allocation import is_undecided, settle
 from veltrix.domain.money.day_refunds import apply_missed_reductions, pending_days
 from veltrix.domain.money.fees import charge_cancellation_fees, waive_called_off
 from veltrix.domain.money.orders import refund_recipient
+from veltrix.domain.money.repricing import repriced, share_quantity_discount
 from veltrix.domain.passes import set_withdrawn
 from veltrix.domain.registration import SEATED, PaymentState, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.admission import ticket_code_at
 from veltrix.domain.rules.bridge.accounts import account_of, open_account, unrecorded_promises
-from veltrix.domain.rules.changing import repriced
+from veltrix.domain.rules.lookup import seats_with
 from veltrix.domain.rules.rebooking import hand_over_seats
 from veltrix.domain.rules.refunds import apply_decision
 
@@ -423,14 +424,26 @@ def if_changed(event: Event, registration: Registration, change: Callable[[Seat]
 
 
 def if_moved(
-    event: Event, registration: Registration, seat: Seat, target: Category, now_ms: int
+    event: Event,
+    registration: Registration,
+    seat: Seat,
+    target: Category,
+    now_ms: int,
+    *,
+    as_checkout: bool = True,
 ) -> Registration:
-    """The registration as it would be if the organizer moved this seat to another category."""
+    """The registration as it would be if the organizer moved this seat to another category.
+    `as_checkout` is `Fix.ONE_ADMISSION`."""
     registration = _with_day_refunds(event, registration)
     seats = {other.number: other for other in registration.seats}
     seat, ticket = seats[seat.number], seats[seat.number if seat.addon is UNSET else seat.addon.ticket]
     moved = repriced(event, registration, seat, target, ticket_code_at(event.spec, ticket, now_ms))
-    return if_changed(event, registration, lambda other: moved if other.number == seat.number else other)
+    after = _draft(event, registration)
+    after.seats = seats_with(after, moved)
+    if as_checkout:
+        share_quantity_discount(event, after)
+    settle(event, after)
+    return after
 
 
 def if_withdrawn(

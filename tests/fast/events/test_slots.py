@@ -94,7 +94,7 @@ async def test_a_family_swaps_together_or_not_at_all():
 
 
 async def test_each_slot_has_its_waitlist_until_it_begins():
-    """Whoever waits for a past slot keeps nobody from later ones."""
+    """Whoever still waits then leaves the waitlist with a mail, and keeps nobody from later slots."""
     async with a_house() as house:
         event = await house.open_event(**MUSEUM | {"waitlist": {"size": 5}})
         ada, bo, cy = [await book(house, event, name, "entry/3", "tour/1") for name in ("Ada", "Bo", "Cy")]
@@ -105,7 +105,8 @@ async def test_each_slot_has_its_waitlist_until_it_begins():
         assert await act(house, bo, "cancel", seat=4) == "organizer_must_change"
         await house.organizer.post(f"/v1/registrations/{bo['registration']['id']}/cancel", json={"seat": 4})
         assert await act(house, cy, "addons", seat=5, category="tour", slot="tour/3") == "ok"
-        assert (await slots_of(house, cy))[1:] == [("tour/1", "waiting"), ("tour/3", "active")]
+        assert (await slots_of(house, cy))[1:] == [("tour/3", "active")]
+        assert (await notices_of(house))[NoticeKind.SEAT_CANCELLED] == 2
 
 
 async def test_a_cancelled_slot_is_refunded_whatever_the_terms():

@@ -530,3 +530,22 @@ async def test_an_unpaid_order_for_a_cancelled_day_is_told_why_it_ends():
     bodies = [body for _, _, body, _ in await new_mails(stage)]
     assert any("has cancelled the day that you booked" in body for body in bodies)
     assert not any("going" in body or "IBAN" in body for body in bodies)
+
+
+async def test_a_lapsed_waiting_order_gets_one_mail_that_names_only_its_own_day():
+    stage = await Stage().begin()
+    await stage.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
+    tickets = (Category("std", text("Day ticket"), ("all",), valid_days=("day-1",)),)
+    spec = event_spec(time_zone="UTC", pools=(PoolSpec("all", 1),), categories=tickets, waitlist=Waitlist(5))
+    event = await stage.event(spec.with_days(Day(f"day-{week}", *times(7 * week)) for week in (1, 2, 3)))
+    for name in ("Ada", "Bo"):
+        await stage.register(event, name)
+    await new_mails(stage)
+    stage.clock.ms += 9 * 24 * HOUR_MS
+    await stage.ask(Remind(), event, actor=Actor.SYSTEM)
+    ((name, _, body, entries),) = await new_mails(stage)
+    assert name == "Bo"
+    assert "no place became available in time" in body
+    assert "22 January" in body
+    assert "dates" not in body
+    assert {entry.start for entry in entries} == {TODAY + timedelta(7)}

@@ -180,7 +180,7 @@ async def _question(visitor: Visitor, order: Order, fields: Fields, queries: Que
 
 async def _change_of_money(visitor: Visitor, order: Order, fields: Fields, queries: Queries) -> str:
     view, stored = await queries.event(order.event.id), await queries.registration(order.registration.id)
-    return describe_change(visitor, view.event, stored, fields) if view and stored else ""
+    return await describe_change(visitor, view.event, stored, fields) if view and stored else ""
 
 
 def _is_paid_elsewhere(order: Order, number: str) -> bool:

@@ -5,10 +5,11 @@ from __future__ import annotations
 from veltrix.console.common.pages import Fields, Visitor
 from veltrix.domain.event import Event
 from veltrix.domain.registration import Registration
+from veltrix.domain.rules.changes import Fix
 from veltrix.domain.statement import Statement, if_moved, statement_of
 
 
-def describe_change(visitor: Visitor, event: Event, registration: Registration, fields: Fields) -> str:
+async def describe_change(visitor: Visitor, event: Event, registration: Registration, fields: Fields) -> str:
     """Empty if the form names no other ticket type, or no active seat."""
     target = event.spec.category(fields.get("category", ""))
     seat = next(
@@ -17,7 +18,9 @@ def describe_change(visitor: Visitor, event: Event, registration: Registration, 
     if target is None or seat is None or seat.category == target.key:
         return ""
     before = statement_of(event, registration)
-    after = statement_of(event, if_moved(event, registration, seat, target, visitor.fmt.now_ms))
+    as_checkout = await visitor.console.has_rules(event.id, Fix.ONE_ADMISSION.since)
+    moved = if_moved(event, registration, seat, target, visitor.fmt.now_ms, as_checkout=as_checkout)
+    after = statement_of(event, moved)
     words = visitor.text["ticket_change"]
     if before.total_minor == after.total_minor:
         return str(words["same"])

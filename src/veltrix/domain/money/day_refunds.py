@@ -116,6 +116,8 @@ def _is_pending(day: Day, registration: Registration) -> bool:
 def bought_days(spec: EventSpec, registration: Registration, ticket: Seat) -> list[Day]:
     """The days that a ticket's price was for. Whoever bought before the event had days has all."""
     keys = UNSET if registration.payment is UNSET else registration.payment.bought_days
+    if ticket.late_join:
+        keys = ticket.late_join.days
     return [
         day
         for day in spec.days

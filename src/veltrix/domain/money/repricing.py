@@ -1,6 +1,6 @@
-"""Quantity discounts after the purchase, by the terms of the purchase.
+"""Prices after the purchase, by the terms of the purchase: of seats that are added, changed or promoted.
 
-A ticket counts until its buyer returns it, so transfers and the organizer's cancellations change no price.
+A ticket counts for a quantity discount until its buyer returns it, even if it is transferred or cancelled.
 The discount that the remaining tickets lose is taken off the value of what is returned, before the refund
 terms apply. So the total never rises, and it does not matter which of two equal tickets is returned.
 """
@@ -13,12 +13,90 @@ from dataclasses import replace
 from msgspec import UNSET
 
 from veltrix.domain.amounts import in_turn
-from veltrix.domain.event import Event, EventSpec
+from veltrix.domain.codes import find_code
+from veltrix.domain.event import AccessCode, Category, Event, EventSpec
 from veltrix.domain.money.day_refunds import less_refunded_days
-from veltrix.domain.money.pricing import group_prices
-from veltrix.domain.money.refunds import coin_minor
-from veltrix.domain.orders.payment import GroupPrice
-from veltrix.domain.registration import Registration, Seat
+from veltrix.domain.money.pricing import counts_for_quantity, group_prices, price_with, prorated
+from veltrix.domain.money.refunds import bought_ms, coin_minor
+from veltrix.domain.orders.payment import GroupPrice, LateJoin
+from veltrix.domain.registration import SEATED, Registration, Seat
+
+
+def repriced(
+    event: Event, registration: Registration, seat: Seat, target: Category, code: AccessCode | None
+) -> Seat:
+    """The seat in this category, at the category's price for this order."""
+    list_minor = UNSET if seat.list_minor is UNSET else target.price_minor
+    target = prorated(event.spec, target, seat.late_join.at_ms if seat.late_join else bought_ms(registration))
+    price_minor = price_with(code, target)
+    moved = replace(
+        seat, category=target.key, currency=target.currency, group_price=UNSET, list_minor=list_minor
+    )
+    if registration.payment and registration.payment.discounts and counts_for_quantity(target):
+        moved.group_price = GroupPrice(target.price_minor, price_minor, price_minor)
+        moved.group_price = prices_in_group(event.spec, registration, (*registration.seats, moved))[
+            seat.number
+        ]
+        price_minor = moved.group_price.charged_minor
+    moved.price_minor = max(0, price_minor - seat.covered_minor - (seat.refunded_minor or 0))
+    moved = less_refunded_days(event, registration, moved)
+    extra_minor = moved.price_minor - seat.price_minor
+    if extra_minor > 0 and seat.downgrade_minor and seat.has_place and registration.status in SEATED:
+        # The undecided difference pays the higher price again.
+        moved.downgrade_minor = max(0, seat.downgrade_minor - extra_minor) or UNSET
+    return moved
+
+
+def add_priced_ticket(
+    event: Event, after: Registration, ticket: Seat, category: Category, now_ms: int, *, as_checkout: bool
+) -> None:
+    """Add a new ticket to an order. `as_checkout` is `Fix.ONE_ADMISSION`."""
+    if as_checkout and event.spec.prorated:
+        ticket.list_minor, ticket.late_join = category.price_minor, _late_join(event.spec, now_ms)
+    after.set_seats((*after.seats, repriced(event, after, ticket, category, None)))
+    if as_checkout:
+        share_quantity_discount(event, after)
+
+
+def prorate_waiting_tickets(event: Event, after: Registration, now_ms: int) -> None:
+    """Charge an order that has waited for the remaining days only. Its list prices and codes still apply,
+    and its total never rises."""
+    spec = event.spec
+    if not spec.prorated or now_ms < spec.starts_ms():
+        return
+    late_join, draft = _late_join(spec, now_ms), replace(after)
+
+    def priced_now(seat: Seat) -> Seat:
+        category = spec.category(seat.category)
+        if not (seat.active and category) or seat.addon or category.minimum_minor is not None:
+            return seat
+        if seat.list_minor is not UNSET:
+            category = replace(category, price_minor=seat.list_minor)
+        code = find_code(spec, seat.code) if seat.code else None
+        return repriced(event, draft, replace(seat, late_join=late_join), category, code)
+
+    for _ in range(2):  # quantity discounts rank the tickets by the prices of the first pass
+        draft.seats = tuple(map(priced_now, draft.seats))
+    if sum(seat.price_minor for seat in draft.seats) < sum(seat.price_minor for seat in after.seats):
+        after.seats = draft.seats
+
+
+def _late_join(spec: EventSpec, now_ms: int) -> LateJoin:
+    return LateJoin(now_ms, tuple(day.key for day in spec.coming_days(now_ms)))
+
+
+def share_quantity_discount(event: Event, after: Registration) -> None:
+    """Lower the prices of the tickets for which an added or changed ticket earns a discount."""
+    if _involves_previous_holder(after):
+        return
+    prices, seats = prices_in_group(event.spec, after, after.seats), list(after.seats)
+    for index, seat in enumerate(seats):
+        if not (seat.active and (old := seat.group_price)):
+            continue
+        if (change_minor := prices[seat.number].charged_minor - old.charged_minor) < 0:
+            price_minor = max(0, seat.price_minor + _present_value(event, after, seat, old, change_minor))
+            seats[index] = replace(seat, price_minor=price_minor, group_price=prices[seat.number])
+    after.seats = tuple(seats)
 
 
 def prices_in_group(
@@ -77,7 +155,7 @@ def _raise_prices(event: Event, after: Registration, returned: Mapping[int, int]
 
 
 def _present_value(event: Event, order: Registration, seat: Seat, price: GroupPrice, lost_minor: int) -> int:
-    """A lost discount shrinks like the seat's price has since, such as by refunded days."""
+    """A lost or gained discount shrinks like the seat's price has since, such as by refunded days."""
     if not price.charged_minor:
         return less_refunded_days(event, order, replace(seat, price_minor=lost_minor)).price_minor
     coin = coin_minor(seat.currency)

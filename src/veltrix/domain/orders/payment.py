@@ -51,6 +51,14 @@ class GroupPrice:
     charged_minor: int
 
 
+@dataclass(frozen=True, slots=True)
+class LateJoin:
+    """When a ticket gained its place after its order was placed, and the keys of the days that remained."""
+
+    at_ms: int
+    days: tuple[str, ...]
+
+
 class PaymentState(StrEnum):
     """Whether a registration is paid: money is due, all is paid, or a refund is owed."""
 

@@ -15,7 +15,7 @@ from veltrix.domain.facts import FactKind
 from veltrix.domain.money.pricing import price_with
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.registration import SEATED, AddOn, AddOnStatus, Registration, RegistrationStatus, Seat
-from veltrix.domain.rules.admission import category_refusal, closed_refusal, ticket_code
+from veltrix.domain.rules.admission import category_refusal, closed_refusal, has_lapsed, ticket_code
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import (
     active_seat,
@@ -58,6 +58,8 @@ def choose_addon(context: Context, body: ChooseAddOn) -> Decided:
         return refused(Refusal.FULL, f"there is no room in category {body.category!r}")
     addon = _new_addon(context, registration, ticket, body.category, code)
     addon.addon, addon.slot = AddOn(ticket.number, context.arrival, status), slot or UNSET
+    if has_lapsed(context, registration, addon, context.channel):
+        return refused(Refusal.CATEGORY_NOT_ON_SALE, "the ticket's days are over or cancelled")
     if status is AddOnStatus.GIVEN and registration.status in SEATED:
         addon = seated_addon(event, registration, addon, addon.price_minor, context.now_ms)
     after = next_version(context, registration)
@@ -94,12 +96,7 @@ def ordered_addons(context: Context, registration: Registration, body: Register)
         assert category is not None, "an unknown category is refused"
         addon = Seat(number, category.key, category.price_minor, category.currency)
         addon.slot = ordered_slot(body, number - event.next_seat)
-        need = event.need_of((addon.kind,))
-        status = _addon_status(context, need, free)
-        if status is AddOnStatus.GIVEN and free is not None:
-            take_seats(free, need)
-        addon.active = status is not AddOnStatus.FULL
-        addon.addon = AddOn(tickets[chosen.seat].number, context.arrival, status)
+        _decide_addon(context, addon, tickets[chosen.seat].number, free)
         yield addon
 
 
@@ -110,12 +107,18 @@ def redecide_addons(context: Context, seats: Sequence[Seat], free: dict[str, int
         if not seat.active or seat.addon is UNSET:
             yield seat
             continue
-        need = context.event.need_of((seat.kind,))
-        status = _addon_status(context, need, free)
-        if status is AddOnStatus.GIVEN and free is not None:
-            take_seats(free, need)
-        addon = AddOn(seat.addon.ticket, context.arrival, status)
-        yield replace(seat, active=status is not AddOnStatus.FULL, addon=addon)
+        addon = replace(seat)
+        _decide_addon(context, addon, seat.addon.ticket, free)
+        yield addon
+
+
+def _decide_addon(context: Context, addon: Seat, ticket: int, free: dict[str, int] | None) -> None:
+    """Give a new copy of an add-on its status, and take its place from `free`."""
+    need = context.event.need_of((addon.kind,))
+    status = _addon_status(context, need, free)
+    if status is AddOnStatus.GIVEN and free is not None:
+        take_seats(free, need)
+    addon.active, addon.addon = status is not AddOnStatus.FULL, AddOn(ticket, context.arrival, status)
 
 
 def _addon_status(context: Context, need: Need, free: dict[str, int] | None) -> AddOnStatus:

@@ -1,6 +1,6 @@
 """Checks whether a person may register or choose a category, before free seats are considered.
 
-Each `…_refusal` function returns the first reason to refuse, or None.
+Each `…_refusal` function returns the first reason to refuse, or None. `policies.py` says who is exempt.
 """
 
 from __future__ import annotations
@@ -17,7 +17,8 @@ from veltrix.domain.money.pricing import ordered_minor
 from veltrix.domain.money.transfer_calendar import offers_transfer
 from veltrix.domain.money.unpaid import mailbox_allowance, network_allowance, network_share
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import Origin, PaymentMethod, Registration, Seat
+from veltrix.domain.policies import Policy, SalesChannel, is_in_window
+from veltrix.domain.registration import Arrangement, Origin, PaymentMethod, Registration, Seat
 from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.events import finished_refusal
@@ -26,12 +27,12 @@ from veltrix.domain.slots.schedule import has_no_day_left
 
 
 def closed_refusal(context: Context) -> Decided | None:
-    """Why the event accepts no registrations now. Registration windows do not apply to organizers."""
+    """Why the event accepts no registrations now."""
     event = context.event.event
     if event.status is not EventStatus.OPEN:
         return finished_refusal(event) or refused(Refusal.NOT_OPEN, f"the event is {event.status}")
     windows = event.spec.windows
-    if not context.by_registrant or not windows:
+    if not windows or not context.enforces(Policy.EVENT_WINDOW):
         return None
     if any(window.contains(context.now_ms) for window in windows):
         return None
@@ -41,7 +42,7 @@ def closed_refusal(context: Context) -> Decided | None:
 
 
 def code_refusal(context: Context, body: Register) -> Decided | None:
-    """Why the access code is invalid or missing. Organizers need none."""
+    """Why the access code is invalid or missing."""
     spec = context.event.event.spec
     if not (spec.access_codes or spec.code_batches or context.event.locked):
         return None
@@ -53,7 +54,7 @@ def code_refusal(context: Context, body: Register) -> Decided | None:
 def _event_code_refusal(context: Context, body: Register) -> Decided | None:
     """For events in which any code locks the whole event. A registration is one use."""
     spec = context.event.event.spec
-    if not spec.access_codes or not context.by_registrant:
+    if not spec.access_codes or not context.enforces(Policy.ACCESS_CODE):
         return None
     if body.access_code is None:
         return refused(Refusal.ACCESS_CODE_REQUIRED, "registration needs an access code")
@@ -70,7 +71,7 @@ def _event_code_refusal(context: Context, body: Register) -> Decided | None:
 def _category_code_refusal(context: Context, body: Register) -> Decided | None:
     """For events in which a code locks only its categories. A ticket with its add-ons is one use."""
     event = context.event
-    locked = event.locked if context.by_registrant else frozenset()
+    locked = event.locked if context.enforces(Policy.ACCESS_CODE) else frozenset()
     if body.access_code is None and not locked:
         return None
     tickets = [{key} for key in body.categories]
@@ -96,9 +97,9 @@ def _category_code_refusal(context: Context, body: Register) -> Decided | None:
 
 
 def invitation_refusal(context: Context, body: Register) -> Decided | None:
-    """Why an invitation is missing, or cannot be accepted. Organizers need none."""
+    """Why an invitation is missing, or cannot be accepted."""
     if body.invitation is UNSET:
-        if context.event.event.spec.invited_only and context.by_registrant:
+        if context.event.event.spec.invited_only and context.enforces(Policy.INVITATION):
             return refused(Refusal.NOT_INVITED, "registration needs an invitation")
     elif is_invitation_used(context.event.code_uses, body.invitation.number):
         return refused(Refusal.INVITATION_USED, f"invitation {body.invitation.number} has a registration")
@@ -153,7 +154,7 @@ def party_refusal(context: Context, body: Register) -> Decided | None:
         category = spec.category(key)
         if category is None:
             return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
-        if context.by_registrant and not is_on_sale(context, category):
+        if not is_on_sale(context, category, context.channel):
             off_sale = key
     if off_sale is not None:
         return refused(Refusal.CATEGORY_NOT_ON_SALE, f"category {off_sale!r} is not on sale now")
@@ -170,30 +171,45 @@ def category_refusal(context: Context, key: str, code: AccessCode | None) -> Dec
     category = context.event.event.spec.category(key)
     if category is None:
         return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
-    if not context.by_registrant:
-        return None
-    if not is_on_sale(context, category):
+    if not is_on_sale(context, category, context.channel):
         return refused(Refusal.CATEGORY_NOT_ON_SALE, f"category {key!r} is not on sale now")
-    if key in context.event.locked and (code is None or not code.unlocks((key,))):
+    needs_code = key in context.event.locked and context.enforces(Policy.ACCESS_CODE)
+    if needs_code and (code is None or not code.unlocks((key,))):
         detail = f"category {key!r} is only for people with a code for it"
         return refused(Refusal.CATEGORY_NOT_ON_SALE, detail)
     return None
 
 
-def is_on_sale(context: Context, category: Category) -> bool:
-    if context.has(Fix.DAY_TICKETS) and has_no_day_left(context.event.event.spec, category, context.now_ms):
-        return False
-    return category.window is None or category.window.contains(context.now_ms)
+def is_on_sale(context: Context, category: Category, channel: SalesChannel = SalesChannel.CHECKOUT) -> bool:
+    """`policies.is_offered` by the partition's rules version."""
+    event, now_ms = context.event, context.now_ms
+    if context.has(Fix.ONE_ADMISSION):
+        is_over = event.lapses.offered_until_ms(category.key, channel) <= now_ms
+    else:
+        checks_days = channel is SalesChannel.CHECKOUT and context.has(Fix.DAY_TICKETS)
+        is_over = checks_days and has_no_day_left(event.event.spec, category, now_ms)
+    return not is_over and is_in_window(category, now_ms, channel)
+
+
+def has_lapsed(context: Context, order: Registration, seat: Seat, channel: SalesChannel) -> bool:
+    """Whether the seat's days or its slot rule out that it gains a place."""
+    until_ms = context.event.lapses.seat_until_ms(order, seat, channel)
+    return until_ms <= context.now_ms and context.has(Fix.ONE_ADMISSION)
 
 
 def is_paid_to_organizer(context: Context, body: Register) -> bool:
-    """Then the organizer says what the price was."""
-    return body.paid is True and not context.by_registrant
+    return body.paid is True and not context.enforces(Policy.LIST_PRICE)
+
+
+def states_prices(context: Context, body: Register) -> bool:
+    """Whether `Register.prices` are amounts that were paid, instead of a buyer's choice."""
+    is_paid_elsewhere = body.arrangement is Arrangement.PAID_ELSEWHERE and context.has(Fix.ONE_ADMISSION)
+    return is_paid_elsewhere or is_paid_to_organizer(context, body)
 
 
 def price_refusal(context: Context, body: Register) -> Decided | None:
     """Why a price that the buyer chose is not accepted. The minimum does not apply to organizers."""
-    if body.arrangement is not UNSET and context.by_registrant:
+    if body.arrangement is not UNSET and context.enforces(Policy.LIST_PRICE):
         return refused(Refusal.PRICE_REFUSED, "only the organizer makes an arrangement")
     if body.prices is UNSET:
         return None
@@ -201,9 +217,9 @@ def price_refusal(context: Context, body: Register) -> Decided | None:
         category = context.event.event.spec.category(key)
         if price_minor is None or category is None:
             continue
-        if category.minimum_minor is None and not is_paid_to_organizer(context, body):
+        if category.minimum_minor is None and not states_prices(context, body):
             return refused(Refusal.PRICE_REFUSED, f"category {key!r} has a fixed price")
-        minimum_minor = (category.minimum_minor or 0) if context.by_registrant else 0
+        minimum_minor = (category.minimum_minor or 0) if context.enforces(Policy.LIST_PRICE) else 0
         if not minimum_minor <= price_minor <= limits.PRICE_MAX_MINOR:
             return refused(Refusal.PRICE_REFUSED, f"category {key!r} costs at least {minimum_minor}")
     return None
@@ -215,8 +231,8 @@ def payment_method_refusal(context: Context, body: Register) -> Decided | None:
             return refused(Refusal.PAYMENT_REFUSED, f"{body.payment} is not offered")
     elif (
         body.visit is UNSET
-        and context.by_registrant
         and bank_transfers_ended(context)
+        and context.enforces(Policy.TRANSFER_CALENDAR)
         and any(ordered_minor(context.event.event.spec, body, context.now_ms))
     ):
         return refused(Refusal.PAYMENT_REFUSED, "it is too late for a transfer")
@@ -227,7 +243,7 @@ def _may_transfer_late(context: Context, body: Register) -> bool:
     """The calendar binds neither the organizer nor an order that is rebooked."""
     spec = context.event.event.spec
     transfer = spec.payment.transfer if spec.payment and body.payment is PaymentMethod.TRANSFER else None
-    is_purchase = context.by_registrant and body.order is UNSET
+    is_purchase = context.enforces(Policy.TRANSFER_CALENDAR) and body.order is UNSET
     return not is_purchase and transfer is not None and transfer.offered(context.now_ms, spec.starts_ms())
 
 

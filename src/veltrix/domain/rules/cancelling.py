@@ -10,10 +10,8 @@ from veltrix.domain.commands import Cancel
 from veltrix.domain.facts import (
     APPLICATION_WITHDRAWN,
     DATE_CHANGED,
-    DAYS_CANCELLED,
     ENTRY_WITHDRAWN,
     INVITATION_DECLINED,
-    SLOT_CANCELLED,
     SUSPICIOUS,
     FactKind,
 )
@@ -37,8 +35,8 @@ from veltrix.domain.rules.lookup import (
     not_active,
 )
 from veltrix.domain.rules.settlement import confirm_if_paid, grant_paid_addons
-from veltrix.domain.slots.cancelled_days import seats_on_cancelled_days
-from veltrix.domain.slots.schedule import closed_slots, has_begun_slot, seats_in_slots
+from veltrix.domain.slots.cancelled_days import called_off_reason
+from veltrix.domain.slots.schedule import has_begun_slot
 
 
 def cancel(context: Context, body: Cancel) -> Decided:
@@ -79,7 +77,7 @@ def cancel(context: Context, body: Cancel) -> Decided:
     settle(context.event.event, after)
     grant_paid_addons(context, after)
     reason = DATE_CHANGED if body.moved else INVITATION_DECLINED if body.declines else None
-    reason = _called_off_reason(context, registration, numbers) or reason
+    reason = called_off_reason(context.event.event.spec, registration, numbers) or reason
     if body.suspicious:
         reason = SUSPICIOUS
         _mark_suspicious(after)
@@ -91,15 +89,6 @@ def cancel(context: Context, body: Cancel) -> Decided:
             after.entry = after.entry and replace(after.entry, listed=False)
     fact = context.fact(kind, after, seat=seat_number, reason=reason)
     return accepted(fact, *confirm_if_paid(context, after, reason))
-
-
-def _called_off_reason(context: Context, registration: Registration, numbers: set[int]) -> str | None:
-    spec = context.event.event.spec
-    if seats_in_slots(registration, closed_slots(spec, registration)) >= numbers:
-        return SLOT_CANCELLED
-    if seats_on_cancelled_days(spec, registration) >= numbers:
-        return DAYS_CANCELLED
-    return None
 
 
 def _mark_suspicious(after: Registration) -> None:

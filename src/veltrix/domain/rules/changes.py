@@ -93,6 +93,7 @@ class Fix(Enum):
     FEES_ELSEWHERE = 12, "refund terms for tickets that were paid elsewhere"
     EXACT_PARTIAL_REFUND = 12, "exact partial refunds for cancelled events"
     COUNT_MAILBOX_REFUSALS = MAILBOX_COUNT_RULES, "counting all orders refused for unpaid seats"
+    ONE_ADMISSION = 13, "the same checks and prices for every way to a ticket"
 
     def __init__(self, since: int, summary: str) -> None:
         self.since = since

@@ -13,13 +13,15 @@ from veltrix.domain.event import AccessCode, Category, Event
 from veltrix.domain.events.programme import seat_kind, split_seat_kind
 from veltrix.domain.facts import TICKET_ADDED, TICKET_CLAIMED, FactKind
 from veltrix.domain.money.allocation import rates_of, settle
-from veltrix.domain.money.day_refunds import less_refunded_days, record_refunded_days
+from veltrix.domain.money.day_refunds import record_refunded_days
 from veltrix.domain.money.fees import charge_downgrade_fee
-from veltrix.domain.money.pricing import counts_for_quantity, price_with, prorated
-from veltrix.domain.money.refunds import bought_ms
-from veltrix.domain.money.repricing import prices_in_group, reprice_after_change
+from veltrix.domain.money.repricing import (
+    add_priced_ticket,
+    reprice_after_change,
+    repriced,
+    share_quantity_discount,
+)
 from veltrix.domain.money.unpaid import unpaid_tickets
-from veltrix.domain.orders.payment import GroupPrice
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.passes import cards_of
 from veltrix.domain.registration import SEATED, UNDECIDED, Registration, RegistrationStatus, Seat
@@ -65,6 +67,8 @@ def move(context: Context, body: Move) -> Decided:
     if context.by_registrant and old and new and old.category != new.category:
         before = reprice_after_change(context.event.event, registration, after, old, new)
         charge_downgrade_fee(context.event.event, before, after, body.seat, context.now_ms)
+    if old and new and old.category != new.category and context.has(Fix.ONE_ADMISSION):
+        share_quantity_discount(context.event.event, after)
     record_refunded_days(context.event.event, registration, after, as_deducted=context.has(Fix.DEDUCTED_DAYS))
     settle(context.event.event, after)
     if not _is_exempt_from_unpaid_limit(registration):
@@ -145,28 +149,6 @@ def _is_exempt_from_unpaid_limit(registration: Registration) -> bool:
     return registration.status in UNDECIDED and (entry is UNSET or entry.listed)
 
 
-def repriced(
-    event: Event, registration: Registration, seat: Seat, target: Category, code: AccessCode | None
-) -> Seat:
-    """The seat in another category, at that one's price for this order."""
-    target = prorated(event.spec, target, bought_ms(registration))
-    price_minor = price_with(code, target)
-    moved = replace(seat, category=target.key, currency=target.currency, group_price=UNSET)
-    if registration.payment and registration.payment.discounts and counts_for_quantity(target):
-        moved.group_price = GroupPrice(target.price_minor, price_minor, price_minor)
-        moved.group_price = prices_in_group(event.spec, registration, (*registration.seats, moved))[
-            seat.number
-        ]
-        price_minor = moved.group_price.charged_minor
-    moved.price_minor = max(0, price_minor - seat.covered_minor - (seat.refunded_minor or 0))
-    moved = less_refunded_days(event, registration, moved)
-    extra_minor = moved.price_minor - seat.price_minor
-    if extra_minor > 0 and seat.downgrade_minor and seat.has_place and registration.status in SEATED:
-        # The undecided difference pays the higher price again.
-        moved.downgrade_minor = max(0, seat.downgrade_minor - extra_minor) or UNSET
-    return moved
-
-
 def _why_organizer_moves(context: Context, registration: Registration, key: str) -> str | None:
     """An approval for the event covers all its tickets, except those with an approval of their own."""
     spec = context.event.event.spec
@@ -233,6 +215,8 @@ def add_ticket(context: Context, body: AddTicket) -> Decided:
     category = event.event.spec.category(body.category)
     if category is None or category.addon_to is not None:
         return refused(Refusal.UNKNOWN_CATEGORY, f"there is no ticket {body.category!r}")
+    if refusal := category_refusal(context, body.category, None):
+        return refusal
     if len(registration.tickets()) >= limits.SEATS_PER_REGISTRATION_MAX:
         return refused(Refusal.SEATS_PER_PERSON, f"it has {limits.SEATS_PER_REGISTRATION_MAX} tickets")
     slot = chosen_slot(
@@ -246,9 +230,15 @@ def add_ticket(context: Context, body: AddTicket) -> Decided:
     ticket = Seat(event.next_seat, body.category, category.price_minor, category.currency)
     ticket.slot = slot or UNSET
     after = next_version(context, registration)
-    after.set_seats((*registration.seats, repriced(event.event, registration, ticket, category, None)))
+    as_checkout = context.has(Fix.ONE_ADMISSION)
+    add_priced_ticket(event.event, after, ticket, category, context.now_ms, as_checkout=as_checkout)
     record_refunded_days(event.event, registration, after, as_deducted=context.has(Fix.DEDUCTED_DAYS))
-    return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=TICKET_ADDED))
+    fact = context.fact(FactKind.REGISTRATION_CHANGED, after, reason=TICKET_ADDED)
+    if after.total_minor() >= registration.total_minor():
+        return accepted(fact)
+    settle(event.event, after)  # the discount exceeds the new ticket's price, so a hold may be paid now
+    grant_paid_addons(context, after)
+    return accepted(fact, *confirm_if_paid(context, after))
 
 
 def party_size(registration: Registration) -> int:

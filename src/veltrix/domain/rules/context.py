@@ -6,10 +6,11 @@ from dataclasses import dataclass
 
 from msgspec import UNSET, UnsetType
 
-from veltrix.domain.commands import Envelope
+from veltrix.domain.commands import Envelope, Register
 from veltrix.domain.event import Event
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.policies import OVERRIDES, Policy, SalesChannel
 from veltrix.domain.registration import Registration
 from veltrix.domain.rules.changes import Fix
 from veltrix.domain.state import EventState, PartitionState
@@ -32,6 +33,19 @@ class Context:
 
     def has(self, fix: Fix) -> bool:
         return self.state.rules_version >= fix.since
+
+    @property
+    def channel(self) -> SalesChannel:
+        """The way in which this command asks for new seats."""
+        if self.by_registrant:
+            return SalesChannel.CHECKOUT
+        body = self.envelope.body
+        if isinstance(body, Register) and body.device is not UNSET and self.has(Fix.ONE_ADMISSION):
+            return SalesChannel.BOX_OFFICE
+        return SalesChannel.ORGANIZER
+
+    def enforces(self, policy: Policy) -> bool:
+        return policy not in OVERRIDES[self.channel]
 
     def fact(
         self,

@@ -17,11 +17,14 @@ from veltrix.domain.event import EventSpec
 from veltrix.domain.money.bookings import is_incomplete
 from veltrix.domain.money.transfer_calendar import grace_end_ms
 from veltrix.domain.money.unpaid import is_provisional
+from veltrix.domain.policies import SalesChannel
 from veltrix.domain.registration import PaymentMethod, Registration, RegistrationStatus, Seat
+from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context
-from veltrix.domain.rules.lookup import payment_of
+from veltrix.domain.rules.lookup import payment_of, seats_with
 from veltrix.domain.rules.settlement import firm_total_minor
 from veltrix.domain.seating import hold_end_ms
+from veltrix.domain.state import EventState
 
 
 def move_deadlines(after: Registration, new_deadline_ms: Callable[[int], int]) -> None:
@@ -54,12 +57,39 @@ def addon_held_until(seat: Seat, until_ms: int) -> Seat:
     return replace(seat, addon=replace(seat.addon, until_ms=until_ms))
 
 
+def limit_holds(event: EventState, after: Registration, now_ms: int) -> None:
+    """End a new hold with the last day or slot of its seats. A hold that begins after that time is meant to:
+    an organizer has made it, or a payment is being decided."""
+    before = event.registrations.get(after.id)
+    is_new = before is None or before.hold_number != after.hold_number
+    if is_new and after.status is RegistrationStatus.HELD:
+        until_ms = _usable_until_ms(event, after, after.tickets())
+        if now_ms < until_ms < (after.hold_deadline_ms or 0):
+            after.hold_deadline_ms = until_ms
+    for seat in after.seats:
+        if (
+            seat.held_until_ms
+            and now_ms < (until_ms := _usable_until_ms(event, after, [seat])) < seat.held_until_ms
+        ):
+            after.set_seats(seats_with(after, addon_held_until(seat, until_ms)))
+
+
+def _usable_until_ms(event: EventState, order: Registration, seats: list[Seat]) -> int:
+    return max(
+        [event.lapses.seat_until_ms(order, seat, SalesChannel.RESERVATION) for seat in seats], default=0
+    )
+
+
 def grant_grace(context: Context, after: Registration) -> bool:
     """Continue the holds whose bank transfer has just become overdue. True if there are any."""
     spec, payment, due_ms = context.event.event.spec, after.payment, after.hold_deadline_ms
     if not (spec.transfer_grace_days and due_ms and payment and payment.method is PaymentMethod.TRANSFER):
         return False
     until_ms = grace_end_ms(spec, due_ms)
+    if context.has(Fix.ONE_ADMISSION):
+        due_addons = [seat for seat in after.seats if seat.held_until_ms == due_ms]
+        held = after.tickets() if after.status is RegistrationStatus.HELD else due_addons
+        until_ms = min(until_ms, _usable_until_ms(context.event, after, held))
     if until_ms <= context.now_ms or is_provisional(after) or is_incomplete(after):
         return False
     if after.status is not RegistrationStatus.HELD:

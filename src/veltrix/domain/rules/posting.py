@@ -15,12 +15,19 @@ from veltrix.domain.journal import charges_between, entries_between
 from veltrix.domain.money.allocation import settle
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.domain.rules.bridge.accounts import account_of, open_account
+from veltrix.domain.rules.deadlines import limit_holds
 from veltrix.domain.rules.invoices import update_invoice
 from veltrix.domain.rules.spots.assigning import assign_spots
 from veltrix.domain.state import EventState
 
 _NOTHING: Final = Account("")
 _MINUTE_MS: Final = 60_000
+
+
+def limit_holds_and_complete(event: EventState, fact: Fact, now_ms: int) -> None:
+    if event.lapses.are_possible and fact.registration and fact.registration.hold_deadline_ms:
+        limit_holds(event, fact.registration, now_ms)
+    complete_fact(event, fact, now_ms)
 
 
 def complete_fact(event: EventState, fact: Fact, now_ms: int) -> None:

@@ -9,6 +9,7 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.account import Account, MoneySource, ReceivedPayment
+from veltrix.domain.amounts import in_turn, spread
 from veltrix.domain.codes import find_code, times_used
 from veltrix.domain.commands import Register
 from veltrix.domain.draws.model import DrawPhase, Entry
@@ -26,6 +27,7 @@ from veltrix.domain.money.pricing import (
 )
 from veltrix.domain.money.refunds import promised_now
 from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.policies import Policy
 from veltrix.domain.registration import (
     Arranged,
     Arrangement,
@@ -54,13 +56,15 @@ from veltrix.domain.rules.admission import (
     person_limit_refusal,
     price_refusal,
     second_application_refusal,
+    states_prices,
     waitlist_refusal,
 )
+from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context, accepted, by_device, refused
 from veltrix.domain.rules.lookup import addon_seats, next_version, payment_of
 from veltrix.domain.rules.slots.choosing import ordered_slot, ticket_kinds, with_chosen_slots
 from veltrix.domain.rules.spots.assigning import note_wishes
-from veltrix.domain.seating import can_seat, could_ever_fit, first_hold_s, new_deadline_ms
+from veltrix.domain.seating import can_seat, could_ever_fit, give_seats
 
 
 def register(context: Context, body: Register) -> Decided:
@@ -85,10 +89,7 @@ def register(context: Context, body: Register) -> Decided:
 
 
 def _register(context: Context, body: Register, replaced: Sequence[Registration]) -> Decided:
-    """Seat or waitlist all tickets together. Add-ons are decided one by one, and never delay a ticket.
-
-    An occurrence of a booking is always held at first, until the others have seats too.
-    """
+    """Seat or waitlist all tickets together. Add-ons are decided one by one, and never delay a ticket."""
     slot_refusal = None
     if context.event.has_slots or body.slots is not UNSET:
         timed = with_chosen_slots(context, body)
@@ -128,15 +129,9 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
         note_wishes(event, registration, body.spots)
     if is_paid_to_organizer(context, body):
         _receive_total(context, registration, body.paid_by or MoneySource.BY_HAND)
-    ttl_s = first_hold_s(event, registration)
-    if ttl_s is None and body.booking is not UNSET:
-        ttl_s = limits.BOOKING_HOLD_S
-    if ttl_s is None:
+    give_seats(event, registration, context.now_ms, has_waited=False)
+    if registration.hold_deadline_ms is None:
         return accepted(context.fact(FactKind.REGISTRATION_CONFIRMED, registration))
-    registration.status, registration.hold_number = RegistrationStatus.HELD, 1
-    registration.hold_deadline_ms = new_deadline_ms(
-        event, registration, context.now_ms, context.now_ms + ttl_s * 1000
-    )
     return accepted(context.fact(FactKind.REGISTRATION_HELD, registration))
 
 
@@ -160,11 +155,11 @@ def _receive_total(context: Context, registration: Registration, source: MoneySo
 
 def _is_stranger(context: Context, body: Register) -> bool:
     """Whoever the organizer adds or invites needs no approval, and no luck."""
-    return context.by_registrant and body.invitation is UNSET
+    return context.enforces(Policy.SELECTION) and body.invitation is UNSET
 
 
 def _must_apply(context: Context, body: Register) -> bool:
-    return _is_stranger(context, body) and context.event.event.spec.needs_approval_for(body.categories)
+    return context.event.event.spec.needs_approval_for(body.categories) and _is_stranger(context, body)
 
 
 def _enter(context: Context, body: Register) -> Decided:
@@ -315,17 +310,23 @@ def _with_seats(context: Context, body: Register, status: RegistrationStatus) ->
         registration.access_code = None  # it counts for each ticket instead
         code = find_code(spec, body.access_code)
     if code is not None or spec.quantity_discounts or spec.prorated:
-        _apply_discounts(context, code, registration)
+        _apply_discounts(context, body, code, registration)
     if body.arrangement is not UNSET:
-        left_minor = max(0, body.covered_minor or 0)
-        for seat in registration.seats:
-            covered_minor = seat.price_minor
-            if body.arrangement is Arrangement.PAY_LATER:
-                covered_minor = min(covered_minor, left_minor)
-                left_minor -= covered_minor
-            seat.arranged = Arranged(body.arrangement, covered_minor)
-            seat.price_minor -= covered_minor
+        _arrange(context, registration.seats, body.arrangement, max(0, body.covered_minor or 0))
     return registration
+
+
+def _arrange(context: Context, seats: Sequence[Seat], arrangement: Arrangement, stated_minor: int) -> None:
+    """Take what the arrangement covers off the prices. An amount paid elsewhere is recorded in full."""
+    covered = {seat.number: seat.price_minor for seat in seats}
+    is_total = arrangement is Arrangement.PAID_ELSEWHERE or stated_minor > sum(covered.values())
+    if stated_minor and is_total and any(covered.values()) and context.has(Fix.ONE_ADMISSION):
+        covered = spread(stated_minor, covered)
+    elif arrangement is Arrangement.PAY_LATER:
+        covered = dict(in_turn(stated_minor, covered.items()))
+    for seat in seats:
+        seat.arranged = Arranged(arrangement, covered.get(seat.number, 0))
+        seat.price_minor = 0 if is_total else seat.price_minor - seat.covered_minor
 
 
 def _tickets(context: Context, body: Register) -> tuple[Seat, ...]:
@@ -336,7 +337,7 @@ def _tickets(context: Context, body: Register) -> tuple[Seat, ...]:
         assert category is not None, "an unknown category is refused"
         chosen_minor = next(chosen, None)
         price_minor = price_with(None, category, chosen_minor) if body.visit is UNSET else 0
-        if chosen_minor is not None and is_paid_to_organizer(context, body):
+        if chosen_minor is not None and states_prices(context, body):
             price_minor = chosen_minor
         tickets.append(Seat(number, key, price_minor, category.currency))
     if body.slots is not UNSET:
@@ -373,8 +374,10 @@ def _new_payment(context: Context, body: Register) -> Payment | UnsetType:
     )
 
 
-def _apply_discounts(context: Context, code: AccessCode | None, registration: Registration) -> None:
-    """Lower the prices to those of `price_lines`. Tickets that a pass pays for stay free."""
+def _apply_discounts(
+    context: Context, body: Register, code: AccessCode | None, registration: Registration
+) -> None:
+    """Lower the prices to those of `price_lines`. Stated prices stay, and so do free visits of a pass."""
     attendees = [[ticket, *addon_seats(registration, ticket.number)] for ticket in registration.tickets()]
     choices = [
         TicketChoice(ticket.category, tuple(addon.category for addon in addons), ticket.price_minor)
@@ -385,12 +388,17 @@ def _apply_discounts(context: Context, code: AccessCode | None, registration: Re
         left = None if code.uses is None else code.uses - times_used(context.event.code_uses, code.hash)
         applied = AppliedCode(code, left)
     lines = price_lines(spec, choices, applied, context.now_ms)
+    stated = dict(enumerate(body.prices)) if body.prices and states_prices(context, body) else {}
+    is_explicit = context.has(Fix.ONE_ADMISSION) and body.visit is UNSET
     for seat, line in zip((seat for seats in attendees for seat in seats), lines, strict=True):
         if code is not None and line.uses_code:
             seat.code = code.hash
-        elif seat.price_minor != (spec.category(seat.category) or line.category).price_minor:
-            continue  # somebody has chosen its price
-        seat.price_minor, seat.group_price = (
-            min(seat.price_minor, line.price_minor),
-            line.group_price or UNSET,
-        )
+        if is_explicit:
+            keeps_price = seat.addon is UNSET and stated.get(line.ticket) is not None
+            seat.list_minor = seat.price_minor if spec.prorated else UNSET
+        else:
+            list_minor = (spec.category(seat.category) or line.category).price_minor
+            keeps_price = not line.uses_code and seat.price_minor != list_minor
+        if not keeps_price:
+            seat.price_minor = min(seat.price_minor, line.price_minor)
+            seat.group_price = line.group_price or UNSET

@@ -33,6 +33,7 @@ class RuleSet:
     fact is applied. It sees promotions too, and gets the log time. `limits` is the module with the version's
     limits. `promotes_in_rounds`: a promotion can make others due, because its add-ons then join the waitlist.
     `preceding` lists what is decided before a command of an event with days, as if it had arrived first.
+    `ends_lapsed`: `promotions` also cancels lapsed seats, so time alone can make it due.
     """
 
     steps: Steps
@@ -41,3 +42,4 @@ class RuleSet:
     limits: ModuleType
     promotes_in_rounds: bool = True
     preceding: Callable[[EventState, Command], Sequence[Command]] | None = None
+    ends_lapsed: bool = False

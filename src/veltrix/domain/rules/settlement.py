@@ -14,19 +14,19 @@ from msgspec import UNSET
 
 from veltrix.domain.account import Pot
 from veltrix.domain.amounts import in_turn
-from veltrix.domain.codes import find_code, is_invitation_used, times_used
 from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import LATE_PAYMENT, Fact, FactKind
 from veltrix.domain.money.bookkeeper import Bookkeeper, position_of
-from veltrix.domain.money.day_refunds import apply_missed_reductions
+from veltrix.domain.policies import SalesChannel
 from veltrix.domain.registration import SEATED, AddOnStatus, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.addons import addon_conflict
-from veltrix.domain.rules.admission import person_limit_refusal
+from veltrix.domain.rules.admission import has_lapsed
+from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context
+from veltrix.domain.rules.granting import readmit
 from veltrix.domain.rules.lookup import is_addon_to, next_version
 from veltrix.domain.seating import can_seat, has_room, must_queue, take_seats
 from veltrix.domain.slots.cancelled_days import seats_on_cancelled_days
-from veltrix.domain.waitlist import Need
 
 
 class Settlement(NamedTuple):
@@ -43,9 +43,8 @@ def settle_payment(context: Context, after: Registration, amount_minor: int, per
         after.status = RegistrationStatus.CONFIRMED
         settlement = Settlement(FactKind.REGISTRATION_CONFIRMED)
     elif amount_minor > 0 and can_reinstate(context, after, person, after.spendable_minor()):
-        _reinstate(after)
-        apply_missed_reductions(context.event.event.spec, after)
-        take_seats(free, _need_of_tickets(context, after))
+        _reinstate(context, after)
+        take_seats(free, context.event.need_of(after.ticket_kinds()))
         settlement = Settlement(FactKind.REGISTRATION_CONFIRMED, LATE_PAYMENT)
     grant_paid_addons(context, after, free if amount_minor > 0 else None)
     return settlement
@@ -97,45 +96,22 @@ def waive_shortfall(after: Registration) -> None:
 
 def can_reinstate(context: Context, registration: Registration, person: str, paid_minor: int) -> bool:
     """Whether an expired registration gets its tickets back if `paid_minor` is paid in all."""
-    event, tickets = context.event.event, registration.tickets()
+    event, trial = context.event.event, registration.following(context.now_ms)
+    trial.status = RegistrationStatus.CONFIRMED
+    priced = trial if context.has(Fix.ONE_ADMISSION) else registration
     return (
         registration.status is RegistrationStatus.EXPIRED
         and person == registration.person
         and registration.visit is UNSET  # otherwise its pass has got the visit back
         and event.status in (EventStatus.OPEN, EventStatus.CLOSED)
         and context.now_ms < event.spec.ends_ms()
-        and not seats_on_cancelled_days(event.spec, registration)
-        and person_limit_refusal(context, person, len(tickets)) is None
-        and paid_minor >= sum(ticket.price_minor for ticket in tickets)
-        and codes_have_uses_left(context, registration)
-        and not _was_invitation_used_again(context, registration)
-        and can_seat(context.event, _need_of_tickets(context, registration))
+        and readmit(context, trial, SalesChannel.RESERVATION) is None
+        and paid_minor >= sum(ticket.price_minor for ticket in priced.tickets())
+        and can_seat(context.event, context.event.need_of(trial.ticket_kinds()))
     )
 
 
-def codes_have_uses_left(context: Context, registration: Registration) -> bool:
-    uses = Counter(ticket.code for ticket in registration.tickets() if ticket.code is not UNSET)
-    if registration.access_code is not None:
-        uses[registration.access_code] += 1
-    for name, count in uses.items():
-        code = find_code(context.event.event.spec, name)
-        limit = None if code is None else code.uses
-        if limit is not None and times_used(context.event.code_uses, name) + count > limit:
-            return False
-    return True
-
-
-def _was_invitation_used_again(context: Context, registration: Registration) -> bool:
-    if registration.invitation is UNSET or registration.uses_invitation:
-        return False
-    return is_invitation_used(context.event.code_uses, registration.invitation)
-
-
-def _need_of_tickets(context: Context, registration: Registration) -> Need:
-    return context.event.need_of(tuple(ticket.kind for ticket in registration.tickets()))
-
-
-def _reinstate(after: Registration) -> None:
+def _reinstate(context: Context, after: Registration) -> None:
     """Confirm the tickets of an expired registration, without fees. Its add-ons need free seats again."""
     if after.account is not UNSET:
         books, tickets = Bookkeeper(after.account), {ticket.number for ticket in after.tickets()}
@@ -144,6 +120,7 @@ def _reinstate(after: Registration) -> None:
             books.move(position, position._replace(pot=Pot.UNASSIGNED, seat=seat_number), part.amount_minor)
         after.account = books.account()
     after.status = RegistrationStatus.CONFIRMED
+    readmit(context, after, SalesChannel.RESERVATION)
     seats = (expired_addon(seat) if seat.active and seat.addon else seat for seat in after.seats)
     after.seats = tuple(replace(seat, kept_minor=UNSET) if seat.active else seat for seat in seats)
 
@@ -162,7 +139,7 @@ def grant_paid_addons(context: Context, after: Registration, free: dict[str, int
             if seat.addon is UNSET or seat.price_minor > spare_minor:
                 continue
             if seat.held_until_ms is None:
-                if free is None or not _can_reinstate_addon(context, seats, seat, free):
+                if free is None or not _can_reinstate_addon(context, after, seats, seat, free):
                     continue
                 take_seats(free, context.event.need_of((seat.kind,)))
             seats[index] = granted_addon(seat)
@@ -170,7 +147,9 @@ def grant_paid_addons(context: Context, after: Registration, free: dict[str, int
     after.set_seats(tuple(seats))
 
 
-def _can_reinstate_addon(context: Context, seats: list[Seat], addon: Seat, free: dict[str, int]) -> bool:
+def _can_reinstate_addon(
+    context: Context, order: Registration, seats: list[Seat], addon: Seat, free: dict[str, int]
+) -> bool:
     if addon.addon is UNSET or addon.addon.status is not AddOnStatus.EXPIRED:
         return False
     number, need = addon.addon.ticket, context.event.need_of((addon.kind,))
@@ -178,6 +157,7 @@ def _can_reinstate_addon(context: Context, seats: list[Seat], addon: Seat, free:
     other_addons = [seat.kind for seat in seats if seat.active and is_addon_to(seat, number)]
     return (
         ticket.active
+        and not has_lapsed(context, order, addon, SalesChannel.RESERVATION)
         and addon_conflict(context, ticket.category, other_addons, addon.kind) is None
         and has_room(free, need)
         and not must_queue(context.event, need, free)

@@ -16,6 +16,7 @@ from veltrix.domain.rules import (
     checkouts,
     erasure,
     events,
+    granting,
     holds,
     invoices,
     passes,
@@ -29,7 +30,7 @@ from veltrix.domain.rules import (
     transfers,
 )
 from veltrix.domain.rules.bridge.commands import for_current_rules
-from veltrix.domain.rules.changes import NEW_COMMANDS
+from veltrix.domain.rules.changes import NEW_COMMANDS, Fix
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.draws import drawing, verification
 from veltrix.domain.rules.rule_set import RuleSet, Steps
@@ -107,8 +108,14 @@ _STEPS: Final[Steps] = {
 
 def rules_of(version: int) -> RuleSet:
     steps = {kind: step for kind, step in _STEPS.items() if NEW_COMMANDS.get(kind, BASE_RULES) <= version}
+    ends_lapsed = version >= Fix.ONE_ADMISSION.since
     return RuleSet(
-        steps, seating.promotions, posting.complete_fact, limits, preceding=refunds.pending_day_refunds
+        steps,
+        granting.promotions if ends_lapsed else seating.promotions,
+        posting.limit_holds_and_complete if ends_lapsed else posting.complete_fact,
+        limits,
+        preceding=refunds.pending_day_refunds,
+        ends_lapsed=ends_lapsed,
     )
 
 

@@ -6,7 +6,9 @@ from dataclasses import replace
 
 from veltrix.domain import limits
 from veltrix.domain.event import EventSpec, PoolSpec
+from veltrix.domain.facts import DAYS_CANCELLED, SLOT_CANCELLED
 from veltrix.domain.registration import Registration, Seat
+from veltrix.domain.slots.schedule import closed_slots, seats_in_slots
 
 
 def with_lifted_day_limits(spec: EventSpec) -> EventSpec:
@@ -38,6 +40,15 @@ def seats_on_cancelled_days(spec: EventSpec, registration: Registration) -> set[
 def seats_on_refunded_days(spec: EventSpec, registration: Registration) -> set[int]:
     """Those of `seats_on_cancelled_days` whose days were all cancelled with a refund."""
     return _seats_only_on(spec, registration, {day.key for day in spec.days if day.refund})
+
+
+def called_off_reason(spec: EventSpec, registration: Registration, numbers: set[int]) -> str | None:
+    """The reason for cancelling these seats, if none of them takes place."""
+    if seats_in_slots(registration, closed_slots(spec, registration)) >= numbers:
+        return SLOT_CANCELLED
+    if seats_on_cancelled_days(spec, registration) >= numbers:
+        return DAYS_CANCELLED
+    return None
 
 
 def _seats_only_on(spec: EventSpec, registration: Registration, days: set[str]) -> set[int]:

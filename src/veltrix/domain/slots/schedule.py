@@ -111,13 +111,18 @@ def admissions(spec: EventSpec, door: CheckInList, registration: Registration, t
     return None if is_other_day else door.times
 
 
-def has_no_day_left(spec: EventSpec, category: Category, now_ms: int) -> bool:
-    """Whether the event goes on, but on no day of this ticket, even with add-ons."""
-    if category.addon_to is not None or category.valid_days == () or not spec.has_day_tickets:
-        return False
+def category_days(spec: EventSpec, category: Category | None) -> list[Day] | None:
+    """The days that admit a ticket with any add-ons, cancelled days too. None if days do not limit it."""
+    if not category or category.addon_to is not None or category.valid_days == () or not spec.has_day_tickets:
+        return None
     keys = [category.key, *(addon.key for addon in spec.categories if addon.adds_to(category.key))]
-    coming = spec.coming_days(now_ms)
-    return bool(coming) and not any(spec.day_admits(day.key, keys) for day in coming)
+    return [day for day in spec.days if spec.day_admits(day.key, keys)]
+
+
+def has_no_day_left(spec: EventSpec, category: Category, now_ms: int) -> bool:
+    """Whether the event goes on, but on no day of this ticket."""
+    days, coming = category_days(spec, category), spec.coming_days(now_ms)
+    return days is not None and bool(coming) and set(coming).isdisjoint(days)
 
 
 def overlapping_slots(spec: EventSpec, registration: Registration, seat: Seat) -> list[Slot]:

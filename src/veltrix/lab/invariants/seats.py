@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
-from itertools import groupby
+from itertools import chain, groupby
 from typing import Final
 
 from msgspec import UNSET
@@ -27,8 +27,10 @@ from veltrix.domain.facts import (
 )
 from veltrix.domain.registration import ACTIVE, SEATED, AddOnStatus, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.bridge.versions import TICKETING_RULES
+from veltrix.domain.rules.changes import Fix
 from veltrix.lab.invariants.slots import slot_capacities, wrong_slots
 from veltrix.lab.invariants.tickets import CodeUses, wrong_tickets
+from veltrix.lab.invariants.usable_seats import unusable_seats
 
 _WAITS: Final = RegistrationStatus.WAITLISTED
 _APPLIED: Final = RegistrationStatus.APPLIED
@@ -159,21 +161,20 @@ class SeatModel:
             return
         model.rules = self.rules
         before = model.people.get(registration.id)
-        ends_ms = model.event.spec.ends_ms()
-        for wrong in _check_transition(fact, before, registration, numbered.log_time_ms, ends_ms):
-            yield f"{where} ({fact.kind}) of {registration.id}: {wrong}"
-        for wrong in _check_lists(model, fact, registration):
-            yield f"{where} ({fact.kind}) of {registration.id}: {wrong}"
-        for wrong in _check_turn(model, fact, before, registration):
-            yield f"{where} ({fact.kind}) of {registration.id}: {wrong}"
-        for wrong in wrong_tickets(model.event.spec, fact, before, registration):
-            yield f"{where} ({fact.kind}) of {registration.id}: {wrong}"
-        for wrong in (
-            wrong_slots(model.event.spec, fact, before, registration) if model.event.spec.programme else ()
+        spec = model.event.spec
+        is_admitted = (
+            self.rules >= Fix.ONE_ADMISSION.since and fact.kind is not FactKind.REGISTRATION_RECEIVED
+        )
+        for violation in chain(
+            _check_transition(fact, before, registration, self.now_ms, spec.ends_ms()),
+            _check_lists(model, fact, registration),
+            _check_turn(model, fact, before, registration),
+            wrong_tickets(spec, fact, before, registration),
+            wrong_slots(spec, fact, before, registration) if spec.programme else (),
+            unusable_seats(spec, before, registration, self.now_ms) if is_admitted else (),
+            model.codes.count(spec, before, registration),
         ):
-            yield f"{where} ({fact.kind}) of {registration.id}: {wrong}"
-        for wrong in model.codes.count(model.event.spec, before, registration):
-            yield f"{where} ({fact.kind}) of {registration.id}: {wrong}"
+            yield f"{where} ({fact.kind}) of {registration.id}: {violation}"
         yield from _apply(model, fact, before, registration, where)
 
     def left_waiting(self, event: str = "") -> Iterator[str]:

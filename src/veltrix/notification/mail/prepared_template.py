@@ -119,11 +119,14 @@ class Variant(NamedTuple):
     day: str = ""
     days: tuple[str, ...] = ()
     """The keys of the days that the reader's tickets are still good for."""
+    ticket_days: tuple[Day, ...] = ()
+    """All days of the reader's tickets, if the event has other days too."""
     span: Day | None = None
     """The time of the reader's tickets, if they are valid only for slots or for cancelled days."""
     slot_cancelled: bool = False
     needs_slot: bool = False
     days_cancelled: bool = False
+    lapsed: bool = False
     moved_slots: tuple[str, ...] = ()
     """The keys of the reader's slots that have moved, and are now at the time of `overlapped_slots`."""
     overlapped_slots: tuple[str, ...] = ()
@@ -224,8 +227,9 @@ class PreparedTemplate:
             itemized=self._is_custom,
         )
         self._day = spec.day(variant.day)
-        self._shown = spec.on_day(period) if (period := variant.span or self._day) else spec
-        self._own_days = [day for day in spec.days if day.key in variant.days] or spec.scheduled_days()
+        own = spec.with_days(variant.ticket_days) if variant.ticket_days else spec
+        self._shown = spec.on_day(period) if (period := variant.span or self._day) else own
+        self._own_days = [day for day in own.days if day.key in variant.days] or own.scheduled_days()
         holds_ticket = layout.link and not (variant.transferred or self._is_gone(variant))
         self._join_url = variant.join_url if holds_ticket and layout.method != CANCEL else ""
         self.calendar_method = _calendar_method(layout, variant.status, event)
@@ -292,6 +296,7 @@ class PreparedTemplate:
             "optional": self._optional,
             "addon": clean(seat_label(self._event.spec, details.addon, self._fmt, self._locale)),
             "days_cancelled": variant.days_cancelled,
+            "lapsed": variant.lapsed,
             **self._slot_values(variant),
             "addon_status": details.addon_status,
             "has_giver": details.has_giver,

@@ -21,6 +21,7 @@ from veltrix.domain.facts import (
     DAYS_CANCELLED,
     DRAWN,
     INVITATION_DECLINED,
+    LAPSED,
     LATE_PAYMENT,
     SLOT_CANCELLED,
     SPOTS_CHANGED,
@@ -389,10 +390,12 @@ def _with_schedule(variant: Variant, data: NoticeData, schedule: Sequence[Schedu
         span = Day("", spec.starts_local, spec.ends_local)
     return variant._replace(
         days=tuple(day.key for day in spec.coming_days(data.notice.created_ms)),
+        ticket_days=spec.days if spec.days != data.event.spec.days else (),
         span=span,
         slot_cancelled=data.fact.reason == SLOT_CANCELLED,
         needs_slot=data.fact.reason == SLOT_CANCELLED and _has_lost_last_slot(data),
         days_cancelled=data.fact.reason == DAYS_CANCELLED,
+        lapsed=data.fact.reason == LAPSED,
     )
 
 

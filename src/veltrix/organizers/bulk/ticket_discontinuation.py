@@ -15,8 +15,8 @@ import msgspec
 from msgspec import UNSET
 
 from veltrix.domain.event import Event, EventSpec
+from veltrix.domain.money.repricing import repriced
 from veltrix.domain.registration import ACTIVE, Registration, Seat
-from veltrix.domain.rules.changing import repriced
 from veltrix.domain.statement import if_changed, statement_of
 from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.runner import AnyJobContext, JobContext

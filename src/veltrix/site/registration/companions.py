@@ -2,8 +2,14 @@
 
 from __future__ import annotations
 
+from copy import copy
+
+from veltrix.commands.gateway import CommandGateway
+from veltrix.domain.event import Category
+from veltrix.domain.money.repricing import add_priced_ticket
 from veltrix.domain.registration import ACTIVE, Seat
-from veltrix.domain.rules.changing import party_size, repriced
+from veltrix.domain.rules.changes import Fix
+from veltrix.domain.rules.changing import party_size
 from veltrix.ports.queries import Queries
 from veltrix.registrations.actions import RegistrationAccess
 from veltrix.registrations.invitation_links import InvitationLinks
@@ -14,7 +20,10 @@ from veltrix.web.requests import HttpRequest
 
 
 class CompanionSection:
-    def __init__(self, queries: Queries, pages: Pages, invitations: InvitationLinks) -> None:
+    def __init__(
+        self, queries: Queries, pages: Pages, invitations: InvitationLinks, gateway: CommandGateway
+    ) -> None:
+        self._gateway = gateway
         self._queries = queries
         self._pages = pages
         self._invitations = invitations
@@ -29,13 +38,18 @@ class CompanionSection:
         view, fmt = await self._queries.event(event.id), self._pages.formatter(request)
         pools = () if view is None else view.pools
         page = event_view(self._pages.translated(request, event), fmt.language, fmt.now_ms, pools)
-        new_seat = Seat(0, "", 0, "")
-        return [
-            ticket._replace(
-                price=fmt.price(
-                    repriced(event, registration, new_seat, category, None).price_minor, ticket.currency
-                )
+        as_checkout = await self._gateway.has_rules(subject.entry.partition, Fix.ONE_ADMISSION.since)
+
+        def added_minor(category: Category) -> int:
+            after = copy(registration)
+            add_priced_ticket(event, after, Seat(0, "", 0, ""), category, fmt.now_ms, as_checkout=as_checkout)
+            old_minor, new_minor = (
+                sum(seat.price_minor for seat in order.seats) for order in (registration, after)
             )
+            return max(0, new_minor - old_minor)
+
+        return [
+            ticket._replace(price=fmt.price(added_minor(category), ticket.currency))
             for ticket in page.on_sale
             if not page.closed and ticket.offer in ON_SALE and (category := event.spec.category(ticket.key))
         ]

@@ -43,9 +43,9 @@ MUTANTS = (
         _APPROVAL,
         "a newcomer gets seats",
         Patch(
-            _APPLICATIONS,
-            "    if not can_seat(event, need):\n",
-            "    if any(event.free_seats()[pool] < count for pool, count in need):\n",
+            "veltrix.domain.rules.granting",
+            "    if can_seat(event, event.need_of(",
+            "    if seating.has_room(event.free_seats(), event.need_of(",
         ),
         faults=CALM,
     ),
@@ -86,7 +86,11 @@ MUTANTS = (
         "strangers at an event for invited people",
         _INVITATION,
         "without an invitation",
-        Patch(_ADMISSION, "spec.invited_only and context.by_registrant:", "spec.invited_only and False:"),
+        Patch(
+            _ADMISSION,
+            "spec.invited_only and context.enforces(Policy.INVITATION):",
+            "spec.invited_only and False:",
+        ),
     ),
     _mutant(
         "a day refunded twice",

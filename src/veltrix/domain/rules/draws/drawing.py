@@ -25,9 +25,9 @@ from veltrix.domain.draws.model import DrawnPool, DrawProgress, Entry
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.facts import DRAWN, FactKind
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.rules.applications import join_waitlist, seat_party
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.events import finished_refusal, next_event_version
+from veltrix.domain.rules.granting import join_waitlist, seat_winner
 from veltrix.domain.rules.lookup import next_version
 from veltrix.domain.seating import wins_seats
 from veltrix.domain.state import EventState
@@ -155,7 +155,7 @@ def _decide_next(context: Context, most: int) -> Decided:
         wins = wins_seats(event, need, turn.arrival)
     after.arrival = turn.arrival
     after.entry = Entry(entry.mailbox, entry.arrival, entry.listed, turn.place, UNSET, entry.need, outcome)
-    decide = seat_party if wins else join_waitlist
+    decide = seat_winner if wins else join_waitlist
     fact = decide(arriving, after, DRAWN)
     return Decided([fact], then=partial(_decide_next, context, most - 1) if most > 1 else None)
 

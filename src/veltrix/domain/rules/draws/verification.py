@@ -10,19 +10,18 @@ from veltrix.domain.commands import VerifyEntry
 from veltrix.domain.draws.model import DrawPhase, Entry
 from veltrix.domain.facts import ENTRY_REFUSED, MAILBOX_VERIFIED, FactKind
 from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.policies import SalesChannel
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.rules.admission import (
     category_refusal,
     closed_refusal,
     entries_refusal,
     mailbox_refusal,
-    person_limit_refusal,
     ticket_code,
 )
-from veltrix.domain.rules.applications import admit
 from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules.granting import readmit, seat_or_waitlist
 from veltrix.domain.rules.lookup import find_any_registration, next_version, not_active
-from veltrix.domain.rules.settlement import codes_have_uses_left
 
 
 def verify_entry(context: Context, body: VerifyEntry) -> Decided:
@@ -65,7 +64,7 @@ def _enter(context: Context, body: VerifyEntry, registration: Registration) -> D
     if phase is not DrawPhase.OPEN and (refusal := _outdated_refusal(context, after)):
         return refusal
     if phase is DrawPhase.DONE:
-        return admit(context, after, MAILBOX_VERIFIED)
+        return seat_or_waitlist(context, after, MAILBOX_VERIFIED)
     return accepted(context.fact(FactKind.REGISTRATION_ENTERED, after))
 
 
@@ -86,16 +85,13 @@ def _outdated_refusal(context: Context, registration: Registration) -> Decided |
 def _verification_refusal(
     context: Context, body: VerifyEntry, before: Registration, after: Registration
 ) -> Decided | None:
-    if not codes_have_uses_left(context, after):
-        return refused(Refusal.ACCESS_CODE_USED_UP, "others have used up the access code")
+    duplicate = None
     if after.is_listed() and _has_other_entry(context, body.mailbox, before):
-        return refused(Refusal.ALREADY_ENTERED, "this mailbox has an entry")
+        duplicate = refused(Refusal.ALREADY_ENTERED, "this mailbox has an entry")
+    if refusal := readmit(context, after, SalesChannel.WAITLIST, duplicate):
+        return refusal
     priced = 0 if after.origin is UNSET else sum(ticket.price_minor > 0 for ticket in after.tickets())
-    return (
-        person_limit_refusal(context, after.person, len(after.tickets()))
-        or entries_refusal(context)
-        or mailbox_refusal(context, body.mailbox, priced)
-    )
+    return entries_refusal(context) or mailbox_refusal(context, body.mailbox, priced)
 
 
 def _has_other_entry(context: Context, mailbox: str, registration: Registration) -> bool:

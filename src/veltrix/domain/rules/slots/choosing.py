@@ -12,6 +12,7 @@ from veltrix.domain.commands import Register
 from veltrix.domain.event import EventSpec
 from veltrix.domain.events.programme import seat_kind
 from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.policies import slot_offered_until_ms
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.slots.timetable import Slot, clashing_slot, event_slots, find_slot, is_on_days_of
 
@@ -42,7 +43,7 @@ def chosen_slot(
 
 
 def _is_offered(context: Context, slot: Slot) -> bool:
-    return slot.is_on_sale(context.now_ms) if context.by_registrant else not slot.is_closed
+    return context.now_ms < slot_offered_until_ms(slot, context.channel)
 
 
 def with_chosen_slots(context: Context, body: Register) -> Register | Decided:

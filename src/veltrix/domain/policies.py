@@ -1,0 +1,108 @@
+"""Which sales policies each channel may override, and until when it offers a ticket.
+
+A fact is no policy, so nobody overrides it: a cancelled day or slot, a full pool, a seat that is taken.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum, auto
+from typing import Final
+
+from veltrix.domain.event import Category, EventSpec
+from veltrix.domain.events.programme import split_seat_kind
+from veltrix.domain.slots.schedule import category_days
+from veltrix.domain.slots.timetable import Slot, find_slot
+
+CANCELLED_MS: Final = 0
+UNLIMITED_MS: Final = 2**63
+"""The end of an offer that only the event's end limits."""
+
+
+class SalesChannel(StrEnum):
+    """The way in which a ticket or an add-on gains its place."""
+
+    CHECKOUT = auto()
+    """A buyer orders, or changes an order."""
+    BOX_OFFICE = auto()
+    ORGANIZER = auto()
+    """The console, an API key or an import."""
+    WAITLIST = auto()
+    """An order has waited for a free seat, or for a draw."""
+    RESERVATION = auto()
+    """An application is approved, or an expired order is paid."""
+
+
+class Policy(StrEnum):
+    """A condition of the checkout that another channel may override."""
+
+    EVENT_WINDOW = auto()
+    CATEGORY_WINDOW = auto()
+    ACCESS_CODE = auto()
+    INVITATION = auto()
+    SELECTION = auto()
+    """People apply for a ticket, or enter a draw."""
+    LIST_PRICE = auto()
+    """Nobody states a price, makes an arrangement, or pays less than the minimum."""
+    TRANSFER_CALENDAR = auto()
+    """A bank transfer must be able to arrive in time."""
+    BEGUN_SLOT = auto()
+    PAST_PERIOD = auto()
+    """The ticket's last day or its slot is not over."""
+    LATE_JOINER_PRICE = auto()
+    """The price is for the days that remain when the ticket gains its place."""
+
+
+_CONDITIONS_OF_SALE: Final = frozenset(
+    {
+        Policy.EVENT_WINDOW,
+        Policy.CATEGORY_WINDOW,
+        Policy.ACCESS_CODE,
+        Policy.INVITATION,
+        Policy.SELECTION,
+        Policy.LIST_PRICE,
+        Policy.TRANSFER_CALENDAR,
+    }
+)
+"""Staff are exempt from these policies, and a stored order met them when it was placed."""
+
+OVERRIDES: Final[dict[SalesChannel, frozenset[Policy]]] = {
+    SalesChannel.CHECKOUT: frozenset(),
+    SalesChannel.BOX_OFFICE: _CONDITIONS_OF_SALE | {Policy.BEGUN_SLOT},
+    SalesChannel.ORGANIZER: _CONDITIONS_OF_SALE | {Policy.BEGUN_SLOT, Policy.PAST_PERIOD},
+    SalesChannel.WAITLIST: _CONDITIONS_OF_SALE,
+    SalesChannel.RESERVATION: _CONDITIONS_OF_SALE | {Policy.BEGUN_SLOT, Policy.LATE_JOINER_PRICE},
+}
+
+
+def is_offered(spec: EventSpec, category: Category, now_ms: int, channel: SalesChannel) -> bool:
+    """Whether the channel sells the category now, apart from codes, slots and free seats."""
+    return is_in_window(category, now_ms, channel) and now_ms < offered_until_ms(spec, category.key, channel)
+
+
+def is_in_window(category: Category, now_ms: int, channel: SalesChannel) -> bool:
+    window = category.window
+    return window is None or window.contains(now_ms) or Policy.CATEGORY_WINDOW in OVERRIDES[channel]
+
+
+def offered_until_ms(spec: EventSpec, kind: str, channel: SalesChannel) -> int:
+    """Until when its slot or its days let a seat of this kind (`Seat.kind`) gain a place."""
+    key, slot_key = split_seat_kind(kind)
+    if slot := find_slot(spec, slot_key):
+        return slot_offered_until_ms(slot, channel)
+    days = category_days(spec, spec.category(key))
+    if days is None or (not days and channel is not SalesChannel.CHECKOUT):
+        return UNLIMITED_MS  # staff also issue tickets that only a list without a day admits
+    ends_ms = [day.ends_ms(spec.time_zone) for day in days if not day.cancelled]
+    if not ends_ms:
+        return CANCELLED_MS
+    if Policy.PAST_PERIOD in OVERRIDES[channel] or max(ends_ms) >= spec.ends_ms():
+        return UNLIMITED_MS
+    return max(ends_ms)
+
+
+def slot_offered_until_ms(slot: Slot, channel: SalesChannel) -> int:
+    if slot.is_closed:
+        return CANCELLED_MS
+    if Policy.BEGUN_SLOT not in OVERRIDES[channel]:
+        return slot.starts_ms
+    return UNLIMITED_MS if Policy.PAST_PERIOD in OVERRIDES[channel] else slot.ends_ms

@@ -1,0 +1,182 @@
+"""The one step that admits and prices a stored order when it gains or regains its places.
+
+`readmit` decides what the order still gets, and at which price. Approvals, draws, promotions and late
+payments differ only in their row of `policies.OVERRIDES`. The functions change `after`, a new version.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection
+from dataclasses import replace
+
+from msgspec import UNSET
+
+from veltrix.domain import seating
+from veltrix.domain.codes import find_code, is_invitation_used, times_used
+from veltrix.domain.event import EventStatus
+from veltrix.domain.facts import LAPSED, Fact, FactKind
+from veltrix.domain.money.day_refunds import apply_missed_reductions
+from veltrix.domain.money.fees import set_fees
+from veltrix.domain.money.pricing import seats_across_steps
+from veltrix.domain.money.repricing import prorate_waiting_tickets
+from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.policies import OVERRIDES, Policy, SalesChannel
+from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus, Seat
+from veltrix.domain.rules.addons import redecide_addons
+from veltrix.domain.rules.admission import person_limit_refusal, waitlist_refusal
+from veltrix.domain.rules.changes import Fix
+from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.seating import can_seat, give_seats, take_seats
+from veltrix.domain.slots.cancelled_days import called_off_reason, seats_on_cancelled_days
+from veltrix.domain.slots.schedule import closed_slots
+from veltrix.domain.state import EventState
+
+
+def readmit(
+    context: Context, after: Registration, channel: SalesChannel, duplicate: Decided | None = None
+) -> Decided | None:
+    """Drop the order's lapsed seats and price the others, or say why the order gets no place.
+
+    `after` has an active status. An order that was inactive must also get back its code, its invitation and
+    its person's allowance. `duplicate` is the refusal if the person has applied or entered again meanwhile.
+    """
+    event, spec = context.event, context.event.event.spec
+    before = event.registrations[after.id]
+    assert before is not None, "the order is stored"
+    if context.has(Fix.ONE_ADMISSION):
+        if before.status not in ACTIVE:
+            apply_missed_reductions(spec, after)
+        if not _keep_usable_seats(event, after, context.now_ms, channel):
+            return refused(Refusal.CATEGORY_NOT_ON_SALE, "its days or slots are over or cancelled")
+    elif before.status in (RegistrationStatus.DECLINED, RegistrationStatus.EXPIRED):
+        slots = closed_slots(spec, after)
+        if seats_on_cancelled_days(spec, after) or any(ticket.slot in slots for ticket in after.tickets()):
+            return refused(Refusal.CATEGORY_NOT_ON_SALE, "its day or slot was cancelled meanwhile")
+        apply_missed_reductions(spec, after)
+    if before.status in ACTIVE:
+        return None
+    if not _codes_have_uses_left(event, after):
+        detail = (
+            "others have used up the access code" if before.entry else "its access code was used meanwhile"
+        )
+        return refused(Refusal.ACCESS_CODE_USED_UP, detail)
+    invitation = UNSET if before.uses_invitation else before.invitation
+    if invitation is not UNSET and is_invitation_used(event.code_uses, invitation):
+        return refused(Refusal.INVITATION_USED, "its invitation was used meanwhile")
+    return duplicate or person_limit_refusal(context, after.person, len(after.tickets()))
+
+
+def _keep_usable_seats(event: EventState, after: Registration, now_ms: int, channel: SalesChannel) -> bool:
+    """Cancel the lapsed seats, and give the others the channel's price. False if no ticket remains."""
+    if event.lapses.are_possible:
+        lapsed = [
+            seat.number
+            for seat in after.active_seats()
+            if event.lapses.seat_until_ms(after, seat, channel) <= now_ms
+        ]
+        _cancel_without_fee(after, lapsed)
+        if after.status is RegistrationStatus.CANCELLED:
+            return False
+    if Policy.LATE_JOINER_PRICE not in OVERRIDES[channel]:
+        prorate_waiting_tickets(event.event, after, now_ms)
+    return True
+
+
+def _cancel_without_fee(after: Registration, numbers: Collection[int]) -> None:
+    """Cancel these seats with their add-ons. Cancelling all tickets cancels the order."""
+    prices = {
+        seat.number: seat.price_minor
+        for seat in after.active_seats()
+        if seat.number in numbers or (seat.addon and seat.addon.ticket in numbers)
+    }
+    set_fees(after, {number: 0 for number, price_minor in prices.items() if price_minor})
+    if all(ticket.number in numbers for ticket in after.tickets()):
+        after.status = RegistrationStatus.CANCELLED
+    else:
+        after.seats = tuple(
+            replace(seat, active=False) if seat.number in prices else seat for seat in after.seats
+        )
+
+
+def _codes_have_uses_left(event: EventState, order: Registration) -> bool:
+    names = (order.access_code, *(ticket.code for ticket in order.tickets()))
+    for name, count in Counter(name for name in names if name).items():
+        code = find_code(event.event.spec, name)
+        if code and code.uses is not None and times_used(event.code_uses, name) + count > code.uses:
+            return False
+    return True
+
+
+def promotions(event: EventState, now_ms: int, most: int, *, offering: bool) -> list[Fact]:
+    """The waitlist's next facts. Lapsed seats leave it first, so that they block nobody."""
+    is_running = event.event.status in (EventStatus.OPEN, EventStatus.CLOSED)
+    if is_running and (order := event.first_lapsed(now_ms)):
+        return [_leave_waitlist(event, order, now_ms)]
+    return seating.promotions(
+        event,
+        now_ms,
+        most,
+        offering=offering,
+        readmit=lambda after: _keep_usable_seats(event, after, now_ms, SalesChannel.WAITLIST),
+    )
+
+
+def _leave_waitlist(event: EventState, order: Registration, now_ms: int) -> Fact:
+    """Cancel the whole order, or else its first lapsed seat: a fact and its mail name one seat."""
+    lapsed = {number for number, until_ms in event.lapses.waiting_seats(order).items() if until_ms <= now_ms}
+    kind, seat = FactKind.REGISTRATION_CANCELLED, None
+    if any(ticket.number not in lapsed for ticket in order.tickets()):
+        kind, seat = FactKind.REGISTRATION_SEAT_CANCELLED, min(lapsed)
+        lapsed = {seat}
+    after = order.following(now_ms)
+    _cancel_without_fee(after, lapsed)
+    reason = called_off_reason(event.event.spec, order, lapsed) or LAPSED
+    return Fact(kind, order.event, event.event.organizer, after, seat=seat, reason=reason)
+
+
+def seat_winner(context: Context, after: Registration, reason: str) -> Fact:
+    """Seat an entry that has won its draw. The order ends instead if all its tickets have lapsed."""
+    if readmit(context, after, SalesChannel.WAITLIST):
+        return context.fact(FactKind.REGISTRATION_CANCELLED, after, reason=LAPSED)
+    return _seat_party(context, after, reason)
+
+
+def seat_or_waitlist(context: Context, after: Registration, reason: str) -> Decided:
+    """Treat a readmitted order like a newcomer: it gets free seats that nobody waits for, or joins the end of
+    the waitlist."""
+    event = context.event
+    if not can_seat(event, event.need_of(after.ticket_kinds())):
+        after.seats = _in_later_steps(context, after)
+    if can_seat(event, event.need_of(after.ticket_kinds())):
+        return accepted(_seat_party(context, after, reason))
+    return waitlist_refusal(context, after.ticket_kinds()) or accepted(join_waitlist(context, after, reason))
+
+
+def _seat_party(context: Context, after: Registration, reason: str) -> Fact:
+    """Hold or confirm a registration whose tickets fit."""
+    event = context.event
+    free = event.free_seats()
+    take_seats(free, event.need_of(after.ticket_kinds()))
+    after.seats = tuple(redecide_addons(context, after.seats, free))
+    give_seats(event, after, context.now_ms)
+    is_held = after.status is RegistrationStatus.HELD
+    kind = FactKind.REGISTRATION_HELD if is_held else FactKind.REGISTRATION_CONFIRMED
+    return context.fact(kind, after, reason=reason)
+
+
+def join_waitlist(context: Context, after: Registration, reason: str) -> Fact:
+    after.status, after.arrival = RegistrationStatus.WAITLISTED, context.arrival
+    after.seats = tuple(redecide_addons(context, after.seats, None))
+    return context.fact(FactKind.REGISTRATION_WAITLISTED, after, reason=reason)
+
+
+def _in_later_steps(context: Context, registration: Registration) -> tuple[Seat, ...]:
+    """Tickets whose price step has run out take the seats of the next one, and keep their price."""
+    spec, tickets = context.event.event.spec, registration.tickets()
+    code = next((find_code(spec, ticket.code) for ticket in tickets if ticket.code is not UNSET), None)
+    keys = seats_across_steps(
+        spec, [ticket.category for ticket in tickets], context.now_ms, context.event.free_seats(), code
+    )
+    steps = {ticket.number: replace(ticket, category=key) for ticket, key in zip(tickets, keys, strict=True)}
+    return tuple(steps.get(seat.number, seat) for seat in registration.seats)

@@ -1,0 +1,396 @@
+"""Every way to a place gives the checkout's verdict and price, apart from the table of overrides."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import datetime
+from random import Random
+
+import pytest
+
+from tests.support.domain.partition import category, event_spec, sealed, text, under_rules
+from veltrix.domain import commands, draw_protocol, limits
+from veltrix.domain.commands import Actor, ChosenAddOn
+from veltrix.domain.event import (
+    AccessCode,
+    BankTransfer,
+    Day,
+    Discount,
+    DiscountKind,
+    Draw,
+    PaymentTerms,
+    PoolSpec,
+    Waitlist,
+)
+from veltrix.domain.events.programme import ProgrammeItem, SlotRow
+from veltrix.domain.events.terms import QuantityDiscount
+from veltrix.domain.lapses import Lapses
+from veltrix.domain.registration import SEATED, Arrangement
+from veltrix.domain.statement import if_moved, statement_of
+from veltrix.lab.invariants.usable_seats import unusable_seats
+
+DAYS = [
+    Day(f"day-{n}", f"2027-05-{day:02}T10:00", f"2027-05-{day:02}T18:00")
+    for n, day in enumerate((1, 8, 15), 1)
+]
+SECRET = "ab" * 32
+SECOND_AT_HALF_PRICE = (QuantityDiscount(min_tickets=2, percent=50),)
+
+
+def noon_ms(day):
+    return int(datetime.fromisoformat(f"2027-{day}T12:00Z").timestamp() * 1000)
+
+
+DRAW = Draw(closes_ms=noon_ms("04-28"), commitment=draw_protocol.commitment(SECRET, None), beacon=False)
+
+
+class Festival:
+    """Three Saturdays. The tickets `first` and `timed` and the add-on `tour` are for 1 May only."""
+
+    def __init__(self, capacity=9, rules=limits.NEWEST_RULES, *, slots=True, **settings):
+        rows = [
+            SlotRow(key, 30, 1, places, (key,), day="day-1") for key, places in (("timed", 9), ("tour", 1))
+        ]
+        spec = event_spec(
+            time_zone="UTC",
+            pools=(PoolSpec("main", capacity), PoolSpec("extras", 99)),
+            categories=(
+                category("all", price_minor=9000),
+                category("first", price_minor=4000, valid_days=("day-1",)),
+                category("timed", price_minor=4000),
+                category("tour", "extras", price_minor=500, addon_to=()),
+                category("meal", "extras", price_minor=700, addon_to=()),
+            ),
+            programme=tuple(ProgrammeItem("10:00", text(row.key), slots=row) for row in rows if slots),
+            payment=PaymentTerms(transfer=BankTransfer("Club", "DE89370400440532013000", 14), at_door=True),
+            **{"waitlist": Waitlist(1000)} | settings,
+        )
+        self.partition = under_rules(rules)
+        self.move_to("04-01")
+        self.event = self.partition.create(spec.with_days(DAYS))
+        self.state = self.partition.of(self.event)
+
+    def move_to(self, day):
+        self.partition.now_ms = noon_ms(day)
+
+    def ask(self, command, actor=Actor.ORGANIZER):
+        return self.partition.ask(
+            command, self.event, actor=actor, holder=1 if actor is Actor.REGISTRANT else None
+        )
+
+    def order(self, *tickets, actor=Actor.REGISTRANT, **fields):
+        return self.ask(
+            commands.Register("ada", sealed("cmd_ada"), tickets, 1, **fields), actor
+        ).decision.subject
+
+    def expire(self, order):
+        self.partition.now_ms = self.stored(order).hold_deadline_ms
+        self.ask(commands.ExpireHold(order, self.stored(order).hold_number), Actor.SYSTEM)
+        assert self.stored(order).status == "expired"
+
+    def draw(self):
+        for command in (commands.CloseDraw(), commands.RevealDraw(SECRET), commands.ContinuePromotions()):
+            assert self.ask(command, Actor.SYSTEM).decision.refusal is None
+
+    def stored(self, order):
+        return self.state.registrations.get(order)
+
+    def places(self, order):
+        """The category and the price of each seat with a place."""
+        stored = self.stored(order)
+        seats = stored.seats if stored and stored.status in SEATED else ()
+        return [(seat.category, seat.price_minor) for seat in seats if seat.has_place]
+
+
+def nothing_happens(festival):
+    festival.move_to("04-29")
+
+
+def first_day_passes(festival):
+    festival.move_to("05-03")
+
+
+def first_day_is_cancelled(festival):
+    festival.move_to("04-27")
+    assert festival.ask(commands.CancelDay("day-1", refund=True)).facts
+
+
+def by_checkout(tickets, meanwhile, **settings):
+    meanwhile(festival := Festival(**settings))
+    return festival.places(festival.order(*tickets))
+
+
+def by_box_office(tickets, meanwhile, **settings):
+    meanwhile(festival := Festival(**settings))
+    return festival.places(festival.order(*tickets, actor=Actor.ORGANIZER, device="door"))
+
+
+def by_organizer(tickets, meanwhile, **settings):
+    meanwhile(festival := Festival(**settings))
+    return festival.places(festival.order(*tickets, actor=Actor.ORGANIZER))
+
+
+def by_added_ticket(tickets, meanwhile, **settings):
+    festival = Festival(**settings)
+    order = festival.order("all")
+    meanwhile(festival)
+    festival.ask(commands.AddTicket(order, *tickets))
+    return festival.places(order)[1:]
+
+
+def by_waitlist(tickets, meanwhile, **settings):
+    festival = Festival(2, **settings)
+    holder, order = festival.order("all", "all"), festival.order(*tickets)
+    meanwhile(festival)
+    festival.ask(commands.Cancel(holder))
+    return festival.places(order)
+
+
+def by_approval(tickets, meanwhile, *, declined=False, **settings):
+    festival = Festival(needs_approval=True, **settings)
+    order = festival.order(*tickets)
+    if declined:
+        festival.ask(commands.Decline(order, "ada"))
+    meanwhile(festival)
+    festival.ask(commands.Approve(order, "ada"))
+    return festival.places(order)
+
+
+def by_approval_after_declining(tickets, meanwhile, **settings):
+    return by_approval(tickets, meanwhile, declined=True, **settings)
+
+
+def by_late_payment(tickets, meanwhile, **settings):
+    festival = Festival(**settings)
+    festival.expire(order := festival.order(*tickets))
+    meanwhile(festival)
+    festival.ask(commands.RecordPayment(order, "ada", 13_000))
+    return festival.places(order)
+
+
+STORED_WAYS = [by_waitlist, by_approval, by_approval_after_declining, by_late_payment]
+ORGANIZERS_WAYS = [by_organizer, by_added_ticket]
+
+
+@pytest.mark.parametrize("meanwhile", [nothing_happens, first_day_passes, first_day_is_cancelled])
+@pytest.mark.parametrize("ticket", ["first", "timed"])
+@pytest.mark.parametrize("way", [by_checkout, by_box_office, *ORGANIZERS_WAYS, *STORED_WAYS])
+def test_nobody_gets_a_cancelled_day_and_only_organizers_a_past_one(way, ticket, meanwhile):
+    is_granted = meanwhile is nothing_happens or (meanwhile is first_day_passes and way in ORGANIZERS_WAYS)
+    assert way([ticket], meanwhile) == [(ticket, 4000)] * is_granted
+
+
+@pytest.mark.parametrize("way", [by_box_office, *STORED_WAYS])
+def test_rules_12_still_give_out_a_past_day(way):
+    assert way(["first"], first_day_passes, rules=12) == [("first", 4000)]
+
+
+@pytest.mark.parametrize("way", STORED_WAYS)
+def test_a_party_loses_only_its_lapsed_tickets(way):
+    assert way(["first", "all"], first_day_passes) == [("all", 9000)]
+
+
+@pytest.mark.parametrize(("tickets", "refundable_minor"), [(["first"], 13_000), (["first", "all"], 4000)])
+def test_a_late_payment_for_a_lapsed_ticket_can_be_refunded(tickets, refundable_minor):
+    festival = Festival()
+    festival.expire(order := festival.order(*tickets))
+    first_day_passes(festival)
+    festival.ask(commands.RecordPayment(order, "ada", 13_000))
+    statement = statement_of(festival.state.event, festival.stored(order))
+    assert (statement.due_minor, statement.refundable_minor) == (0, refundable_minor)
+
+
+def test_a_lapsed_party_that_does_not_fit_blocks_no_newcomer():
+    festival = Festival(2, waitlist=Waitlist(1))
+    festival.order("all")
+    waiting = festival.order("first", "first")
+    assert not festival.places(festival.order("all"))
+    first_day_passes(festival)
+    assert festival.places(festival.order("all"))
+    assert festival.stored(waiting).status == "cancelled"
+
+
+def test_a_long_lapsed_waitlist_ends_in_bounded_decisions():
+    festival = Festival(1, waitlist=Waitlist(2 * limits.PROMOTIONS_PER_DECISION))
+    for _ in range(limits.PROMOTIONS_PER_DECISION + 2):
+        festival.order("first")
+    first_day_passes(festival)
+    judgements = [festival.ask(commands.ContinuePromotions(), Actor.SYSTEM) for _ in range(2)]
+    assert [(len(step.facts), step.more) for step in judgements] == [
+        (limits.PROMOTIONS_PER_DECISION, True),
+        (1, False),
+    ]
+
+
+def test_an_approval_drops_an_addon_whose_slot_is_over():
+    festival = Festival(needs_approval=True)
+    order = festival.order("all", addons=(ChosenAddOn(0, "tour"), ChosenAddOn(0, "meal")))
+    first_day_passes(festival)
+    festival.ask(commands.Approve(order))
+    assert festival.places(order) == [("all", 9000), ("meal", 700)]
+
+
+def test_a_late_payment_regains_no_addon_whose_slot_is_over():
+    festival = Festival()
+    order = festival.order("all")
+    festival.ask(commands.RecordPayment(order, "ada", 9000))
+    festival.move_to("04-29")
+    festival.ask(commands.ChooseAddOn(order, 1, "tour"), Actor.REGISTRANT)
+    festival.move_to("05-01")
+    assert festival.ask(commands.ExpireHold(order, festival.stored(order).hold_number), Actor.SYSTEM).facts
+    festival.ask(commands.RecordPayment(order, "ada", 500))
+    assert festival.places(order) == [("all", 9000)]
+
+
+@pytest.mark.parametrize(
+    ("ticket", "day", "refusal"), [("first", "05-03", "category_not_on_sale"), ("timed", "05-01", None)]
+)
+def test_addons_are_sold_after_the_entry_time_but_not_after_the_tickets_day(ticket, day, refusal):
+    festival = Festival()
+    order = festival.order(ticket)
+    festival.move_to(day)
+    assert festival.ask(commands.ChooseAddOn(order, 1, "meal"), Actor.REGISTRANT).decision.refusal == refusal
+
+
+def test_a_hold_ends_with_its_last_day_despite_an_extension_or_a_grace_period():
+    festival = Festival(transfer_grace_days=7)
+    festival.move_to("04-29")
+    order = festival.order("first")
+    festival.ask(commands.ExtendHold(order, 5 * 86_400))
+    assert festival.stored(order).hold_deadline_ms == DAYS[0].ends_ms("UTC")
+    festival.expire(order)
+
+
+def test_entries_that_are_verified_after_a_cancellation_do_not_pay_for_that_day():
+    festival = Festival(slots=False, draw=DRAW)
+    orders = [festival.order("first"), festival.order("all")]
+    first_day_is_cancelled(festival)
+    for order in orders:
+        festival.ask(commands.VerifyEntry(order, "ada", order), Actor.REGISTRANT)
+    festival.move_to("04-29")
+    festival.draw()
+    assert [festival.places(order) for order in orders] == [[], [("all", 6000)]]
+
+
+def test_winners_of_a_delayed_draw_get_no_past_day():
+    festival = Festival(slots=False, draw=DRAW)
+    orders = [festival.order("first"), festival.order("first", "all")]
+    for order in orders:
+        festival.ask(commands.VerifyEntry(order, "ada", order), Actor.REGISTRANT)
+    first_day_passes(festival)
+    festival.draw()
+    assert [festival.places(order) for order in orders] == [[], [("all", 9000)]]
+    assert festival.stored(orders[0]).status == "cancelled"
+
+
+@pytest.mark.parametrize("way", [by_checkout, by_box_office, by_waitlist, *ORGANIZERS_WAYS])
+def test_late_joiners_pay_for_the_remaining_days(way):
+    assert way(["all"], first_day_passes, prorated=True) == [("all", 6000)]
+
+
+@pytest.mark.parametrize("way", [by_checkout, by_waitlist])
+def test_late_joiners_get_their_quantity_discount(way):
+    places = way(["all", "all"], first_day_passes, prorated=True, quantity_discounts=SECOND_AT_HALF_PRICE)
+    assert places == [("all", 6000), ("all", 3000)]
+
+
+def test_a_promoted_late_joiner_keeps_list_price_and_code_and_is_refunded_only_own_days():
+    code = AccessCode("friend", discount=Discount(DiscountKind.AMOUNT, 1000), locks=False)
+    festival = Festival(1, prorated=True, access_codes=(code,), codes_by_category=True)
+    holder, order = festival.order("all"), festival.order("all", access_code="friend")
+    event = festival.state.event
+    raised = (replace(event.spec.categories[0], price_minor=12_000), *event.spec.categories[1:])
+    assert festival.ask(commands.ChangeEvent(replace(event.spec, categories=raised), event.version)).facts
+    first_day_passes(festival)
+    festival.ask(commands.Cancel(holder))
+    for day, price_minor in (("day-1", 5000), ("day-2", 2500)):
+        festival.ask(commands.CancelDay(day, refund=True))
+        festival.ask(commands.RefundDay(order, day))
+        assert festival.places(order) == [("all", price_minor)]
+
+
+@pytest.mark.parametrize(("percent", "price_minor", "status"), [(25, 3000, "held"), (50, 2000, "confirmed")])
+def test_an_added_ticket_earns_the_discount_for_the_whole_order(percent, price_minor, status):
+    festival = Festival(
+        quantity_discounts=(QuantityDiscount(min_tickets=3, percent=percent, all_tickets=True),)
+    )
+    order = festival.order("first", "first")
+    festival.ask(commands.RecordPayment(order, "ada", 6000))
+    festival.ask(commands.AddTicket(order, "first"))
+    assert (festival.places(order), festival.stored(order).status) == ([("first", price_minor)] * 3, status)
+
+
+def test_an_upgrade_costs_the_checkouts_total_as_its_preview_says():
+    festival = Festival(quantity_discounts=SECOND_AT_HALF_PRICE)
+    order, event = festival.stored(festival.order("first", "first")), festival.state.event
+    preview = if_moved(event, order, order.seats[1], event.spec.category("all"), festival.partition.now_ms)
+    festival.ask(commands.Move(order.id, 2, "all"))
+    assert festival.places(order.id) == festival.places(festival.order("first", "all"))
+    assert preview.total_minor() == 11_000
+
+
+@pytest.mark.parametrize("price_minor", [1000, 8900, 9000])
+def test_stated_amounts_are_recorded_whatever_the_price_is(price_minor):
+    festival = Festival(prorated=True, quantity_discounts=SECOND_AT_HALF_PRICE)
+    first_day_passes(festival)
+    prices = (price_minor, price_minor)
+    paid = festival.order("all", "all", actor=Actor.ORGANIZER, paid=True, prices=prices)
+    assert festival.stored(paid).payment.paid_minor == sum(prices)
+    for amounts in ({"prices": prices}, {"covered_minor": sum(prices)}):
+        order = festival.order(
+            "all", "all", actor=Actor.ORGANIZER, arrangement=Arrangement.PAID_ELSEWHERE, **amounts
+        )
+        assert sum(seat.covered_minor for seat in festival.stored(order).seats) == sum(prices)
+        assert festival.stored(order).total_minor() == 0
+
+
+def random_command(random, festival):
+    tickets = tuple(random.choices(["all", "first", "timed"], k=random.randint(1, 2)))
+    orders = list(festival.state.registrations.values())
+    if not orders or random.random() < 0.4:
+        addons = (ChosenAddOn(0, random.choice(["tour", "meal"])),)
+        return commands.Register("ada", sealed("cmd_ada"), tickets, 1, addons=addons)
+    if random.random() < 0.02:
+        return commands.CancelDay("day-1", refund=True)
+    order = random.choice(orders)
+    return random.choice(
+        [
+            commands.Cancel(order.id),
+            commands.Approve(order.id, "ada"),
+            commands.Decline(order.id, "ada"),
+            commands.ExpireHold(order.id, order.hold_number),
+            commands.RecordPayment(order.id, "ada", 19_000),
+            commands.AddTicket(order.id, tickets[0]),
+            commands.Move(order.id, order.seats[0].number, tickets[0]),
+            commands.ChooseAddOn(order.id, order.seats[0].number, "tour"),
+        ]
+    )
+
+
+def play_story(seed, rules=limits.NEWEST_RULES, *, forgets=False):
+    """The facts of a random story, and the violations of the simulator's law. `forgets` empties caches."""
+    random, facts, violations, orders = Random(seed), [], [], {}
+    festival = Festival(5, rules, needs_approval=seed % 2 == 0, prorated=True)
+    festival.move_to("04-19")
+    for _ in range(100):
+        festival.partition.later(6 * 3600)
+        if forgets:
+            festival.state.lapses, festival.state.settled = Lapses(festival.state.event.spec), False
+        command, spec = random_command(random, festival), festival.state.event.spec
+        is_buyer = isinstance(command, commands.Register) and random.random() < 0.8
+        for fact in festival.ask(command, Actor.REGISTRANT if is_buyer else Actor.ORGANIZER).facts:
+            facts.append(fact)
+            if after := fact.registration:
+                violations += unusable_seats(spec, orders.get(after.id), after, festival.partition.now_ms)
+                orders[after.id] = after
+    return facts, violations
+
+
+def test_no_unusable_seat_gains_a_place_and_a_restart_changes_no_fact(full):
+    for seed in range(200 if full else 12):
+        assert play_story(seed) == (play_story(seed, forgets=True)[0], []), seed
+
+
+@pytest.mark.parametrize("ending", ["is over", "is cancelled"])
+def test_the_law_finds_the_faults_of_rules_12(ending):
+    assert any(violation.endswith(ending) for seed in range(30) for violation in play_story(seed, 12)[1])
