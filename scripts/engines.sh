@@ -1,5 +1,5 @@
 #!/bin/sh
-# Puts the engines of the cluster and of its tests within reach: Kafka, PostgreSQL (with Patroni), etcd,
+# Puts the engines of the cluster and of its tests within reach: Kafka, PostgreSQL (with Patroni and PgBouncer), etcd,
 # Prometheus, Alertmanager's tool, Stripe's mock, Postfix, Dovecot, ntfy, Litestream, SeaweedFS,
 # and Pebble, which issues test certificates.
 # What PATH and /usr/lib/postgresql have is used. The rest goes below .engines/: nothing is installed on the
@@ -270,6 +270,12 @@ get_postgres() {
 get_etcd() { get_debian etcd etcdctl -- etcd-server etcd-client; }
 get_prometheus() { get_debian prometheus promtool -- prometheus; }
 get_amtool() { get_debian amtool -- prometheus-alertmanager; } # the server itself runs only where it is installed
+get_pgbouncer() {
+    update
+    # shellcheck disable=SC2046 # a list of names
+    unpack pgbouncer $(lacking pgbouncer)
+    wrap_debian "$engines/debian/usr/sbin/pgbouncer"
+}
 get_debian() { # get_debian PROGRAM… -- PACKAGE…
     programs=""
     while [ "$1" != -- ]; do programs="$programs $engines/debian/usr/bin/$1"; shift; done
@@ -368,6 +374,7 @@ ensure postgres find_postgres;       told postgres "$([ -z "$where" ] || version
 ensure patroni find_patroni;         told patroni "$([ -z "$where" ] || version_of "$where" --version)"
 ensure etcd find_etcd;               told etcd "$([ -z "$where" ] || version_of "$where" --version)"
 ensure prometheus find_prometheus;   told prometheus "$([ -z "$where" ] || version_of "$where" --version)"
+ensure pgbouncer find_tool pgbouncer; told pgbouncer "$([ -z "$where" ] || version_of "$where" --version)"
 ensure amtool find_tool amtool;      told amtool "$([ -z "$where" ] || version_of "$where" --version)"
 ensure ntfy find_conda ntfy "$NTFY" ntfy; told ntfy "$NTFY"
 ensure litestream find_conda litestream "$LITESTREAM" litestream; told litestream "$LITESTREAM"

@@ -43,6 +43,7 @@ from veltrix.app.log_check import LogCheck
 from veltrix.app.notification_ports import notification_stores_of
 from veltrix.app.operations_server import OperationsApp, State, Status
 from veltrix.app.people_search import people_search
+from veltrix.app.problems.cluster_backup import backup_checks
 from veltrix.app.problems.wiring import operator_alerts
 from veltrix.app.registration import RegistrationPorts, registration_of
 from veltrix.app.reply_slots import SlotReplies
@@ -140,7 +141,7 @@ async def _registration(to: EngineSetup, port: int, connections: Connections) ->
     signer = shared_signer(to.config)
     etcd = await to.etcd()
     coordinator = await to.coordinator(etcd)
-    log, kafka = await to.log(etcd)
+    log, kafka = await to.log()
     feed = await to.feed(listen=True)
     replies = await _reply_slot(to, coordinator)
     postgres, vault = await to.postgres(), await to.postgres(vault=True)
@@ -183,7 +184,8 @@ async def _registration(to: EngineSetup, port: int, connections: Connections) ->
         signer=signer,
     )
     service = registration_of(to.config, port, ports, settings(to.config), to.metrics, to.tracer, to.stack)
-    alerts = operator_alerts(to.config, ports, to.metrics, service.diagnose, to.stack)
+    backups = backup_checks(to.config, tables, PostgresTables(vault))
+    alerts = operator_alerts(to.config, ports, to.metrics, service.diagnose, to.stack, backups)
     watch_registration(to.metrics, service)
     watch_engines(to.metrics, answers, coordinator)
 
@@ -199,7 +201,7 @@ async def _registration(to: EngineSetup, port: int, connections: Connections) ->
 
 async def _processing(to: EngineSetup) -> _Process:
     etcd = await to.etcd()
-    log, kafka = await to.log(etcd)
+    log, kafka = await to.log()
     feed = await to.feed(listen=False)
     replies = await to.startup_wait.get("Kafka", lambda: KafkaReplies.open(to.settings, slot=None))
     to.stack.push_async_callback(replies.close)
@@ -237,7 +239,7 @@ async def _processing(to: EngineSetup) -> _Process:
 
 async def _ticker(to: EngineSetup) -> _Process:
     etcd = await to.etcd()
-    log, kafka = await to.log(etcd)
+    log, kafka = await to.log()
     postgres, vault = await to.postgres(), await to.postgres(vault=True)
     coordinator = await to.coordinator(etcd)
     ledger = PostgresLedger(postgres, clock=to.clock)
@@ -385,7 +387,9 @@ async def run(kind: Kind, config: Config, *, ready: Callable[[Running], None] | 
             operations.enter(Status(State.STARTING, diagnose=to.startup_wait.diagnose))
             process = await _opened(to, port, connections)
             await stack.enter_async_context(
-                following_settings(to.cluster_settings(), config, process.apply, metrics.settings_applied)
+                following_settings(
+                    await to.cluster_settings(), config, process.apply, metrics.settings_applied
+                )
             )
             operations.enter(_status(State.STARTING, process, to))
             await process.service.start()

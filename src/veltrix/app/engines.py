@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import AsyncExitStack
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final, Literal, TypeVar, cast
 
-from veltrix.adapters.etcd import EtcdClient, EtcdClusterSettings, EtcdCoordinator, EtcdSettings, read_log
+from veltrix.adapters.etcd import EtcdClient, EtcdCoordinator, EtcdSettings
 from veltrix.adapters.generations import renumbered
 from veltrix.adapters.kafka import KafkaFeed, KafkaLog, KafkaSettings
 from veltrix.adapters.kafka.appender import QUEUE_MAX_BYTES, QUEUE_MAX_RECORDS
@@ -27,14 +27,17 @@ from veltrix.adapters.sql.documents import SqlDocuments
 from veltrix.adapters.sql.members import SqlMembers
 from veltrix.adapters.system import SystemEntropy
 from veltrix.app.clocks import ClockComparison, ClusterClock, JumpWatch, TimedLog
+from veltrix.app.saved_settings import SavedSettings
 from veltrix.app.telemetry import tracer_of
 from veltrix.config import Config, Secret
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.domain.identifiers import generation_of
 from veltrix.observability.diagnosis import EXPLAINED, Diagnosis, of_error
 from veltrix.observability.logging import get_logger
 from veltrix.observability.metrics import Metrics
 from veltrix.ports.errors import Mismatch, OutcomeUnknown, PortError, Unavailable
+from veltrix.ports.ledger import MOVING
 from veltrix.ports.log import Log
 from veltrix.ports.system import Clock
 
@@ -171,25 +174,31 @@ async def opened_etcd(config: Config, stack: AsyncExitStack) -> EtcdClient:
     return client
 
 
+async def log_of_ledger(postgres: Postgres) -> tuple[str | None, int]:
+    """The topic id and generation of the log that the ledger was decided from. A new ledger has no id."""
+    head = max(await PostgresLedger(postgres).heads(), key=lambda head: head.next_offset, default=None)
+    if head is None or head.topic_id.startswith(MOVING):
+        return None, 0
+    return head.topic_id, generation_of(head.next_offset)
+
+
 async def opened_log(
     config: Config,
     name: str,
-    etcd: EtcdClient,
+    postgres: Postgres,
     stack: AsyncExitStack,
     *,
     write: bool = True,
     metrics: Metrics | None = None,
 ) -> tuple[Log, KafkaLog]:
-    """The log that etcd names, and Kafka's part of it, for checks. Raises `Mismatch` for another log."""
-    known = await etcd.run(read_log, etcd)
-    if known is None:
-        raise Mismatch("etcd names no log; run: veltrix cluster prepare")
+    """The ledger's log, and Kafka's part of it, for checks. Raises `Mismatch` for another log."""
+    topic_id, generation = await log_of_ledger(postgres)
     log = await KafkaLog.open(
         kafka_settings(config, name, metrics),
-        generation=known.generation,
+        generation=generation,
         write=write,
         partitions=config.log.partitions,
-        topic_id=known.topic_id,
+        topic_id=topic_id,
     )
     stack.push_async_callback(log.close)
     if metrics is not None and write:
@@ -221,11 +230,21 @@ async def opened_postgres(
     return postgres
 
 
+@asynccontextmanager
+async def command_pool(config: Config, *, vault: bool = False) -> AsyncIterator[Postgres]:
+    """A pool that connects on its first use, for commands that go on without PostgreSQL."""
+    postgres = await Postgres.open(postgres_settings(config, "veltrix-cli", REGISTRATION_ROLE, vault=vault))
+    try:
+        yield postgres
+    finally:
+        await postgres.close()
+
+
 async def opened_for_audit(config: Config, stack: AsyncExitStack) -> tuple[Log, PostgresLedger]:
     """The cluster's log and ledger, read-only."""
-    etcd = await opened_etcd(config, stack)
-    log, _ = await opened_log(config, "veltrix-audit", etcd, stack, write=False)
-    return log, PostgresLedger(await opened_postgres(config, "veltrix-audit", AUDIT_ROLE, stack))
+    postgres = await opened_postgres(config, "veltrix-audit", AUDIT_ROLE, stack)
+    log, _ = await opened_log(config, "veltrix-audit", postgres, stack, write=False)
+    return log, PostgresLedger(postgres)
 
 
 async def opened_api_keys(config: Config, stack: AsyncExitStack) -> SqlAccess:
@@ -338,6 +357,7 @@ class EngineSetup:
         self.settings = kafka_settings(config, self.name, metrics)
         self._kafka = Admin.shared(self.settings)  # keeps one admin client while waiting for Kafka
         self._etcd: EtcdClient | None = None
+        self._pools: dict[bool, Postgres] = {}
         self._timed_log: TimedLog | None = None
 
     async def etcd(self) -> EtcdClient:
@@ -345,12 +365,14 @@ class EngineSetup:
         self._etcd = await self.startup_wait.get("etcd", lambda: opened_etcd(self.config, self.stack))
         return self._etcd
 
-    def cluster_settings(self) -> EtcdClusterSettings:
+    async def cluster_settings(self) -> SavedSettings:
         """The cluster settings; does not wait for etcd."""
         if self._etcd is None:
             self._etcd = EtcdClient(etcd_settings(self.config))
             self.stack.push_async_callback(self._etcd.close)
-        return EtcdClusterSettings(self._etcd)
+        settings = SavedSettings(self._etcd, await self.postgres())
+        await self.startup_wait.get("PostgreSQL", settings.load)
+        return settings
 
     async def coordinator(self, etcd: EtcdClient) -> EtcdCoordinator:
         """The coordinator of this kind of process."""
@@ -385,10 +407,11 @@ class EngineSetup:
         """Compares this machine's clock with the others' until cancelled, and corrects `clock`."""
         return ClockComparison(self.clock, self.metrics, ledger.now_ms, tell).run
 
-    async def log(self, etcd: EtcdClient) -> tuple[Log, KafkaLog]:
+    async def log(self) -> tuple[Log, KafkaLog]:
         """The log of all generations, and Kafka's part of it."""
+        postgres = await self.postgres()
         log, kafka = await self.startup_wait.get(
-            "Kafka", lambda: opened_log(self.config, self.name, etcd, self.stack, metrics=self.metrics)
+            "Kafka", lambda: opened_log(self.config, self.name, postgres, self.stack, metrics=self.metrics)
         )
         self._timed_log = TimedLog(log, self.clock)
         return self._timed_log, kafka
@@ -407,12 +430,14 @@ class EngineSetup:
     async def postgres(self, *, vault: bool = False) -> Postgres:
         """The connections to the ledger's database, or to the vault's."""
         what = "PostgreSQL (vault)" if vault else "PostgreSQL"
-        return await self.startup_wait.get(
-            what,
-            lambda: opened_postgres(
-                self.config, self.name, ROLES[self.kind], self.stack, vault=vault, metrics=self.metrics
-            ),
-        )
+        if vault not in self._pools:
+            self._pools[vault] = await self.startup_wait.get(
+                what,
+                lambda: opened_postgres(
+                    self.config, self.name, ROLES[self.kind], self.stack, vault=vault, metrics=self.metrics
+                ),
+            )
+        return self._pools[vault]
 
 
 def watch_engines(metrics: Metrics, checks: EngineChecks, coordinator: EtcdCoordinator | None) -> None:

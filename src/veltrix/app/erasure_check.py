@@ -48,7 +48,7 @@ class ErasureCheck:
         if head is not None and head.topic_id != self.log.identity.topic_id:
             return 0  # another log: its erasures do not concern this ledger
         try:
-            return await undecided_erasures(self.log, self.ledger, partition)
+            return max(await undecided_erasures(self.log, self.ledger, partition), default=-1) + 1
         except Mismatch:  # the partition's owner reports this and stops
             return 0
 

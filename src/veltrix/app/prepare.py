@@ -7,13 +7,14 @@ from contextlib import AsyncExitStack
 from dataclasses import replace
 from typing import Any
 
-from veltrix.adapters.etcd import EtcdClient, prepare_epoch, prepare_log
+from veltrix.adapters.etcd import EtcdClient, prepare_epoch, record_log
 from veltrix.adapters.kafka import KafkaLog, prepare_topics
 from veltrix.adapters.master_key import create_master_key, read_master_key
-from veltrix.adapters.postgres import create_roles, migrate
+from veltrix.adapters.postgres import Postgres, PostgresSettings, create_roles, migrate
 from veltrix.adapters.postgres.roles import OWNER
 from veltrix.adapters.system import SystemClock
-from veltrix.app.engines import StartupWait, kafka_settings, opened_etcd, postgres_settings
+from veltrix.app.engines import StartupWait, kafka_settings, log_of_ledger, opened_etcd, postgres_settings
+from veltrix.app.saved_settings import SavedSettings
 from veltrix.config import Config
 
 _NAME = "veltrix-prepare"
@@ -22,7 +23,7 @@ _NAME = "veltrix-prepare"
 async def prepare(config: Config, passwords: Mapping[str, str], *, roles: bool = True) -> dict[str, Any]:
     """Create topics, roles, databases, schemas, the epoch and the master key, as far as they are missing.
 
-    `passwords` are by role. With `roles` it logs in to PostgreSQL as a superuser (`postgres.user`, else
+    `passwords` are by role. With `roles` it logs in to PostgreSQL as an administrator (`postgres.user`, else
     `postgres`), otherwise as the owner of the databases. Returns the steps taken, by engine.
     """
     startup_wait = StartupWait(SystemClock(), config.operations.start_wait_s)
@@ -30,7 +31,9 @@ async def prepare(config: Config, passwords: Mapping[str, str], *, roles: bool =
         etcd = await startup_wait.get("etcd", lambda: opened_etcd(config, stack))
         done: dict[str, Any] = {"kafka": await startup_wait.get("Kafka", lambda: _topics(config))}
         done["postgres"] = await startup_wait.get("PostgreSQL", lambda: _databases(config, passwords, roles))
-        done["etcd"] = await _identity(config, etcd)
+        postgres = await Postgres.open(_as_owner(config, passwords, roles, vault=False))
+        stack.push_async_callback(postgres.close)
+        done["etcd"] = await startup_wait.get("etcd", lambda: _fill_etcd(config, etcd, postgres))
     key = config.secrets.master_key_file
     missing = not key.exists()
     if missing:
@@ -58,22 +61,28 @@ async def _databases(config: Config, passwords: Mapping[str, str], roles: bool) 
     vault = postgres_settings(config, _NAME, "postgres", vault=True)
     if roles:
         done += await create_roles(platform, vault_settings=vault, passwords=passwords)
-    for settings, is_vault in ((platform, False), (vault, True)):
-        owner = settings
-        if roles or config.postgres.user is None:
-            owner = replace(settings, user=OWNER, password=passwords.get(OWNER, settings.password))
-        steps = await migrate(owner, vault=is_vault)
-        done += [f"{settings.database}: {step}" for step in steps]
+    for is_vault in (False, True):
+        owner = _as_owner(config, passwords, roles, vault=is_vault)
+        done += [f"{owner.database}: {step}" for step in await migrate(owner, vault=is_vault)]
     return done
 
 
-async def _identity(config: Config, etcd: EtcdClient) -> list[str]:
-    """Record the epoch and the log in use."""
+def _as_owner(config: Config, passwords: Mapping[str, str], roles: bool, *, vault: bool) -> PostgresSettings:
+    settings = postgres_settings(config, _NAME, OWNER, vault=vault)
+    if roles or config.postgres.user is None:
+        return replace(settings, user=OWNER, password=passwords.get(OWNER, settings.password))
+    return settings
+
+
+async def _fill_etcd(config: Config, etcd: EtcdClient, postgres: Postgres) -> list[str]:
+    """Record the epoch, the cluster settings and the log in use."""
     done = ["epoch 1"] if await etcd.run(prepare_epoch, etcd) else []
-    log = await KafkaLog.open(kafka_settings(config, _NAME), write=False)
-    try:
-        topic_id = log.identity.topic_id
-    finally:
-        await log.close()
-    log_in_use = await etcd.run(prepare_log, etcd, topic_id)
-    return [*done, f"log {log_in_use.topic_id}, generation {log_in_use.generation}"]
+    await SavedSettings(etcd, postgres).reconcile()
+    topic_id, generation = await log_of_ledger(postgres)
+    log = await KafkaLog.open(kafka_settings(config, _NAME), generation=generation, write=False)
+    await log.close()
+    if topic_id not in (None, log.identity.topic_id):
+        remedy = "No service starts until you restore it or run: veltrix restore --new-log"
+        return [*done, f"the ledger's log {topic_id} was replaced. {remedy}"]
+    await etcd.run(record_log, etcd, log.identity)
+    return [*done, f"log {log.identity.topic_id}, generation {generation}"]

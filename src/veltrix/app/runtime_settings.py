@@ -1,6 +1,6 @@
 """Applies changed cluster settings to a running process.
 
-    async with following_settings(EtcdClusterSettings(client), config, apply):
+    async with following_settings(SavedSettings(client, postgres), config, apply):
         ...
 
 `apply` is called with each new configuration; the first time before the block begins, if etcd answers:

@@ -85,6 +85,8 @@ def _print(report: AuditReport, seconds: float) -> None:
 def _claims(report: AuditReport) -> Iterator[str]:
     """What an audit that passed has shown."""
     yield "the ledger matches the log"
+    if report.before_checkpoint:
+        yield f"the facts of {report.before_checkpoint:,} decisions from a lost log lead to its checkpoint"
     if report.journal and not report.journal.skipped:
         yield "the journal balances"
     if report.vault and not report.vault.skipped:

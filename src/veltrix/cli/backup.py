@@ -65,11 +65,11 @@ def backup(
     if as_json:
         print_json(report.to_json())
     else:
-        _print(report, audited=audited)
+        _print(report)
     raise typer.Exit(ExitCode.OK if report.passed else ExitCode.NEGATIVE)
 
 
-def _print(report: BackupReport, *, audited: bool) -> None:
+def _print(report: BackupReport) -> None:
     from rich.text import Text
 
     from veltrix.cli.common.output import console
@@ -80,9 +80,7 @@ def _print(report: BackupReport, *, audited: bool) -> None:
         out.print(f"Keys: {report.keys}", soft_wrap=True)
     if report.removed:
         out.print(f"Removed {report.removed:,} older backup(s)")
-    if report.audit is None and audited:
-        out.print("The files are intact. An audit is not possible, because this log replaced another one.")
-    elif report.audit is None:
+    if report.audit is None:
         out.print(f"Not audited. To do so: veltrix audit --data {report.directory}", soft_wrap=True)
     elif report.passed:
         out.print(Text("VERDICT PASS: the copied ledger matches the copied log", style="bold green"))

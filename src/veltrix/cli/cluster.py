@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import tomllib
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from enum import StrEnum
@@ -13,7 +12,7 @@ import typer
 
 from veltrix.cli import cluster_settings
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, Json, configured
+from veltrix.cli.common.options import ConfigFile, Json, PasswordsFile, configured, read_passwords
 
 if TYPE_CHECKING:
     from veltrix.config import Config
@@ -422,20 +421,10 @@ def _document(it: LocalCluster, one: Status) -> dict[str, Any]:
 @app.command("prepare")
 def prepare(
     file: ConfigFile = None,
-    passwords: Annotated[
-        Path | None,
-        typer.Option(
-            metavar="FILE",
-            help='Passwords for PostgreSQL\'s roles: a TOML file (veltrix_processing = "…"), or a directory '
-            "with a file for each role.",
-            show_default=False,
-        ),
-    ] = None,
+    passwords: PasswordsFile = None,
     roles: Annotated[
         bool,
-        typer.Option(
-            help="Also create roles and databases, as a superuser (postgres.user). Otherwise only schemas."
-        ),
+        typer.Option(help="Also create roles and databases, as the administrator in postgres.user."),
     ] = True,
     as_json: Json = False,
 ) -> None:
@@ -456,7 +445,7 @@ def prepare(
             "set kafka.bootstrap_servers, postgres.hosts and etcd.endpoints",
             ExitCode.USAGE,
         )
-    by_role = _passwords(passwords) if passwords else {}
+    by_role = read_passwords(passwords) if passwords else {}
     require_extra()
     done = _run(config, by_role, roles)
     if as_json:
@@ -473,18 +462,3 @@ def _run(config: Config, passwords: dict[str, str], roles: bool) -> dict[str, An
     from veltrix.app.prepare import prepare as run
 
     return asyncio.run(run(config, passwords, roles=roles))
-
-
-def _passwords(path: Path) -> dict[str, str]:
-    try:
-        if path.is_dir():  # as Kubernetes and Docker show secrets
-            files = [each for each in path.iterdir() if each.is_file() and not each.name.startswith(".")]
-            return {each.name: each.read_text(encoding="utf-8").strip() for each in files}
-        if path.stat().st_mode & 0o077:
-            raise typer.BadParameter(f"other users can read {path}; run: chmod 600 {path}")
-        found = tomllib.loads(path.read_text(encoding="utf-8"))
-    except (OSError, ValueError) as error:
-        raise typer.BadParameter(f"{path} cannot be read ({error})") from None
-    if not all(isinstance(value, str) for value in found.values()):
-        raise typer.BadParameter(f"{path} must contain one password per role")
-    return found

@@ -178,7 +178,8 @@ def show_epoch(file: ConfigFile = None, as_json: Json = False) -> None:
 @epoch.command("raise")
 def raise_(
     to: Annotated[
-        int | None, typer.Option(metavar="N", help="New epoch.  [default: the next]", show_default=False)
+        int | None,
+        typer.Option(metavar="N", help="New epoch.  [default: the next unused]", show_default=False),
     ] = None,
     file: ConfigFile = None,
     as_json: Json = False,
@@ -190,7 +191,7 @@ def raise_(
     async def raise_it(client: EtcdClient) -> int:
         from veltrix.adapters.etcd import raise_epoch
 
-        return await client.run(raise_epoch, client, to)
+        return await client.run(raise_epoch, client, to, await _reconcile(config, client) or 0)
 
     raised = _with_etcd(config, raise_it)
     if as_json:
@@ -309,9 +310,29 @@ def _with_settings(config: Config, use: Callable[[ClusterSettings], Awaitable[T]
     async def with_client(client: EtcdClient) -> T:
         from veltrix.adapters.etcd import EtcdClusterSettings
 
-        return await use(EtcdClusterSettings(client))
+        has_postgres = await _reconcile(config, client) is not None
+        result = await use(EtcdClusterSettings(client))
+        if has_postgres:
+            await _reconcile(config, client)
+        return result
 
     return _with_etcd(config, with_client)
+
+
+async def _reconcile(config: Config, client: EtcdClient) -> int | None:
+    """Reconcile the settings of etcd and PostgreSQL. Returns the ledger's epoch; None without PostgreSQL."""
+    from veltrix.adapters.postgres import PostgresLedger
+    from veltrix.app.engines import command_pool
+    from veltrix.app.saved_settings import SavedSettings
+    from veltrix.ports.errors import PortError
+
+    try:
+        async with command_pool(config) as postgres:
+            await SavedSettings(client, postgres).reconcile()
+            return max((head.term.epoch for head in await PostgresLedger(postgres).heads()), default=0)
+    except PortError as error:
+        typer.echo(f"Warning: using only etcd, without the copy in PostgreSQL: {error}", err=True)
+        return None
 
 
 def _with_etcd(config: Config, use: Callable[[EtcdClient], Awaitable[T]]) -> T:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, PasswordsFile, as_owner, configured
 
 if TYPE_CHECKING:
     from veltrix.config import Config
@@ -102,6 +102,7 @@ def restore(  # noqa: PLR0913, PLR0917 - one for each option
     replica: FromReplica = False,
     at: At = None,
     master_key: MasterKey = None,
+    passwords: PasswordsFile = None,
     pause_sales: PauseSales = False,
     new_log: Annotated[
         bool,
@@ -128,7 +129,7 @@ def restore(  # noqa: PLR0913, PLR0917 - one for each option
     services can be started. Every run counts as a new restore: to get only the verdict, use `--check`, whose
     exit code is also 1 while items are open.
     """
-    config = configured(file, data=data).config
+    config = as_owner(configured(file, data=data).config, passwords)
     changes = bool(backup or keys or replica or pause_sales)
     _check_options(config, new_log=new_log, new_keys=new_keys, held=held, check=check, changes=changes)
     if replica or at or master_key:
@@ -353,7 +354,13 @@ def _print_restore(report: RestoreReport, *, as_json: bool) -> None:
         ]
     if held:
         out.print(" ".join(held), soft_wrap=True)
-    out.print(f"Audit: {report.audit}", soft_wrap=True)
+    out.print(f"Audit: the ledger {'matches' if report.audit == 'PASS' else 'differs from'} the log.")
+    if period := report.lost_period:
+        out.print(
+            f"If the data is from a backup, organizers must repeat their {' and '.join(period.repeat)} "
+            f"from {period.since} to {period.until}.",
+            soft_wrap=True,
+        )
     if counts := Counter(report.counts):
         out.print(
             f"Compared {counts['payments']:,} online payments with their providers, and took over "

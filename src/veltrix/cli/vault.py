@@ -67,6 +67,27 @@ def recover(
     _check(config, as_json=as_json, recovered=recovered)
 
 
+@app.command()
+def scrub(file: ConfigFile = None) -> None:
+    """Rewrite a cluster's vault, so that its file has no bytes of destroyed keys.
+
+    Run it before each backup. Personal data cannot be read meanwhile.
+    """
+    config = configured(file).config
+    from veltrix.app.cluster_extra import require_extra
+    from veltrix.app.process import run_on_fast_loop
+
+    if not config.clustered:
+        raise typer.BadParameter("only a cluster needs this: one machine overwrites destroyed keys at once")
+    require_extra()
+    from veltrix.adapters import postgres
+    from veltrix.adapters.postgres.roles import OWNER
+    from veltrix.app.engines import postgres_settings
+
+    run_on_fast_loop(postgres.scrub(postgres_settings(config, "veltrix-vault", OWNER, vault=True)))
+    typer.echo("The vault's table was rewritten.")
+
+
 def summary(report: VaultReport) -> str:
     if report.skipped:
         return f"Personal data and invoices were not checked: {report.skipped}"

@@ -53,8 +53,10 @@ class KeyReserve:
                 await self._refilling
         unused = [key_id for key_id, _ in self._keys]
         self._keys.clear()
-        with suppress(PortError):
+        try:
             await self._vault.destroy(unused)
+        except PortError as error:
+            _log.warning("keys_not_released", keys=len(unused), error=str(error))
 
     def take_now(self) -> tuple[str, bytes] | None:
         """A key, or None when the reserve is empty."""

@@ -441,7 +441,7 @@ class Postgres:
     vault_hosts: tuple[str, ...] = setting(
         Endpoints('"vault-1:5432"'), None, "Servers of the vault, if it has its own.", derived="`hosts`"
     )
-    vault_database: str = setting(Name(), "veltrix_vault", "Database of the vault. Back it up separately.")
+    vault_database: str = setting(Name(), "veltrix_vault", "Database of the vault.")
     user: str | None = setting(
         Text(),
         None,
@@ -471,11 +471,12 @@ class Postgres:
         2.0,
         "Time limit for waiting for a lock, such as at the takeover of a partition.",
     )
+    monitor_backup: bool = setting(Flag(), True, "Report a missing, old or failing backup as a problem.")
 
 
 @dataclass(frozen=True, slots=True)
 class Etcd:
-    """etcd, which assigns partitions to processes and stores the cluster settings."""
+    """etcd, which assigns partitions to processes and distributes the cluster settings."""
 
     endpoints: tuple[str, ...] = setting(Endpoints('"etcd-1:2379", "etcd-2:2379"'), (), "All members.")
     prefix: str = setting(

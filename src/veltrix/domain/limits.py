@@ -180,6 +180,7 @@ APPENDS_RETRY_S: Final = 15.0
 DIAGNOSES_SHOWN: Final = 20
 DISK_FREE_LOW_BYTES: Final = 2**30
 BACKUP_OLD_S: Final = 2 * 86_400.0
+WAL_ARCHIVE_BEHIND_S: Final = 300.0
 REPLICA_BEHIND_S: Final = 60.0
 DATABASE_SCAN_TIME_SHARE: Final = 0.001  # a search for damage that takes 1 s is repeated after 17 minutes
 PROBLEM_CHECK_INTERVAL_S: Final = 30.0

@@ -2,6 +2,7 @@
 
 The replay runs the code of processing, with the rules versions that were used, on an empty ledger in memory.
 It needs no keys for personal data. It reads one snapshot, so the platform can keep running.
+If the log replaced a lost one, the replay starts from a checkpoint (`checkpoint.py`).
 """
 
 from __future__ import annotations
@@ -15,18 +16,20 @@ from typing import Any, Final
 from veltrix.adapters.memory import MemoryLedger
 from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact
+from veltrix.domain.identifiers import first_offset
 from veltrix.domain.state import PartitionState
+from veltrix.encoding.wire import WireError
+from veltrix.ops.checkpoint import AUDIT_TERM, rebuild_checkpoint
 from veltrix.ops.draw_audit import DrawAudit
 from veltrix.ops.journal_audit import JournalReport
 from veltrix.ops.vault_audit import VaultReport
-from veltrix.ports.errors import Mismatch
-from veltrix.ports.ledger import LedgerRows, Term
+from veltrix.ports.errors import Mismatch, Rejected
+from veltrix.ports.ledger import LedgerRows
 from veltrix.ports.log import Log
 from veltrix.processing.batch import decide_batch, forget_touched, read_entries
 from veltrix.processing.loading import load_state
 
 Row = tuple[str, tuple[object, ...]]
-_TERM = Term(0, 1)
 Step = Callable[[str, int, int], None]
 """Called with the current step, how much of it is done, and the total."""
 OnFact = Callable[[NumberedFact], None]
@@ -58,10 +61,12 @@ class Difference:
 
 @dataclass(slots=True)
 class AuditReport:
-    """What was compared, and the first difference if there is one."""
+    """What was compared, and the first difference if there is one. `before_checkpoint` counts the decisions
+    of lost logs, which were checked only through their facts."""
 
     partitions: int = 0
     commands: int = 0
+    before_checkpoint: int = 0
     quarantined: int = 0
     rows: dict[str, int] = field(default_factory=dict)
     difference: Difference | None = None
@@ -127,20 +132,25 @@ async def _audited(
 ) -> AuditReport:
     report = AuditReport()
     replayed = MemoryLedger(clock=_NoClock())
+    if first := first_offset(log.identity.generation):
+        try:
+            report.before_checkpoint = await rebuild_checkpoint(ledger, replayed, log.identity, on_fact)
+        except (Rejected, WireError, LookupError) as error:
+            return AuditReport(reason=f"the decisions and facts from before this log are damaged: {error!r}")
     row = await anext(theirs, None)
     heads: list[Row] = []
     while row is not None and row[0] == "partitions":
         heads.append(row)
         row = await anext(theirs, None)
     ends = {_int(values[0]): _int(values[2]) for _, values in heads}
-    total = sum(ends.values())
+    total = sum(ends.values()) - first * len(ends)
     for partition, end in ends.items():
         quarantined = await ledger.quarantined(partition)
         report.quarantined += sum(offset < end for offset in quarantined)
         await _replay(
-            log, replayed, partition, end, quarantined, _from(step, report.commands, total), on_fact
+            log, replayed, partition, end, quarantined, _from(step, report.commands - first, total), on_fact
         )
-        report.commands += end
+        report.commands += end - first
     report.partitions = len(ends)
     ours = replayed.own_rows()
     for head in heads:
@@ -164,9 +174,16 @@ async def _replay(
     on_fact: OnFact,
 ) -> None:
     """Decide a partition's records up to `end` into `ledger`."""
-    head = await ledger.take_over(partition, _TERM, "audit", log.identity)
-    state = PartitionState(partition, log.identity.generation, next_seq=head.next_seq)
-    frozen = 0
+    head = await ledger.rebind(partition, AUDIT_TERM, "audit", log.identity)
+    state = PartitionState(
+        partition,
+        log.identity.generation,
+        head.next_offset,
+        head.log_time_ms,
+        head.rules_version,
+        head.next_seq,
+    )
+    frozen = head.next_offset
     while state.next_offset < end:
         most = min(limits.READ_BATCH_MAX, end - state.next_offset)
         records = await log.read(partition, state.next_offset, most, limits.READ_WAIT_S)
@@ -177,7 +194,7 @@ async def _replay(
             )
         entries = read_entries(records)
         await load_state(state, entries, ledger)
-        outcome = decide_batch(state, entries, _TERM, quarantined)
+        outcome = decide_batch(state, entries, AUDIT_TERM, quarantined)
         await ledger.commit(outcome.changes)
         for fact in outcome.changes.facts:
             on_fact(fact)

@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from veltrix import __version__
+from veltrix.adapters.generations import renumbered
 from veltrix.adapters.sqlite import DataDirectoryLock, SqliteLedger, SqliteLog
 from veltrix.adapters.sqlite.backup import copy_databases
 from veltrix.adapters.sqlite.faults import damaged, is_damaged
@@ -193,15 +194,12 @@ def in_order(files: Iterable[Path]) -> list[Path]:
     return sorted(files, key=rank)
 
 
-async def _audited(directory: Path, step: Step) -> AuditReport | None:
-    """None for a log that replaced another, because the commands that built the ledger are gone."""
+async def _audited(directory: Path, step: Step) -> AuditReport:
     log = await SqliteLog.open(directory / "log.db", read_only=True)
     try:
-        if log.identity.generation:
-            return None
         ledger = await SqliteLedger.open(directory / "ledger.db", read_only=True)
         try:
-            return await audit(log, ledger, step)
+            return await audit(renumbered(log), ledger, step)
         finally:
             await ledger.close()
     finally:

@@ -120,7 +120,10 @@ def _engines(findings: Sequence[Finding]) -> list[CheckResult]:
     """Which engines answer, and their findings."""
     silent = {finding.code.partition("_")[0] for finding in findings if finding.code in _SILENT}
     answering = [name for code, name in _ENGINES.items() if code not in silent and "clients" not in silent]
-    results = of_findings(findings)
+    # The owner is the operator's login. `veltrix config check` reports a service that uses it.
+    results = of_findings(
+        finding for finding in findings if not finding.what.startswith("the role veltrix_owner ")
+    )
     if answering:
         results.insert(0, ok("engines", f"{', '.join(answering)} answer, in supported versions"))
     return results

@@ -20,7 +20,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from veltrix.adapters.etcd.client import EtcdClient
-from veltrix.adapters.etcd.epoch import LogGeneration, adopt_log
+from veltrix.adapters.etcd.epoch import record_log
 from veltrix.adapters.etcd.names import Names
 from veltrix.adapters.generations import renumbered
 from veltrix.adapters.kafka import KafkaLog
@@ -165,8 +165,8 @@ class _Move:
             )
         if self.report.passed:
             self.report.master_key = self._copy_master_key()
-            adopted = LogGeneration(self.target.identity.topic_id, self.log.identity.generation)
-            await self.etcd.run(adopt_log, self.etcd, adopted)
+            adopted = self.target.identity
+            await self.etcd.run(record_log, self.etcd, adopted)
             moved = Moved(adopted.topic_id, self.command)
             self.data.mark_moved(moved)
             await self.platform.complete(self.heads, adopted.topic_id, self.target.identity.partitions)
@@ -230,9 +230,6 @@ class _Move:
                 )
 
     async def _audit(self, side: str, log: Log, ledger: LedgerRows) -> None:
-        if log.identity.generation:
-            self.report.audits[side] = "not possible: this log replaced another one"
-            return
         found = await audit(
             log, ledger, lambda part, done, total: self.step(f"{part} the {side}", done, total)
         )

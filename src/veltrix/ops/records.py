@@ -115,7 +115,6 @@ async def opened_records(config: Config, *, write: bool) -> AsyncIterator[tuple[
             from veltrix.app.engines import (
                 ROLES,
                 Kind,
-                opened_etcd,
                 opened_for_audit,
                 opened_log,
                 opened_postgres,
@@ -124,10 +123,9 @@ async def opened_records(config: Config, *, write: bool) -> AsyncIterator[tuple[
             if not write:
                 yield await opened_for_audit(config, stack)
                 return
-            etcd = await opened_etcd(config, stack)
-            log, _ = await opened_log(config, "veltrix-record", etcd, stack, write=False)
-            role = ROLES[Kind.PROCESSING]
-            yield log, PostgresLedger(await opened_postgres(config, "veltrix-record", role, stack))
+            postgres = await opened_postgres(config, "veltrix-record", ROLES[Kind.PROCESSING], stack)
+            log, _ = await opened_log(config, "veltrix-record", postgres, stack, write=False)
+            yield log, PostgresLedger(postgres)
             return
         DataDirectory.of(config).refuse_unusable()
         directory = config.data.directory

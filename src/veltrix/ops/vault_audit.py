@@ -14,6 +14,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.orders import order_of
+from veltrix.domain.payloads import payloads_of
 from veltrix.domain.registration import EncryptedPayload, Invoice, Registration
 from veltrix.domain.rules.bridge.accounts import order_of_invoice
 from veltrix.encoding.encryption import DecryptionError, decrypt_content
@@ -24,7 +25,7 @@ from veltrix.ports.paging import all_events, registration_pages
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.vault import Vault
 from veltrix.processing.erasures import all_erasures
-from veltrix.processing.key_ownership import payloads_of, registered_offset
+from veltrix.processing.key_ownership import registered_offset
 from veltrix.records.notes import NoteStore
 from veltrix.records.personal import Ciphertext
 
@@ -135,7 +136,7 @@ class VaultAudit:
     signer: Signer | None
 
     async def run(self) -> VaultReport:
-        report, events = VaultReport(), await self._events()
+        report, events = VaultReport(), await self.events()
         hash_keys = await self.vault.existing([event.hash_key for event in events])
         report.losses = [
             Loss(event.organizer, event.id, "", "", "event", [])
@@ -158,7 +159,7 @@ class VaultAudit:
     async def recoverable_keys(self, backup: Vault, today: str, invoice_years: int) -> dict[str, bytes]:
         """The keys in a backup that decrypt lost invoices which must still be retained on the ISO date
         `today`. No other key is read from the backup."""
-        events = await self._events()
+        events = await self.events()
         unreadable = await self._unreadable(self._payloads(events), VaultReport())
         erased_keys = await self._erased_keys(events, unreadable)
         wanted = [
@@ -180,7 +181,7 @@ class VaultAudit:
             unreadable += failed
         return unreadable
 
-    async def _events(self) -> list[Event]:
+    async def events(self) -> list[Event]:
         return [
             view.event
             for organizer in await self.queries.organizers(limits.ORGANIZERS_SCANNED_MAX)

@@ -15,6 +15,7 @@ from veltrix.adapters.sqlite import DataDirectoryLock, DocumentsFile, SqliteLedg
 from veltrix.app.cluster_extra import require_extra
 from veltrix.app.data_directory import DataDirectory, signer_of
 from veltrix.config import Config
+from veltrix.encoding.encryption import KEY_BYTES
 from veltrix.ops.vault_audit import VaultAudit, VaultReport
 from veltrix.ports.documents import Documents
 from veltrix.ports.errors import Mismatch
@@ -45,6 +46,16 @@ async def recover_invoice_keys(config: Config, source: Path | str) -> int:
         audit = await _open_audit(config, stack, vault)
         today, years = datetime.now(UTC).date().isoformat(), config.payments.invoice_years
         return await vault.recover(await audit.recoverable_keys(backup, today, years))
+
+
+async def replace_hash_keys(config: Config) -> None:
+    """Give new hash keys to the events that lost theirs, which could not even be cancelled otherwise."""
+    async with AsyncExitStack() as stack:
+        vault = await _open_vault(config, stack, write=True)
+        events = await (await _open_audit(config, stack, vault)).events()
+        await vault.recover(
+            {event.hash_key: os.urandom(KEY_BYTES) for event in events}
+        )  # keeps existing keys
 
 
 async def _open_audit(config: Config, stack: AsyncExitStack, vault: Vault) -> VaultAudit:

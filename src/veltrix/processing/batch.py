@@ -193,6 +193,20 @@ def decide_batch(
             due[decision.event] = Continuation(decision.organizer, decision.event, record.offset)
         elif due and decision.kind == _CONTINUE and decision.outcome is Decided.ACCEPTED:
             due.pop(decision.event, None)
+    last_hash = record_hash(entries[-1].record.value)
+    changes = collect_changes(state, term, old_offset, last_hash, decisions, facts)
+    return Outcome(changes, replies, list(due.values()))
+
+
+def collect_changes(
+    state: PartitionState,
+    term: Term,
+    old_offset: int,
+    last_hash: str,
+    decisions: list[Decision],
+    facts: list[NumberedFact],
+) -> Changes:
+    """The transaction for decisions whose facts have been applied to `state`."""
     changes = Changes(
         state.partition,
         term,
@@ -201,12 +215,12 @@ def decide_batch(
         state.log_time_ms,
         state.rules_version,
         state.next_seq,
-        record_hash(entries[-1].record.value),
+        last_hash,
         decisions=decisions,
         facts=facts,
     )
     _gather(changes, state.changed)
-    return Outcome(changes, replies, list(due.values()))
+    return changes
 
 
 def quarantine_reasons(why: str) -> tuple[str, str]:

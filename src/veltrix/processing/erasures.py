@@ -11,7 +11,7 @@ from functools import partial
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.domain.commands import ErasePerson
+from veltrix.domain.commands import Envelope, ErasePerson
 from veltrix.encoding.wire import WireError, decode_command
 from veltrix.ports.ledger import Ledger
 from veltrix.ports.log import Log
@@ -74,26 +74,27 @@ async def _carried_out(ledger: Ledger, partition: int) -> int:
     return following[0].offset if following else head.next_offset
 
 
-async def undecided_erasures(log: Log, ledger: Ledger, partition: int) -> int:
-    """The offset after which all erasures in the log are decided; 0 if all are.
+async def undecided_erasures(log: Log, ledger: Ledger, partition: int) -> dict[int, Envelope]:
+    """The erasures that the log has beyond the ledger, by offset.
 
     Raises `Mismatch` when the log does not contain the ledger's next offset.
     """
     head = await ledger.head(partition)
     first, end = await log.bounds(partition)
-    offset, upto = max(first, 0 if head is None else head.next_offset), 0
+    offset, erasures = max(first, 0 if head is None else head.next_offset), {}
     while offset < end:
         records = await log.read(partition, offset, limits.READ_BATCH_MAX, limits.READ_WAIT_S)
         if not records:
             break
         for record in records:
             try:
-                if isinstance(decode_command(record.value).body, ErasePerson):
-                    upto = record.offset + 1
+                envelope = decode_command(record.value)
             except WireError:
                 continue
+            if isinstance(envelope.body, ErasePerson):
+                erasures[record.offset] = envelope
         offset = records[-1].offset + 1
-    return upto
+    return erasures
 
 
 async def _forget(vault: Vault, keys: list[str]) -> int:

@@ -11,37 +11,15 @@ The first two kinds end by an erasure in the log, so `ops/vault_audit.py` can te
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from typing import NamedTuple
+from collections.abc import Sequence
 
 from veltrix.domain.commands import KIND_OF, IssueInvoice
 from veltrix.domain.identifiers import REGISTRATION, is_id, split_arrival
 from veltrix.domain.outcomes import Decision, split_keys
-from veltrix.domain.registration import EncryptedPayload, Registration
+from veltrix.domain.payloads import payloads_of
+from veltrix.domain.registration import Registration
 from veltrix.domain.state import Needs
 from veltrix.ports.ledger import Ledger
-
-
-class OwnedPayload(NamedTuple):
-    """`person` is the keyed hash of the owner's address, or None if an invoice is the owner."""
-
-    box: EncryptedPayload
-    person: str | None
-
-
-def payloads_of(registration: Registration) -> Iterator[OwnedPayload]:
-    """All encrypted data that a registration stores."""
-    yield OwnedPayload(registration.box, registration.person)
-    for seat in registration.seats:
-        if seat.box is not None:
-            yield OwnedPayload(seat.box, seat.person or registration.person)
-    for former in registration.former_holders or ():
-        yield OwnedPayload(former.box, former.person)
-    by_key = {invoice.box.key_id: invoice.box for invoice in registration.invoices or () if invoice.box}
-    for box in by_key.values():
-        yield OwnedPayload(box, None)
-    if registration.invoice_wish:
-        yield OwnedPayload(registration.invoice_wish.box, None)
 
 
 def registered_offset(registration: Registration) -> int:

@@ -39,6 +39,8 @@ class Cluster:
         etcd: str,
         partitions: int = 2,
         more: str = "",
+        *,
+        prepared: bool = True,
     ) -> Cluster:
         """Prepare one. `more` are settings of other sections."""
         name = f"t{os.urandom(5).hex()}"
@@ -70,7 +72,8 @@ prefix = "/{name}"
 port = 0
 {more}''')
         cluster = cls(directory, file, load(file).config, server)
-        await prepare(cluster.config, {})
+        if prepared:
+            await prepare(cluster.config, {})
         return cluster
 
     async def sql(self, query: str, *, vault: bool = False) -> list[tuple[object, ...]]:

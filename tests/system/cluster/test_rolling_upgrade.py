@@ -1,6 +1,7 @@
 """A cluster is upgraded from a release without a stop, while people register."""
 
 import asyncio
+from uuid import uuid4
 
 import httpx
 import pytest
@@ -62,14 +63,16 @@ class Crowd:
 async def test_people_register_during_an_upgrade(
     tmp_path, released, kafka_broker, postgres_server, etcd_server
 ):
-    """Nobody is lost, registered twice or left without a mail, and the audit passes."""
+    """Nobody is lost, registered twice or left without a mail, the audit passes, and PostgreSQL has the
+    settings that the release stored in etcd."""
     cluster = Cluster(
         tmp_path, kafka_broker, postgres_server, etcd_server, f"upgrade_{tmp_path.name[-8:].lower()}"
     )
     superuser = {"VELTRIX_POSTGRES_USER": cluster.superuser}
-    assert (await cluster.run("vault", "--help", **released))[0] == 2, "this is no release"
+    assert (await cluster.run("vault", "scrub", "--help", **released))[0] == 2, "this is no release"
     code, _, err = await cluster.run("cluster", "prepare", **superuser, **released)
     assert code == 0, err
+    assert (await cluster.run("cluster", "settings", "set", "processing.batch_max=77", **released))[0] == 0
     try:
         old = await cluster.start(
             "processing", "processing", "ticker", "notification", "registration", **released
@@ -85,6 +88,7 @@ async def test_people_register_during_an_upgrade(
             await crowd.goes_on()
             await cluster.prepare()
             await crowd.goes_on()
+            old += await cluster.start("ticker", **released)  # the release still starts on the new schema
             for process in old:
                 (new,) = await cluster.start(process.kind)
                 if new.kind == "registration":
@@ -101,5 +105,10 @@ async def test_people_register_during_an_upgrade(
         assert all(registration in answer.text for registration in crowd.registered.values())
         await until(lambda: cluster.mails() == len(crowd.registered), "a mail for everybody")
         await sound(cluster, len(crowd.registered))
+        empty_etcd = {"VELTRIX_ETCD_PREFIX": f"/{uuid4().hex}"}
+        assert (
+            "batch_max=77"
+            in (await cluster.run("cluster", "settings", "set", "logging.level=", **empty_etcd))[1]
+        )
     finally:
         await cluster.close()

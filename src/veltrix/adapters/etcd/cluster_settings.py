@@ -7,12 +7,16 @@ import json
 from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
 
+import msgspec
+
 from veltrix.adapters.etcd.client import Entry, EtcdClient, Listing, changed_at, delete, put
 from veltrix.adapters.etcd.follower import Change, Follower
 from veltrix.adapters.etcd.names import Names
 from veltrix.domain import limits
 from veltrix.ports.errors import Mismatch, OutcomeUnknown, Rejected
 from veltrix.ports.settings import SettingsDocument
+
+_encode = msgspec.json.encode
 
 
 class EtcdClusterSettings:
@@ -28,6 +32,14 @@ class EtcdClusterSettings:
 
     async def set(self, document: SettingsDocument) -> None:
         await self._client.run(self._set, document)
+
+    async def restore(self, history: Sequence[SettingsDocument]) -> None:
+        """Put back a history, newest first, unless etcd has a version as new or gets one meanwhile."""
+        current, revision = await self._client.run(self._standing)
+        if current.version < history[0].version:
+            changes = [put(self._history_key(document.version), _encode(document)) for document in history]
+            changes.append(put(self._names.settings, _encode(history[0])))
+            await self._client.run(self._client.txn, [changed_at(self._names.settings, revision)], changes)
 
     async def version(self, number: int) -> SettingsDocument | None:
         entry, _ = await self._client.run(self._client.look, self._history_key(number))
@@ -96,19 +108,6 @@ class EtcdClusterSettings:
 
     def _history_key(self, version: int) -> str:
         return f"{self._names.settings_history}{version:012d}"
-
-
-def _encode(document: SettingsDocument) -> bytes:
-    return json.dumps(
-        {
-            "version": document.version,
-            "values": dict(document.values),
-            "changed_ms": document.changed_ms,
-            "changed_by": document.changed_by,
-            "note": document.note,
-        },
-        ensure_ascii=False,
-    ).encode()
 
 
 def _decode(entry: Entry) -> SettingsDocument:

@@ -6,7 +6,7 @@ from typing import Final
 
 from confluent_kafka import KafkaError, KafkaException
 
-from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected, Unavailable
+from veltrix.ports.errors import Mismatch, OutcomeUnknown, PortError, Rejected, Unavailable
 
 _NEVER: Final = frozenset(
     {
@@ -83,3 +83,16 @@ def unavailable(what: str, exception: KafkaException) -> Unavailable:
     error = error_of(exception)
     remedy = f"; {START}" if error.code() in SILENT else ""
     return Unavailable(f"{what}: {error.str()}{remedy}")
+
+
+def of_topic_change(what: str, exception: KafkaException) -> PortError:
+    """The port's error for a topic that was not created or changed: `Mismatch` if a retry cannot help."""
+    error = error_of(exception)
+    if error.code() in (
+        KafkaError.TOPIC_AUTHORIZATION_FAILED,
+        KafkaError.CLUSTER_AUTHORIZATION_FAILED,
+        KafkaError.POLICY_VIOLATION,
+        KafkaError.INVALID_CONFIG,
+    ):
+        return Mismatch(f"{what} ({error.str()}); ask Kafka's administrator")
+    return unavailable(what, exception)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -25,10 +25,10 @@ from confluent_kafka.admin import (
     TopicDescription,
 )
 
-from veltrix.adapters.kafka.errors import SILENT, START, error_of, unavailable
+from veltrix.adapters.kafka.errors import SILENT, START, error_of, of_topic_change, unavailable
 from veltrix.adapters.kafka.settings import MESSAGE_MAX_BYTES, KafkaSettings, client, consumer
 from veltrix.domain import limits
-from veltrix.ports.errors import Mismatch, Unavailable
+from veltrix.ports.errors import Mismatch, PortError, Unavailable
 
 _ASK_S: Final = 10.0
 _SOON_S: Final = 1.0
@@ -102,6 +102,18 @@ def wanted_settings(settings: KafkaSettings, min_insync: int) -> dict[str, dict[
     }
 
 
+def unsafe_settings(topic: Topic, wanted: dict[str, str]) -> dict[str, str]:
+    """The wanted settings without which the topic breaks a guarantee. Other differences are harmless."""
+
+    def is_safe(key: str, value: str) -> bool:
+        if key in ("min.insync.replicas", "max.message.bytes"):
+            return int(topic.settings.get(key, "1")) >= int(value)
+        only_saves_space = key.startswith(("retention.", "segment.")) and value != "-1"
+        return only_saves_space or topic.settings.get(key) == value
+
+    return {key: value for key, value in wanted.items() if not is_safe(key, value)}
+
+
 async def prepare_topics(
     settings: KafkaSettings, *, partitions: int, replication: int, min_insync: int, reply_partitions: int
 ) -> list[str]:
@@ -133,13 +145,28 @@ async def prepare_topics(
         if topic.partitions < count:
             await admin.add_partitions(name, count)
             did.append(f"raised {name} from {topic.partitions} to {count} partitions")
-        other = {key: value for key, value in wanted[name].items() if topic.settings.get(key) != value}
-        if other:
-            await admin.alter(name, other)
-            did.append(f"set {', '.join(f'{key}={value}' for key, value in other.items())} on {name}")
+        did += await _configure(admin, topic, wanted[name])
     if did:
         await admin.settled(counts)
     return did
+
+
+async def _configure(admin: Admin, topic: Topic, wanted: dict[str, str]) -> list[str]:
+    """Give a topic its settings. A topic that somebody else manages only needs safe settings."""
+    different = {key: value for key, value in wanted.items() if topic.settings.get(key) != value}
+    if not different:
+        return []
+    try:
+        await admin.alter(topic.name, different)
+    except Mismatch as error:
+        if unsafe := unsafe_settings(topic, wanted):
+            raise Mismatch(f"{error} to set {_listed(unsafe)}") from None
+        return [f"kept the settings of {topic.name}: they are safe, and may not be changed"]
+    return [f"set {_listed(different)} on {topic.name}"]
+
+
+def _listed(settings: dict[str, str]) -> str:
+    return ", ".join(f"{key}={value}" for key, value in settings.items())
 
 
 async def inspect_topics(settings: KafkaSettings) -> Inspection:
@@ -356,12 +383,12 @@ class Admin:
                     "for fewer"
                 ) from None
             if error.code() != KafkaError.TOPIC_ALREADY_EXISTS:
-                raise unavailable(f"{name} cannot be created", exception) from None
+                raise of_topic_change(f"{name} cannot be created", exception) from None
 
     async def add_partitions(self, name: str, count: int) -> None:
         """Raise a topic's number of partitions to `count`."""
         added = self._admin.create_partitions([NewPartitions(name, count)], request_timeout=_ASK_S)
-        await self._answer(f"{name} cannot be given more partitions", added[name])
+        await self._answer(f"{name} cannot be given more partitions", added[name], of_topic_change)
 
     async def alter(self, name: str, config: dict[str, str]) -> None:
         """Change these settings and keep the others."""
@@ -371,7 +398,7 @@ class Admin:
         ]
         resource = ConfigResource(ResourceType.TOPIC, name, incremental_configs=entries)
         altered = self._admin.incremental_alter_configs([resource], request_timeout=_ASK_S)
-        await self._answer(f"{name} cannot be given its settings", altered[resource])
+        await self._answer(f"{name} cannot be given its settings", altered[resource], of_topic_change)
 
     async def settled(self, counts: dict[str, int]) -> None:
         """Return once every partition has a leader; new ones take a moment."""
@@ -396,11 +423,16 @@ class Admin:
         found = await self._answer(f"the settings of {name}", asked[resource])
         return {key: str(entry.value) for key, entry in found.items()}
 
-    async def _answer(self, what: str, future: Future[Any]) -> Any:
+    async def _answer(
+        self,
+        what: str,
+        future: Future[Any],
+        translate: Callable[[str, KafkaException], PortError] = unavailable,
+    ) -> Any:
         try:
             return await asyncio.wrap_future(future)
         except KafkaException as exception:
-            raise unavailable(what, exception) from None
+            raise translate(what, exception) from None
 
 
 def _keep(heard: deque[str], error: KafkaError) -> None:

@@ -7,6 +7,7 @@ of the others. Here all hosts are asked at once, each with its own timeout.
 from __future__ import annotations
 
 import asyncio
+import secrets
 import socket
 import sys
 from collections.abc import Collection, Sequence
@@ -17,7 +18,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 import asyncpg
 
 from veltrix.adapters.postgres.settings import PostgresSettings
-from veltrix.ports.errors import Unavailable
+from veltrix.ports.errors import Mismatch, Unavailable
 from veltrix.ports.tls_errors import ca_remedy
 
 if TYPE_CHECKING:
@@ -107,8 +108,27 @@ async def connect(settings: PostgresSettings, session: str, address: Address, ol
 
 
 async def open_link(settings: PostgresSettings, session: str, address: Address) -> Link:
-    """Connect to this server, whether it is the primary or not."""
-    connection = await asyncpg.connect(
+    """Connect to this server, whether it is the primary or not.
+
+    The timeouts are set by statements, because a pooler refuses or ignores them as startup parameters.
+    """
+    connection = await _connection(settings, session, address)
+    link = Link(connection, address, ANY_AGE)
+    try:
+        _bound_tcp(connection, settings)
+        connection.add_log_listener(link.heard)
+        setup = "".join(f"SET {name} = '{value}';" for name, value in settings.session_settings().items())
+        is_pooled = f"pg_backend_pid() <> {connection.get_server_pid()}"
+        if await _is_true(connection, is_pooled, setup):
+            await _require_session_pooling(link, settings, session)
+    except BaseException:
+        link.drop()
+        raise
+    return link
+
+
+async def _connection(settings: PostgresSettings, session: str, address: Address) -> Connection:
+    return await asyncpg.connect(
         host=address[0],
         port=address[1],
         user=settings.user,
@@ -117,13 +137,31 @@ async def open_link(settings: PostgresSettings, session: str, address: Address) 
         ssl=settings.ssl_context(),
         timeout=settings.connect_timeout_s * 2,  # the caller's shorter timeout applies
         command_timeout=None,
-        server_settings=settings.session_settings(session),
+        server_settings={"application_name": session},
         connection_class=QuietConnection,
     )
-    link = Link(connection, address, ANY_AGE)
-    _bound_tcp(connection, settings)
-    connection.add_log_listener(link.heard)
-    return link
+
+
+async def _is_true(connection: Connection, condition: str, setup: str = "") -> bool:
+    """Runs `setup` and tests a condition in one round trip. A pooler could lose a prepared statement."""
+    return await connection.execute(f"{setup} SELECT WHERE {condition}") == "SELECT 1"
+
+
+async def _require_session_pooling(link: Link, settings: PostgresSettings, session: str) -> None:
+    """Raise `Mismatch` if a pooler takes the link's server session away, or lends it to another client."""
+    mark = secrets.token_hex(8)
+    is_marked = f"current_setting('veltrix.session', true) = '{mark}'"
+    other = await _connection(settings, session, link.address)
+    try:
+        await link.connection.execute(f"SET veltrix.session = '{mark}'")
+        if not await _is_true(link.connection, is_marked) or await _is_true(other, is_marked):
+            raise Mismatch(
+                f"{link.address[0]}:{link.address[1]} is a pooler in transaction or statement mode, which "
+                "loses timeouts, locks and prepared statements; set its pool_mode to session, or name "
+                "PostgreSQL itself in postgres.hosts"
+            )
+    finally:
+        other.terminate()
 
 
 async def see_leading(link: Link, oldest: Age) -> None:
@@ -183,6 +221,8 @@ async def find_primary(
             if isinstance(ended, Link):
                 ended.drop()
     if best is None:
+        if refusal := next((error for error in said.values() if isinstance(error, Mismatch)), None):
+            raise refusal
         each = "; ".join(f"{host}: {_shown(error)}" for host, error in sorted(said.items()))
         raise Unavailable(f"no primary among the hosts ({each}); {_remedy(said.values())}")
     return best

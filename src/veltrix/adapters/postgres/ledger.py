@@ -105,7 +105,7 @@ class PostgresLedger(PostgresQueries):
         waiting: list[int] = []
 
         async def take(connection: Connection) -> Sequence[Any]:
-            waiting.append(connection.get_server_pid())
+            waiting.append(await connection.fetchval("SELECT pg_backend_pid()"))  # a pooler invents its own
             values = (partition, term.epoch, term.revision, owner, log.topic_id, log.partitions, session)
             row = await connection.fetchrow(_TAKE_OVER, *values)
             assert row is not None

@@ -244,6 +244,10 @@ class PostgresQueries:
         rows = await self._rows(_HEAD, partition)
         return head_of(rows[0]) if rows else None
 
+    async def heads(self) -> list[Head]:
+        """The state of every partition that has had an owner."""
+        return [head_of(row) for row in await self._rows(f"SELECT {HEAD_COLUMNS} FROM ledger.partitions")]
+
     async def facts(self, partition: int, after_seq: int, limit: int) -> list[NumberedFact]:
         return [decode_fact(data) for (data,) in await self._rows(_FACTS, partition, after_seq, limit)]
 

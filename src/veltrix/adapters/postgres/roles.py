@@ -1,4 +1,4 @@
-"""Creates the roles and the two databases, as a superuser. The SQL files grant the roles their rights.
+"""Creates the roles and the two databases. The SQL files grant the roles their rights.
 
 `veltrix_owner` owns the schemas; no service uses it. Each service has its own role, so an attacker in one
 service cannot write the data of another: registration reads the ledger, and only processing writes it. The
@@ -22,7 +22,7 @@ from veltrix.adapters.postgres.errors import port_error
 from veltrix.adapters.postgres.ownership import give_to
 from veltrix.adapters.postgres.saslprep import normalized
 from veltrix.adapters.postgres.settings import PostgresSettings
-from veltrix.ports.errors import Rejected
+from veltrix.ports.errors import Mismatch, Rejected
 
 OWNER: Final = "veltrix_owner"
 REGISTRATION: Final = "veltrix_registration"
@@ -43,7 +43,9 @@ async def create_roles(
     vault_settings: PostgresSettings | None = None,
     passwords: Mapping[str, str] | None = None,
 ) -> list[str]:
-    """Create the roles and databases that `settings` and `vault_settings` name, as a superuser.
+    """Create the roles and databases that `settings` and `vault_settings` name.
+
+    The login needs CREATEROLE and CREATEDB.
 
     May be repeated. An existing role keeps its password unless `passwords` has a new one. Without
     `vault_settings` the vault is the database `veltrix_vault` on the same servers. Returns what was done.
@@ -72,6 +74,8 @@ async def _prepare(
         await connection.execute("SELECT pg_advisory_lock($1)", _LOCK)
         for role in roles:
             done += await _role(connection, role, passwords.get(role))
+        if not await connection.fetchval("SELECT pg_has_role($1::name, 'USAGE')", OWNER):  # no superuser
+            await _run(connection, "GRANT %I TO %I", OWNER, settings.user)
         name = settings.database
         if not await connection.fetchval("SELECT count(*) FROM pg_database WHERE datname = $1", name):
             await connection.execute("SET statement_timeout = 0")
@@ -87,6 +91,11 @@ async def _prepare(
         await _run(connection, "REVOKE ALL ON DATABASE %I FROM PUBLIC", name)
         for role in entering:
             await _run(connection, "GRANT CONNECT ON DATABASE %I TO %I", name, role)
+    except asyncpg.InsufficientPrivilegeError as error:
+        raise Mismatch(
+            f"{settings.user} may not prepare PostgreSQL ({error}); set postgres.user to an administrator "
+            "with CREATEROLE and CREATEDB, or pass --no-roles if roles and databases exist"
+        ) from error
     except Exception as error:
         raise port_error(error, writing=False) or error from error
     finally:

@@ -46,11 +46,10 @@ class PostgresSettings:
         """Host and port of each server; raises `Rejected` for invalid ones."""
         return [_address(host) for host in self.hosts]
 
-    def session_settings(self, session: str) -> dict[str, str]:
+    def session_settings(self) -> dict[str, str]:
         """The server settings of each connection."""
         statement_ms = round(self.statement_timeout_s * 1000)
         return {
-            "application_name": session,
             "statement_timeout": str(statement_ms),
             "lock_timeout": str(round(self.lock_timeout_s * 1000)),
             "idle_in_transaction_session_timeout": str(statement_ms * 4),

@@ -99,7 +99,7 @@ def _root() -> Traversable:
 
 
 def _read(directory: Traversable) -> tuple[SqlFile, ...]:
-    if not directory.is_dir():  # the vault has neither functions nor migrations
+    if not directory.is_dir():  # the vault has no migrations
         return ()
     found = sorted((each for each in directory.iterdir() if each.name.endswith(".sql")), key=_name)
     return tuple(SqlFile(each.name.removesuffix(".sql"), each.read_text("utf-8")) for each in found)

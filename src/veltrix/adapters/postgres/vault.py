@@ -1,19 +1,20 @@
-"""Encryption keys in PostgreSQL, in a separate database with its own backups.
+"""Encryption keys in PostgreSQL, in a separate database.
 
 Once `destroy` returns, the keys can no longer be read, neither on the primary nor after a failover. But
 PostgreSQL does not overwrite data in place. The bytes of a destroyed key remain
 
 * on the table's pages until VACUUM clears the dead row and its space is reused. The table's settings run
-  autovacuum after every erasure. `scrub` (VACUUM FULL) rewrites the table at once and removes the old file;
+  autovacuum after every erasure. `scrub` rewrites the table at once and removes the old file;
 * in the write-ahead log of primary and standbys until its segments are recycled;
 * in archived WAL and base backups until those are deleted. Their age is the time until an erasure is
-  complete, so keep the vault's backups for days. Keep the ledger's for years: they contain no keys.
+  complete.
 
 After a restore of the vault, all erasures in the log are repeated before anything can be read.
 """
 
 from __future__ import annotations
 
+import hashlib
 import os
 from collections.abc import Mapping, Sequence
 from typing import Final
@@ -28,15 +29,17 @@ from veltrix.ports.errors import Unavailable
 
 KEY_BYTES: Final = 32
 
-# The keys of a block have consecutive ids: 64 random bits for the block, then a number.
+# The keys of a process have consecutive ids: 64 bits from the hash of its secret, then a number.
 _RESERVE: Final = f"""
 INSERT INTO vault.keys (id, key)
-SELECT ($1 || lpad(to_hex(number), 16, '0'))::uuid, substr($2::bytea, number * {KEY_BYTES} + 1, {KEY_BYTES})
+SELECT ($1 || lpad(to_hex($4::bigint + number), 16, '0'))::uuid,
+    substr($2::bytea, number * {KEY_BYTES} + 1, {KEY_BYTES})
 FROM generate_series(0, $3::integer - 1) AS number
 """
 _KEYS: Final = "SELECT id, key FROM vault.keys WHERE id = ANY ($1::uuid[])"
 _EXISTING: Final = "SELECT id FROM vault.keys WHERE id = ANY ($1::uuid[])"
 _DESTROY: Final = "DELETE FROM vault.keys WHERE id = ANY ($1::uuid[])"
+_RELEASE: Final = "SELECT vault.release($1, $2)"
 _RECOVER: Final = """
 INSERT INTO vault.keys (id, key) SELECT * FROM unnest($1::uuid[], $2::bytea[])
 ON CONFLICT DO NOTHING RETURNING id
@@ -48,16 +51,22 @@ class PostgresVault:
 
     def __init__(self, postgres: Postgres) -> None:
         self._postgres = postgres
+        self._secret = os.urandom(KEY_BYTES)
+        self._prefix = hashlib.sha256(self._secret).hexdigest()[:16]
+        self._reserved = 0
         self._closed = False
 
     async def reserve(self, count: int) -> list[tuple[str, bytes]]:
         self._check_open()
         if not count:
             return []
-        block, random = os.urandom(8).hex(), os.urandom(count * KEY_BYTES)
-        await self._postgres.write(lambda connection: connection.execute(_RESERVE, block, random, count))
+        prefix, first, random = self._prefix, self._reserved, os.urandom(count * KEY_BYTES)
+        self._reserved += count
+        await self._postgres.write(
+            lambda connection: connection.execute(_RESERVE, prefix, random, count, first)
+        )
         return [
-            (f"{KEY}{block}{number:016x}", random[number * KEY_BYTES : (number + 1) * KEY_BYTES])
+            (f"{KEY}{prefix}{first + number:016x}", random[number * KEY_BYTES : (number + 1) * KEY_BYTES])
             for number in range(count)
         ]
 
@@ -82,7 +91,11 @@ class PostgresVault:
         """Delete keys. The module's docstring says where their bytes remain, and for how long."""
         self._check_open()
         gone = _uuids(key_ids)
-        if gone:
+        if not gone:
+            return
+        if all(key_id.hex.startswith(self._prefix) for key_id in gone):  # all that registration may delete
+            await self._postgres.write(lambda connection: connection.execute(_RELEASE, self._secret, gone))
+        else:
             await self._postgres.write(lambda connection: connection.execute(_DESTROY, gone))
 
     async def recover(self, keys: Mapping[str, bytes]) -> int:
@@ -109,7 +122,8 @@ async def scrub(settings: PostgresSettings) -> None:
     link = await find_primary(settings, settings.application, settings.addresses())
     try:
         await link.connection.execute("SET statement_timeout = 0")
-        await link.connection.execute("VACUUM (FULL) vault.keys")
+        # Unlike VACUUM FULL, CLUSTER fails for a role that does not own the table.
+        await link.connection.execute("CLUSTER vault.keys USING keys_pkey")
     except Exception as error:
         raise port_error(error, writing=False) or error from error
     finally:

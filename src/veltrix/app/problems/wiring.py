@@ -28,6 +28,7 @@ def operator_alerts(
     metrics: Metrics,
     diagnose_process: Callable[[], Iterable[Diagnosis]],
     stack: AsyncExitStack,
+    cluster_checks: Checks | None = None,
 ) -> OperatorAlerts:
     """The caller runs the alerts and their monitor."""
     documents, signer, entropy, clock = ports.documents, ports.signer, ports.entropy, ports.clock
@@ -35,6 +36,7 @@ def operator_alerts(
     for provider in providers.values():
         stack.push_async_callback(provider.close_connections)
     checks: Checks = {
+        **(cluster_checks or {}),
         ProblemKind.MAIL: partial(check_mail, ports.deliveries, clock),
         ProblemKind.PAYMENTS: PaymentCheck(documents, signer, entropy, clock, providers),
         ProblemKind.STALLED: partial(check_work, Stalls(documents, signer, entropy, clock), clock),

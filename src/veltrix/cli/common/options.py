@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import tomllib
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final
 
@@ -17,6 +19,16 @@ ConfigFile = Annotated[
 DataDirectory = Annotated[
     str | None,
     typer.Option("--data", metavar="DIR", help="Data directory (data.directory).", show_default=False),
+]
+PasswordsFile = Annotated[
+    Path | None,
+    typer.Option(
+        "--passwords",
+        metavar="FILE",
+        help='Passwords for PostgreSQL\'s roles: a TOML file (veltrix_owner = "…"), or a directory with a '
+        "file for each role.",
+        show_default=False,
+    ),
 ]
 Json = Annotated[bool, typer.Option("--json", help="Print JSON for programs.")]
 
@@ -68,3 +80,29 @@ def running_at(config: Config) -> tuple[str, str]:
 
     published = None if config.clustered else published_urls(config.data.directory)
     return published or (config.http.url(config.http.port), config.http.local_url())
+
+
+def read_passwords(path: Path) -> dict[str, str]:
+    try:
+        if path.is_dir():  # as Kubernetes and Docker show secrets
+            files = [each for each in path.iterdir() if each.is_file() and not each.name.startswith(".")]
+            return {each.name: each.read_text(encoding="utf-8").strip() for each in files}
+        if path.stat().st_mode & 0o077:
+            raise typer.BadParameter(f"other users can read {path}; run: chmod 600 {path}")
+        found = tomllib.loads(path.read_text(encoding="utf-8"))
+    except (OSError, ValueError) as error:
+        raise typer.BadParameter(f"{path} cannot be read ({error})") from None
+    if not all(isinstance(value, str) for value in found.values()):
+        raise typer.BadParameter(f"{path} must contain one password per role")
+    return found
+
+
+def as_owner(config: Config, passwords: Path | None) -> Config:
+    """The configuration with the login of the databases' owner, if passwords are given."""
+    from veltrix.config import Secret
+
+    if passwords is None:
+        return config
+    if (password := read_passwords(passwords).get("veltrix_owner")) is None:
+        raise typer.BadParameter(f"{passwords} has no password for veltrix_owner")
+    return replace(config, postgres=replace(config.postgres, user="veltrix_owner", password=Secret(password)))

@@ -66,6 +66,10 @@ class Tools:
         """Return Patroni's agent."""
         return self._program("patroni", "Patroni")
 
+    def pgbouncer(self) -> Path:
+        """Return the connection pooler that tests put in front of PostgreSQL."""
+        return self._program("pgbouncer", "PgBouncer")
+
     def postgres(self, program: str = "postgres") -> Path:
         """Return one of PostgreSQL's programs. All come from the same version."""
         return self.postgres_programs() / program

@@ -196,22 +196,13 @@ def _one_of_each(config: Config) -> Iterator[Finding]:
         ("etcd.endpoints", config.etcd.endpoints),
     ):
         if len(given) < 2 and not (key == "postgres.vault_hosts" and vault_hosts == config.postgres.hosts):
-            yield danger(
+            yield advice(
                 "one_address",
                 key,
                 ", ".join(given),
                 "if this server is down, the others cannot be found",
-                "list all servers",
+                "list all servers, unless a provider or a load balancer moves this address",
             )
-    if set(vault_hosts) & set(config.postgres.hosts):
-        yield advice(
-            "vault_beside_ledger",
-            "postgres.vault_hosts",
-            f"{', '.join(vault_hosts)}: the ledger's servers",
-            "a physical backup of these servers contains the keys next to the encrypted data, and restores "
-            "the keys of erased people",
-            "use separate servers for the vault, or back up each database separately (pg_dump)",
-        )
 
 
 def _copies(config: Config) -> Iterator[Finding]:

@@ -7,7 +7,7 @@ from typing import Final
 
 from veltrix.adapters.kafka.inspection import Cluster, Node
 from veltrix.adapters.kafka.settings import KafkaSettings
-from veltrix.adapters.kafka.topics import Topic, wanted_settings
+from veltrix.adapters.kafka.topics import Topic, unsafe_settings, wanted_settings
 from veltrix.config import Config
 from veltrix.ops.findings import Finding, advice, danger, unknown
 from veltrix.ops.preflight.configuration import remote
@@ -220,14 +220,8 @@ def _topic(config: Config, topic: Topic, wanted: dict[str, str], *, log: bool) -
             "a broker is down or behind: one more failure stops registration",
             "restart the broker, and check its log",
         )
-    for setting, value in wanted.items():
+    for setting, value in unsafe_settings(topic, wanted).items():
         present = topic.settings.get(setting)
-        if setting not in _SETTINGS or present == value:
-            continue
-        if setting in ("retention.ms", "retention.bytes") and not log:
-            continue
-        if setting == "min.insync.replicas" and int(present or "1") >= int(value):
-            continue
         code, why = _SETTINGS[setting]
         yield danger(code, f"{setting} of {topic.name}", f"{present}; should be {value}", why, PREPARE)
 

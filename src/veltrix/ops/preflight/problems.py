@@ -10,6 +10,7 @@ from functools import partial
 from typing import Final
 
 from veltrix.adapters.system import SystemClock
+from veltrix.app.problems.cluster_backup import backup_checks
 from veltrix.app.problems.destinations import alert_destinations
 from veltrix.app.problems.monitor import Checks
 from veltrix.app.problems.services import check_mail
@@ -26,7 +27,16 @@ _PASSED: Final = {ProblemKind.DATABASE: "all pages were read, and their structur
 
 
 async def examine_problems(config: Config) -> list[CheckResult]:
-    storage = {} if config.clustered else StorageChecks(config.data.directory, SystemClock()).by_kind()
+    if not config.clustered:
+        return await _examine(config, StorageChecks(config.data.directory, SystemClock()).by_kind())
+    from veltrix.adapters.postgres import PostgresTables
+    from veltrix.app.engines import command_pool
+
+    async with command_pool(config) as ledger, command_pool(config, vault=True) as vault:
+        return await _examine(config, backup_checks(config, PostgresTables(ledger), PostgresTables(vault)))
+
+
+async def _examine(config: Config, storage: Checks) -> list[CheckResult]:
     checks: Checks = {**storage, ProblemKind.MAIL: partial(_check_mail, config)}
     results = []
     for kind, check in checks.items():

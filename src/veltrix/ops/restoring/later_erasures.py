@@ -1,4 +1,4 @@
-"""Repeats the erasures that followed the time to which a replica was restored.
+"""Repeats the erasures that followed the time to which a replica or PostgreSQL was restored.
 
 The log names a person only by a hash. The restored data has the address again, which a full erasure needs.
 """
@@ -18,15 +18,16 @@ from veltrix.domain import limits
 from veltrix.domain.commands import KIND_OF, Envelope, ErasePerson
 from veltrix.domain.event import Event
 from veltrix.domain.identifiers import partition_of
+from veltrix.domain.payloads import payloads_of
 from veltrix.encoding.wire import WireError, decode_command
 from veltrix.ports.errors import Mismatch
 from veltrix.ports.paging import registration_pages
 from veltrix.ports.queries import Filter
-from veltrix.processing.key_ownership import payloads_of
 from veltrix.schemas.personal_data import decrypt_payloads
 
 if TYPE_CHECKING:
     from veltrix.ops.restoring.session import RestoreSession
+    from veltrix.organizers.privacy.data_subject import DataSubject
 
 _END_ID: Final = 2**63 - 1
 
@@ -86,6 +87,32 @@ async def repeat_later_erasures(records: Sequence[bytes], session: RestoreSessio
             await base.submitter.gateway.append_and_wait(
                 envelope, partition_of(event_id), limits.WAIT_MAX_S, ""
             )
+
+
+async def find_erased(erasures: Sequence[Envelope], session: RestoreSession) -> list[DataSubject]:
+    """The people of erasures that are about to be decided again, while their addresses can still be read."""
+    from veltrix.server.wiring.personal_data import erasure_operations
+
+    operations, subjects = erasure_operations(session.base, session.features), list["DataSubject"]()
+    for event_id in {erasure.event for erasure in erasures}:
+        view = await session.base.ports.queries.event(event_id)
+        if view is None or not await session.base.ports.vault.existing([view.event.hash_key]):
+            continue  # the event is newer than the backup
+        entry = await session.base.event_cache.latest(event_id)
+        addresses = {address async for address in _addresses(session, entry.event)}
+        for erasure in erasures:
+            if erasure.event == event_id:
+                subjects += (await operations.subjects_of(entry, erasure, addresses)).values()
+    return subjects
+
+
+async def erase_records(subjects: Sequence[DataSubject], session: RestoreSession) -> None:
+    """Deciding an erasure destroys keys. This deletes what is stored without them, such as invitations."""
+    from veltrix.server.wiring.personal_data import erasure_operations
+
+    operations = erasure_operations(session.base, session.features)
+    for subject in subjects:
+        await operations.erase_in_stores(subject)
 
 
 async def _addresses(session: RestoreSession, event: Event) -> AsyncIterator[str]:

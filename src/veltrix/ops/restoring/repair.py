@@ -36,7 +36,6 @@ if TYPE_CHECKING:
 _POLL_S: Final = 0.02
 _SILENT_S: Final = 30.0
 _KEYS: Final = 1_000
-NO_AUDIT: Final = "not possible: the previous log is gone"
 
 OpenSession = Callable[[Log, Queries, Vault, Replies, Step], AbstractAsyncContextManager["RestoreSession"]]
 
@@ -75,6 +74,15 @@ async def no_published_facts(partition: int, after_seq: int) -> dict[int, bytes]
     return {}
 
 
+@dataclass(frozen=True, slots=True)
+class LostPeriod:
+    """The time that a restored PostgreSQL may lack, and what organizers must `repeat` of it."""
+
+    since: str
+    until: str
+    repeat: tuple[str, ...]
+
+
 @dataclass(slots=True)
 class RestoreReport:
     """The results, and what is left to an operator. `decided` is by partition. `unplanned` facts have no
@@ -92,6 +100,7 @@ class RestoreReport:
     counts: dict[str, int] = field(default_factory=dict)
     open_items: list[OpenItem] = field(default_factory=list)
     files: dict[str, str] = field(default_factory=dict)
+    lost_period: LostPeriod | None = None
 
     @property
     def can_start(self) -> bool:
@@ -179,7 +188,7 @@ async def repair(stores: Stores, step: Step, *, older_notices: bool = False) -> 
             report.unplanned += max(0, head.next_seq - 1 - planned[partition])
     report.erasures = await repeat_erasures(stores, step)
     report.held = await stores.notices.held()
-    await _audit(stores, log, report, step)
+    await audit_stores(stores, report, step)
     return report
 
 
@@ -200,7 +209,8 @@ async def run_steps(
         await _until_decided(service, step)
         ports = session.base.ports
         read_only = ReadOnlyStores(ports.documents, ports.queries, ports.vault, session.base.signer)
-        report.counts, report.open_items = dict(session.counts), await open_items(read_only)
+        report.counts = dict(session.counts)
+        report.open_items += await open_items(read_only)
 
 
 @asynccontextmanager
@@ -283,10 +293,7 @@ async def repeat_erasures(stores: Stores, step: Step) -> int:
     return erasures
 
 
-async def _audit(stores: Stores, log: Log, report: RestoreReport, step: Step) -> None:
-    if report.generation:
-        report.audit = NO_AUDIT
-        return
-    found = await audit(log, stores.ledger, step)
+async def audit_stores(stores: Stores, report: RestoreReport, step: Step) -> None:
+    found = await audit(renumbered(stores.log), stores.ledger, step)
     report.audit = "PASS" if found.passed else "FAIL"
     report.reason = report.reason or found.reason

@@ -13,7 +13,7 @@ Either way, the steps of `steps.py` follow.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 from typing import Final
@@ -22,7 +22,7 @@ from msgspec.structs import replace
 
 from veltrix.adapters.generations import renumbered
 from veltrix.adapters.master_key import create_master_key
-from veltrix.adapters.memory import MemoryFeed
+from veltrix.adapters.memory import MemoryFeed, MemoryReplies
 from veltrix.adapters.sqlite import (
     DataDirectoryLock,
     MembersFile,
@@ -33,6 +33,7 @@ from veltrix.adapters.sqlite import (
     SqliteVault,
 )
 from veltrix.adapters.sqlite.faults import check_files
+from veltrix.adapters.sqlite.log import set_generation
 from veltrix.adapters.sqlite.recovery.reconciling import (
     align_notices,
     is_ledger_ahead,
@@ -46,24 +47,27 @@ from veltrix.config import Config
 from veltrix.domain.identifiers import generation_of
 from veltrix.ops.audit import Step
 from veltrix.ops.restoring.files import replace_files
-from veltrix.ops.restoring.later_erasures import repeat_later_erasures
+from veltrix.ops.restoring.later_erasures import erase_records, find_erased, repeat_later_erasures
+from veltrix.ops.restoring.losses import name_lost_period, unreadable_data
 from veltrix.ops.restoring.pauses import pause_events
 from veltrix.ops.restoring.precautions import extend_lost_period
 from veltrix.ops.restoring.repair import (
-    NO_AUDIT,
     OpenSession,
     RestoreReport,
     Stores,
     acquire_partition,
+    audit_stores,
     no_published_facts,
     repair,
     repeat_erasures,
     run_steps,
 )
 from veltrix.ops.restoring.steps import STEPS, RestoreStep
+from veltrix.ops.vault_recovery import replace_hash_keys
 from veltrix.ports.errors import Mismatch
 from veltrix.ports.log import Log, LogIdentity
 from veltrix.ports.notification.notices import Notices
+from veltrix.processing.erasures import undecided_erasures
 
 CLIENT_NAME: Final = "veltrix-restore"
 
@@ -121,13 +125,13 @@ async def _embedded(config: Config, stack: AsyncExitStack, new_log: bool) -> Sto
 
 
 async def _cluster(config: Config, stack: AsyncExitStack, new_log: bool) -> Stores:
-    from veltrix.adapters.etcd import EtcdCoordinator
-    from veltrix.adapters.etcd.epoch import read_log
+    from veltrix.adapters.etcd import EtcdCoordinator, newest_term, raise_epoch, record_log
     from veltrix.adapters.etcd.names import Names
     from veltrix.adapters.kafka import KafkaFeed, KafkaLog
     from veltrix.adapters.kafka.published_facts import published_facts
     from veltrix.adapters.postgres import PostgresLedger, PostgresNotices, PostgresVault
     from veltrix.app import engines
+    from veltrix.app.saved_settings import SavedSettings
 
     etcd = await engines.opened_etcd(config, stack)
     living = await etcd.run(etcd.list, Names(etcd.prefix).members)
@@ -136,17 +140,23 @@ async def _cluster(config: Config, stack: AsyncExitStack, new_log: bool) -> Stor
             f"{len(living.entries)} process(es) of the cluster are running; stop them first, of every kind"
         )
     settings = engines.kafka_settings(config, CLIENT_NAME)
-    known = await etcd.run(read_log, etcd)
+    ledger = await engines.opened_postgres(config, CLIENT_NAME, "veltrix_processing", stack)
+    await SavedSettings(etcd, ledger).reconcile()
+    terms = [head.term for head in await PostgresLedger(ledger).heads()]
+    if terms and max(terms) > await etcd.run(newest_term, etcd):  # etcd was lost too
+        await etcd.run(raise_epoch, etcd, max(terms).epoch + 1)
+    topic_id, generation = await engines.log_of_ledger(ledger)
     log = await KafkaLog.open(
         settings,
-        generation=known.generation if known is not None else 0,
+        generation=generation,
         partitions=config.log.partitions,
-        topic_id=None if new_log or known is None else known.topic_id,
+        topic_id=None if new_log else topic_id,
     )
     stack.push_async_callback(log.close)
+    if not new_log:
+        await etcd.run(record_log, etcd, log.identity)
     feed = await KafkaFeed.open(settings, listen=False)
     stack.push_async_callback(feed.close)
-    ledger = await engines.opened_postgres(config, CLIENT_NAME, "veltrix_processing", stack)
     notices = await engines.opened_postgres(config, CLIENT_NAME, "veltrix_notification", stack)
     vault = await engines.opened_postgres(config, CLIENT_NAME, "veltrix_processing", stack, vault=True)
     coordinator = await EtcdCoordinator.open(etcd, group="processing")
@@ -162,30 +172,6 @@ async def _cluster(config: Config, stack: AsyncExitStack, new_log: bool) -> Stor
     )
 
 
-async def declare_log(config: Config, stores: Stores, at_least: int) -> LogIdentity:
-    """Record the present log as the one in use, with a new generation."""
-    identity = stores.log.identity
-    if not config.clustered:
-        from veltrix.adapters.sqlite.log import set_generation
-
-        generation = max(at_least, identity.generation)
-        set_generation(config.data.directory / "log.db", generation)
-        return LogIdentity(identity.topic_id, identity.partitions, generation)
-    from veltrix.adapters.etcd import EtcdClient
-    from veltrix.adapters.etcd.epoch import LogGeneration, adopt_log, raise_log
-    from veltrix.app.engines import etcd_settings
-
-    etcd = await EtcdClient.open(etcd_settings(config))
-    try:
-        raised = await etcd.run(raise_log, etcd, identity.topic_id)
-        if raised.generation < at_least:
-            raised = LogGeneration(identity.topic_id, at_least)
-            await etcd.run(adopt_log, etcd, raised)
-    finally:
-        await etcd.close()
-    return LogIdentity(identity.topic_id, identity.partitions, raised.generation)
-
-
 async def restore(config: Config, step: Step, *, pause_sales: bool = False) -> RestoreReport:
     """Decide missing commands, repeat erasures, and hold notices that may have been sent.
 
@@ -194,10 +180,42 @@ async def restore(config: Config, step: Step, *, pause_sales: bool = False) -> R
     if not config.clustered:
         return await _restore_directory(config, step, pause_sales)
     async with opened(config) as stores:
+        heads = [await stores.ledger.head(partition) for partition in stores.partitions]
+        backup_ms = max((head.log_time_ms for head in heads if head), default=0)
+        erase_again = await _plan_erasures(config, stores, step)
         report = await repair(stores, step)
         if report.can_start:
-            await run_steps(stores, _sessions(config), report, step, _steps(pause_sales))
+            steps: list[RestoreStep] = [
+                *_steps(pause_sales),
+                erase_again,
+                partial(extend_lost_period, [backup_ms]),
+                partial(name_lost_period, report, ("revocations",)),
+            ]
+            await _finish(config, stores, report, step, steps)
         return report
+
+
+async def _plan_erasures(config: Config, stores: Stores, step: Step) -> RestoreStep:
+    """The step that completes the erasures which only the log has. Call it before they are decided."""
+    log = renumbered(stores.log)
+    erasures = [
+        erasure
+        for partition in stores.partitions
+        for erasure in (await undecided_erasures(log, stores.ledger, partition)).values()
+    ]
+    async with _sessions(config)(log, stores.ledger, stores.vault, MemoryReplies(), step) as session:
+        return partial(erase_records, await find_erased(erasures, session))
+
+
+async def _finish(
+    config: Config, stores: Stores, report: RestoreReport, step: Step, steps: Sequence[RestoreStep]
+) -> None:
+    """Decrypt everything, and run the steps."""
+    step("Decrypting", 0, 1)
+    report.open_items = await unreadable_data(config)
+    if report.open_items and config.clustered:
+        await replace_hash_keys(config)
+    await run_steps(stores, _sessions(config), report, step, steps)
 
 
 async def _restore_directory(config: Config, step: Step, pause_sales: bool) -> RestoreReport:
@@ -221,7 +239,7 @@ async def _restore_directory(config: Config, step: Step, pause_sales: bool) -> R
             partial(repeat_later_erasures, state.erasures),
             partial(extend_lost_period, [stamp_of(data.path / name).at_ms for name in outdated]),
         ]
-        await run_steps(stores, _sessions(config), report, step, steps)
+        await _finish(config, stores, report, step, steps)
         report.erasures += len(state.erasures)
         await _complete(data)
         return report
@@ -257,8 +275,10 @@ async def adopt_log(config: Config, step: Step, *, pause_sales: bool = False) ->
             )
         highest = max(generation_of(head.next_offset) for head in heads)
         at_least = highest if identity.topic_id in known else highest + 1
-        bound = await declare_log(config, stores, at_least)
-        report = RestoreReport(generation=bound.generation, audit=NO_AUDIT)
+        bound = LogIdentity(identity.topic_id, identity.partitions, max(at_least, identity.generation))
+        if not config.clustered:
+            set_generation(config.data.directory / "log.db", bound.generation)
+        report = RestoreReport(generation=bound.generation)
         for partition in stores.partitions:
             grant = await acquire_partition(stores, partition)
             await stores.ledger.rebind(partition, grant.term, grant.owner, bound)
@@ -269,7 +289,9 @@ async def adopt_log(config: Config, step: Step, *, pause_sales: bool = False) ->
         report.held = await stores.notices.held()
     if not unfinished(config):  # otherwise `restore` follows
         async with opened(config) as stores:
-            await run_steps(stores, _sessions(config), report, step, _steps(pause_sales))
+            await audit_stores(stores, report, step)
+            lost_period = partial(name_lost_period, report, ("erasures", "revocations"))
+            await _finish(config, stores, report, step, [*_steps(pause_sales), lost_period])
             if not config.clustered:
                 await _complete(DataDirectory.of(config))
     return report

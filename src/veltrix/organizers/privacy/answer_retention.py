@@ -9,7 +9,7 @@ is cleaned again. Notes and tags end with the old keys, and bank details move to
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Final
 
 import msgspec
@@ -20,10 +20,7 @@ from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.commands import (
     AttributeKey,
-    Envelope,
     ErasePerson,
-    IssueInvoice,
-    Register,
     RemoveAttendee,
 )
 from veltrix.domain.credentials import Signer
@@ -31,11 +28,11 @@ from veltrix.domain.event import Event, Form, QuestionKind
 from veltrix.domain.outcomes import KEY_SEPARATOR
 from veltrix.domain.registration import EncryptedPayload, Registration
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
-from veltrix.encoding.wire import WireError, decode_command
 from veltrix.jobs.runner import AnyJobContext, JobContext, JobKind, JobRunner
 from veltrix.jobs.system_commands import SystemCommands, system_command_id
 from veltrix.observability.logging import get_logger
 from veltrix.organizers.privacy.key_rotation import KeyRotation
+from veltrix.organizers.privacy.stored_payloads import stored_payloads
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.errors import PortError
 from veltrix.ports.paging import all_events, all_registrations
@@ -232,66 +229,41 @@ class AnswerRetention:
 
     async def _destroy_unused_keys(self, entry: CachedEvent, context: _Context) -> None:
         """Destroy all keys of the event that no registration uses any more."""
-        log = self._ports.log
-        offset, end = await log.bounds(entry.partition)
+        _, end = await self._ports.log.bounds(entry.partition)
         await self._commands.wait_until_decided(entry.partition, end)
         await self._ports.queries.barrier()
-        used, number = await self._used_keys(entry), 0
+        used = await self._used_keys(entry)
         keys: dict[str, str] = {}
-        marker = entry.event.id.encode()
-        while offset < end:
-            batch_size = min(limits.READ_BATCH_MAX, end - offset)
-            records = await log.read(entry.partition, offset, batch_size, limits.READ_WAIT_S)
-            if not records:
-                raise Problem("unavailable").retry_after(1)
-            offset = records[-1].offset + 1
-            for record in records:
-                if marker in record.value:
-                    keys |= {
-                        box.key_id: box.command
-                        for box in _payloads_in(record.value, entry.event.id)
-                        if box.key_id not in used
-                    }
+        async for payloads in stored_payloads(self._ports, entry.partition, [entry.event.id], 0, end):
+            keys |= {box.key_id: box.command for _, box, _, _ in payloads if box.key_id not in used}
             await context.give_way()
-            if len(keys) >= limits.KEYS_DESTROYED_AT_ONCE or offset >= end:
-                async with self._rotation.replacing(entry, keys):
-                    await self._destroy(entry, list(keys), context, number)
-                keys, number = {}, number + 1
+            if len(keys) >= limits.KEYS_DESTROYED_AT_ONCE:
+                await self._destroy(entry, keys, context)
+                keys = {}
+        await self._destroy(entry, keys, context)
 
     async def _used_keys(self, entry: CachedEvent) -> set[str]:
         registrations = all_registrations(self._ports.queries, Filter(entry.event.id))
         return {box.key_id async for registration in registrations for box in registration.boxes()}
 
-    async def _destroy(self, entry: CachedEvent, keys: list[str], context: _Context, number: int) -> None:
+    async def _destroy(self, entry: CachedEvent, keys: dict[str, str], context: _Context) -> None:
         """Destroy those of the keys that still exist: attribute them to a fictitious person, and erase that
-        person."""
-        existing = await self._ports.vault.existing(keys) if keys else set()
+        person. `keys` maps key ids to their commands. Other keys get another person, because a repeated
+        erasure has no effect."""
+        existing = await self._ports.vault.existing(list(keys)) if keys else set()
         remaining = [key_id for key_id in keys if key_id in existing]
         if not remaining:
             return
-        fictitious_person = entry.hashes.person(
-            f"answers {context.id} {number}"
-        )  # no e-mail address has a space
+        name = " ".join(["answers", context.id, *remaining])  # no e-mail address has a space
+        fictitious_person = entry.hashes.person(name)
         key_groups = [
             KEY_SEPARATOR.join(remaining[start : start + _KEYS_PER_COMMAND])
             for start in range(0, len(remaining), _KEYS_PER_COMMAND)
         ]
-        await self._commands.submit_all(
-            entry, [AttributeKey(fictitious_person, group, whole=True) for group in key_groups]
-        )
-        await self._commands.submit_one(entry, ErasePerson(fictitious_person))
-
-
-def _payloads_in(record: bytes, event: str) -> Iterator[EncryptedPayload]:
-    """The encrypted payloads of a log record about this event, except that of an invoice, which must be
-    kept."""
-    try:
-        envelope: Envelope = decode_command(record)
-    except WireError:
-        return
-    if envelope.event != event:
-        return
-    if envelope.box is not None and not isinstance(envelope.body, IssueInvoice):
-        yield envelope.box
-    if isinstance(envelope.body, Register):
-        yield from (guest.box for guest in envelope.body.guests or () if guest is not None)
+        attributions = [AttributeKey(fictitious_person, group, whole=True) for group in key_groups]
+        async with self._rotation.replacing(entry, keys):
+            if not (
+                await self._commands.submit_all(entry, attributions)
+                and await self._commands.submit_one(entry, ErasePerson(fictitious_person))
+            ):
+                raise Problem("unavailable")

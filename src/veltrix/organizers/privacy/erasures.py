@@ -1,15 +1,13 @@
 """Erases a person's data from an event and from the other events of their orders there (`erasure_scope.py`).
 
 The log is immutable, so an erasure destroys the keys under which the person's data is encrypted. This module
-scans the log for those keys. If the person is an attendee in another contact's data, that data is first
+searches for those keys. If the person is an attendee in another contact's data, that data is first
 re-encrypted without them under a new key. The stores of personal data (`stores.py`) delete the rest.
 """
 
 from __future__ import annotations
 
-import asyncio
-import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
 from http import HTTPStatus
@@ -26,8 +24,6 @@ from veltrix.domain.commands import (
     Command,
     Envelope,
     ErasePerson,
-    IssueInvoice,
-    Register,
     RemoveAttendee,
 )
 from veltrix.domain.identifiers import REGISTRATION, is_id
@@ -35,18 +31,18 @@ from veltrix.domain.outcomes import Decision, split_keys
 from veltrix.domain.registration import EncryptedPayload, Registration, RegistrationStatus
 from veltrix.domain.rules.bridge.versions import GUEST_LIST_RULES
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
-from veltrix.encoding.wire import WireError, decode_command
 from veltrix.formatting.email_addresses import canonical_email, stored_email_forms
 from veltrix.jobs.system_commands import SystemCommands, system_command_id
 from veltrix.organizers.privacy.data_subject import DataSubject, earlier_contacts
 from veltrix.organizers.privacy.erasure_scope import ErasureScope, ErasureScopes
 from veltrix.organizers.privacy.key_rotation import KeyRotation
+from veltrix.organizers.privacy.stored_payloads import StoredPayload, stored_payloads
 from veltrix.organizers.privacy.stores import PersonalDataStore
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.paging import history_of
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
-from veltrix.registrations.attendee_lookup import EmailMatcher, email_matcher, small_batches
+from veltrix.registrations.attendee_lookup import EmailMatcher, email_matcher
 from veltrix.schemas.personal_data import decrypt_payloads
 from veltrix.schemas.registration_requests import Email, email_spellings
 from veltrix.schemas.registration_responses import Erased, NotReturned
@@ -134,20 +130,16 @@ class _KeySearch:
             usage = _KeyUsage(key_id, decision.command, whole=True, registration=decision.subject)
             self._under_other_hashes.setdefault(key_id, usage)
 
-    def add_guests(self, envelope: Envelope) -> None:
-        """Add the person's keys as a guest in a command. Comparing hashes is enough, because release 0.1,
-        whose hashes could collide, had no guest data."""
-        body = envelope.body
-        for guest in body.guests or () if isinstance(body, Register) else ():
-            if guest is not None and guest.person == self._usual_hash:
-                key_id = guest.box.key_id
-                self._under_other_hashes.setdefault(key_id, _KeyUsage(key_id, envelope.id, whole=True))
-
-    def add(self, envelope: Envelope, key_id: str, data: Person) -> None:
-        """Add a command's key if its data mentions the person."""
-        if envelope.person == self._separate_hash:
+    def add(self, payload: StoredPayload, data: Person | None) -> None:
+        """Add a payload's key if its data mentions the person. `data` is None if the key is gone."""
+        key_id, command = payload.box.key_id, payload.box.command
+        has_usual_hash = payload.person == self._usual_hash
+        if payload.is_guest:  # release 0.1, whose hashes could collide, had no guest data
+            if has_usual_hash or (data is not None and self._matches(data.email)):
+                self._under_other_hashes.setdefault(key_id, _KeyUsage(key_id, command, whole=True))
             return
-        has_usual_hash = envelope.person == self._usual_hash
+        if data is None or payload.person == self._separate_hash:
+            return
         is_other_person = has_usual_hash and self._email in stored_email_forms(data.email)[1:]
         self._hash_is_shared = self._hash_is_shared or is_other_person
         whole = self._matches(data.email) or (has_usual_hash and not is_other_person)
@@ -155,7 +147,7 @@ class _KeySearch:
             attendee is not None and self._matches(attendee.email) for attendee in data.attendees
         ):
             usages = self._under_usual_hash if has_usual_hash else self._under_other_hashes
-            usages.setdefault(key_id, _KeyUsage(key_id, envelope.id, whole))
+            usages.setdefault(key_id, _KeyUsage(key_id, command, whole))
 
 
 class ErasureOperations:
@@ -204,7 +196,7 @@ class ErasureOperations:
         scope = await self._scopes.find(key, entry, email)
         async with AsyncExitStack() as rotations:
             if is_new:
-                await self._erase_in_stores(scope.subject)
+                await self.erase_in_stores(scope.subject)
                 trace, gateway = request.trace, self._submitter.gateway
                 hashes = await self._attribute_keys([*scope.readable, entry], email, trace, rotations)
                 envelope.body = await self._command(entry, hashes[entry.event.id])
@@ -235,7 +227,7 @@ class ErasureOperations:
                 raise Problem("person_erased")
             if contact.email:
                 raise invalid_body(FieldFault("/email", "missing"))
-            await self._erase_in_stores(scope.subject)
+            await self.erase_in_stores(scope.subject)
             for other in scope.subject.presences[1:]:
                 command = ErasePerson(other.person)
                 if not await self._commands.submit_named(other.entry, command, envelope.id, other.person):
@@ -244,7 +236,7 @@ class ErasureOperations:
         return await self._finish(scope, response)
 
     async def _finish(self, scope: ErasureScope, response: JsonResponse[Erased]) -> JsonResponse[Erased]:
-        await self._erase_in_stores(scope.subject)
+        await self.erase_in_stores(scope.subject)
         if response.status != HTTPStatus.OK:
             return response
         erased = msgspec.json.decode(response.body, type=Erased)
@@ -279,13 +271,21 @@ class ErasureOperations:
         refunds = [refund for presence in scope.subject.presences for refund in presence.refunds_due()]
         return RefundsDue(refunds, scope.other_events or UNSET, scope.inaccessible or UNSET)
 
-    async def repeat(self, entry: CachedEvent, erasure: Envelope, addresses: Iterable[str]) -> None:
-        """Repeat an erasure that a restore has undone, if one of the addresses is its person's."""
+    async def subjects_of(
+        self, entry: CachedEvent, erasure: Envelope, addresses: Iterable[str]
+    ) -> dict[str, DataSubject]:
+        """The person of an erasure that a restore has undone, by address, if it is among `addresses`."""
         everything = ApiKey("", entry.event.organizer, frozenset(), "", 0)
-        for email in {canonical_email(address) or address for address in addresses}:
-            if erasure.body not in [ErasePerson(person) for person in _KeySearch(entry, email).hashes]:
-                continue
-            await self._erase_in_stores((await self._scopes.find(everything, entry, email)).subject)
+        return {
+            email: (await self._scopes.find(everything, entry, email)).subject
+            for email in {canonical_email(address) or address for address in addresses}
+            if erasure.person in _KeySearch(entry, email).hashes
+        }
+
+    async def repeat(self, entry: CachedEvent, erasure: Envelope, addresses: Iterable[str]) -> None:
+        """Repeat an erasure that a restore has removed from the log."""
+        for email, subject in (await self.subjects_of(entry, erasure, addresses)).items():
+            await self.erase_in_stores(subject)
             async with AsyncExitStack() as rotations:
                 hashes = await self._attribute_keys([entry], email, "", rotations)
                 command = ErasePerson(hashes[entry.event.id])
@@ -302,7 +302,7 @@ class ErasureOperations:
             return ErasePerson(person, tuple(order.id for order in applications))
         return ErasePerson(person)
 
-    async def _erase_in_stores(self, subject: DataSubject) -> None:
+    async def erase_in_stores(self, subject: DataSubject) -> None:
         for store in self._stores:
             await store.erase(subject)
 
@@ -319,8 +319,8 @@ class ErasureOperations:
         for partition in dict.fromkeys(entry.partition for entry in entries):
             in_partition = [entry for entry in entries if entry.partition == partition]
             searches = {entry.event.id: _KeySearch(entry, email) for entry in in_partition}
-            first, end = await self._ports.log.bounds(partition)
-            await self._scan_log(partition, first, end, searches)
+            _, end = await self._ports.log.bounds(partition)
+            await self._search(partition, 0, end, searches)
             for entry in in_partition:
                 hashes[entry.event.id] = await self._attribute(
                     entry, searches[entry.event.id], end, trace, rotations
@@ -336,7 +336,7 @@ class ErasureOperations:
         """
         for _ in range(_ATTEMPTS):
             _, end = await self._ports.log.bounds(entry.partition)
-            await self._scan_log(entry.partition, first, end, {entry.event.id: search})
+            await self._search(entry.partition, first, end, {entry.event.id: search})
             await self._search_corrected(entry.event.id, search)
             first = end
             if not search.keys_to_attribute:
@@ -358,39 +358,15 @@ class ErasureOperations:
                     return search.person
         raise Problem("unavailable").retry_after(1)  # the data kept changing
 
-    async def _scan_log(
-        self, partition: int, first: int, end: int, searches: Mapping[str, _KeySearch]
-    ) -> None:
-        """Search the commands between two log offsets for the person's data. `searches` are by event."""
-        names_event = re.compile("|".join(searches).encode()).search
-        while first < end:
-            batch_size = min(limits.READ_BATCH_MAX, end - first)
-            records = await self._ports.log.read(partition, first, batch_size, limits.READ_WAIT_S)
-            if not records:
-                raise Problem("unavailable").retry_after(1)
-            first = records[-1].offset + 1
-            for batch in small_batches([record.value for record in records if names_event(record.value)]):
-                envelopes = [
-                    envelope
-                    for envelope in _decode_commands(batch)
-                    if envelope.event in searches
-                    and not isinstance(envelope.body, IssueInvoice)  # invoices are retained by law
-                ]
-                for event in dict.fromkeys(envelope.event for envelope in envelopes):
-                    await self._search_commands(event, envelopes, searches[event])
-                await asyncio.sleep(0)
-
-    async def _search_commands(self, event: str, envelopes: Sequence[Envelope], search: _KeySearch) -> None:
-        payloads = [
-            (envelope, envelope.box)
-            for envelope in envelopes
-            if envelope.event == event and envelope.box is not None
-        ]
-        decrypted = await decrypt_payloads(self._ports.vault, event, [box for _, box in payloads])
-        for (envelope, box), data in zip(payloads, decrypted, strict=True):
-            search.add_guests(envelope)
-            if data is not None:
-                search.add(envelope, box.key_id, data)
+    async def _search(self, partition: int, first: int, end: int, searches: Mapping[str, _KeySearch]) -> None:
+        """Search what was stored between two offsets for the person's data. `searches` are by event."""
+        async for batch in stored_payloads(self._ports, partition, searches, first, end):
+            for event in dict.fromkeys(payload.event for payload in batch):
+                payloads = [payload for payload in batch if payload.event == event]
+                boxes = [payload.box for payload in payloads]
+                decrypted = await decrypt_payloads(self._ports.vault, event, boxes)
+                for payload, data in zip(payloads, decrypted, strict=True):
+                    searches[event].add(payload, data)
 
     async def _search_corrected(self, event: str, search: _KeySearch) -> None:
         """Find the data of registrations from before their address was corrected to the person's."""
@@ -471,12 +447,3 @@ def _without_attendee(person: Person, matches: EmailMatcher) -> Person:
             None if index in removed else answers for index, answers in enumerate(person.seat_answers)
         ],
     )
-
-
-def _decode_commands(values: Iterable[bytes]) -> Iterator[Envelope]:
-    """Decode log records, and skip unreadable ones."""
-    for value in values:
-        try:
-            yield decode_command(value)
-        except WireError:
-            continue

@@ -16,18 +16,14 @@ from veltrix.adapters.etcd import (
     EtcdClient,
     EtcdCoordinator,
     EtcdSettings,
-    LogGeneration,
     prepare_epoch,
-    prepare_log,
     raise_epoch,
-    raise_log,
-    read_log,
     reconciler,
 )
 from veltrix.adapters.etcd.client import EtcdClient as Client
 from veltrix.adapters.etcd.client import delete
 from veltrix.lab.cluster.tools import Tools
-from veltrix.ports.errors import Mismatch, OutcomeUnknown, Rejected, TermsBehind
+from veltrix.ports.errors import OutcomeUnknown, Rejected, TermsBehind
 from veltrix.ports.ledger import Term
 
 PATIENCE_S = 20.0
@@ -137,16 +133,6 @@ async def test_the_epoch_comes_first_in_a_term(client: EtcdClient, coordinator: 
     await coordinator.verify(after.term)
     with pytest.raises(TermsBehind, match="veltrix cluster epoch raise --to 7"):
         await coordinator.verify(Term(6, 1))
-
-
-async def test_the_log_in_use_is_recorded(client: EtcdClient):
-    """The first log is generation 0; another one is refused until it is declared, under the next."""
-    assert read_log(client) is None
-    assert prepare_log(client, "one") == prepare_log(client, "one") == LogGeneration("one", 0)
-    with pytest.raises(Mismatch, match="the topic was replaced"):
-        prepare_log(client, "two")
-    assert raise_log(client, "two") == raise_log(client, "two") == LogGeneration("two", 1)
-    assert prepare_log(client, "two") == read_log(client) == LogGeneration("two", 1)
 
 
 async def test_an_etcd_that_was_replaced_is_noticed(engine_tools: Tools):

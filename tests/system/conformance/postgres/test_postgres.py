@@ -16,6 +16,7 @@ import pytest
 
 from tests.support.conformance.batches import LOG, TERM, CommandGateway, gateway, rows
 from tests.support.conformance.on_postgres import OwnLedger, opened_server, settings_of
+from tests.support.conformance.own_postgres import pgbouncer
 from tests.support.conformance.postgres_faults import (
     Proxy,
     closed_port,
@@ -128,6 +129,18 @@ async def test_a_successor_ends_an_owner_that_is_stuck(ledger: OwnLedger, succes
     assert isinstance(await stuck.ended(), OutcomeUnknown)
     with pytest.raises(Fenced):
         await ledger.commit(late)
+
+
+async def test_a_successor_behind_a_pooler_ends_a_stuck_owner(server, ledger: OwnLedger, engine_tools):
+    """The process id that a pooler tells its client is not the server's."""
+    await gateway(ledger)
+    with pgbouncer(engine_tools, server) as pooler:
+        successor = OwnLedger(await Postgres.open(settings_of(pooler, PROCESSING)))
+        stuck = Stuck(ledger)
+        await stuck.held()
+        assert (await successor.take_over(0, LATER, "you", LOG)).term == LATER
+        assert isinstance(await stuck.ended(), OutcomeUnknown)
+        await successor.close()
 
 
 async def test_a_stale_owner_ends_nobody(server: PostgresServer, ledger: OwnLedger, successor: OwnLedger):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import signal
 from collections.abc import AsyncIterator, Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -12,13 +11,14 @@ import pytest
 
 from tests.support.conformance.batches import LOG, TERM
 from tests.support.conformance.on_postgres import execute
+from tests.support.conformance.own_postgres import own_postgres
 from tests.support.conformance.postgres_catalogue import catalogue
-from tests.support.engines import PostgresServer, directory_for, free_port, listens, running
+from tests.support.engines import PostgresServer
 from veltrix.adapters.postgres import Postgres, PostgresLedger, PostgresSettings, create_roles, migrate
 from veltrix.adapters.postgres.roles import OWNER, PROCESSING, ROLES
 from veltrix.adapters.postgres.schema import examine_schema
-from veltrix.lab.cluster.postgres import SUPERUSER, PostgresNode, init_command, start_command
-from veltrix.lab.cluster.tools import Tools, unprivileged
+from veltrix.lab.cluster.postgres import SUPERUSER
+from veltrix.lab.cluster.tools import Tools
 from veltrix.ports.ledger import Term
 
 DATABASES = {"veltrix": False, "veltrix_vault": True}
@@ -27,17 +27,8 @@ DATABASES = {"veltrix": False, "veltrix_vault": True}
 @pytest.fixture
 async def server(engine_tools: Tools) -> AsyncIterator[PostgresServer]:
     """A server whose roles may be dropped."""
-    account = unprivileged()
-    with directory_for("restore") as directory:
-        account.own(directory)
-        node = PostgresNode("postgres", "127.0.0.1", free_port(), directory)
-        make = account.run([*init_command(engine_tools, node), "--no-sync"])
-        assert await (await asyncio.create_subprocess_exec(*make, cwd=directory)).wait() == 0
-        start = account.run(start_command(engine_tools, node, {"fsync": "off"}))
-        with running(start, directory / "log", signal.SIGQUIT) as process:
-            process.wait_until(lambda: listens(node.host, node.port), "PostgreSQL")
-            process.wait_until(lambda: "ready to accept" in process.log.read_text(), "PostgreSQL")
-            yield PostgresServer(node.host, node.port, SUPERUSER)
+    with own_postgres(engine_tools) as server:
+        yield server
 
 
 async def prepared(settings: PostgresSettings) -> list[str]:

@@ -343,3 +343,20 @@ async def test_scrubbing_leaves_no_byte_of_a_destroyed_key(server: PostgresServe
     assert [key_id for key_id, key in made.items() if key in content] == list(made)[1::2]
     assert await vault.keys(list(made)) == {key_id: made[key_id] for key_id in list(made)[1::2]}
     await postgres.close()
+
+
+async def test_registration_destroys_only_keys_that_it_reserved(server: PostgresServer, tmp_path: Path):
+    """It can neither delete the keys of another process, nor rewrite the table."""
+    postgres = await opened_server(tmp_path, server, REGISTRATION, VAULT)
+    own, other = PostgresVault(postgres), PostgresVault(postgres)
+    used, *unused = dict(await own.reserve(2) + await own.reserve(2))
+    (foreign,) = dict(await other.reserve(1))
+    await own.destroy(unused)
+    with pytest.raises(Mismatch, match="permission denied"):
+        await own.destroy([foreign])
+    wrong_secret = "SELECT vault.release('wrong', array_agg(id)) FROM vault.keys"
+    await postgres.write(lambda connection: connection.execute(wrong_secret))
+    assert await own.existing([used, *unused, foreign]) == {used, foreign}
+    with pytest.raises(Mismatch):
+        await scrub(postgres.settings)
+    await postgres.close()

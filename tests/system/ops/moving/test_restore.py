@@ -3,21 +3,25 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import subprocess
 from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 from dataclasses import replace
+from datetime import UTC, datetime
 from typing import Any
 
 import asyncpg
+import httpx
 import pytest
 from confluent_kafka.admin import AdminClient
 
+from tests.support.cluster.running import open_event, register
 from tests.support.domain.partition import ORGANIZER, event_spec
 from tests.support.engines import answers_http, directory_for, free_port, running
 from tests.support.moving.prepared import WAIT_S, Cluster
-from veltrix.adapters.etcd import EtcdClient, EtcdCoordinator
-from veltrix.adapters.etcd.client import put
+from veltrix.adapters.etcd import EtcdClient, EtcdClusterSettings, EtcdCoordinator
+from veltrix.adapters.etcd.client import delete, put
 from veltrix.adapters.etcd.epoch import raise_epoch
 from veltrix.adapters.kafka import KafkaFeed
 from veltrix.adapters.memory import MemoryReplies
@@ -27,9 +31,11 @@ from veltrix.app.engines import kafka_settings, opened_etcd, opened_log, opened_
 from veltrix.app.erasure_check import refuse_remembered
 from veltrix.app.log_check import LogCheck
 from veltrix.app.prepare import prepare
+from veltrix.app.saved_settings import SavedSettings
 from veltrix.domain.commands import Actor, Command, CreateEvent, Envelope, ErasePerson, OpenEvent, Register
 from veltrix.domain.identifiers import command_id, first_offset
 from veltrix.domain.registration import EncryptedPayload
+from veltrix.encoding.encryption import Person, encrypt_person
 from veltrix.encoding.wire import encode_command
 from veltrix.lab.cluster import etcd as etcd_engine
 from veltrix.lab.cluster.tools import Tools
@@ -38,6 +44,7 @@ from veltrix.ops.restoring.restore import adopt_log, held_notices, restore
 from veltrix.ports.errors import Mismatch
 from veltrix.ports.log import Log, Record
 from veltrix.ports.notification.notices import Notice, Planned
+from veltrix.ports.settings import SettingsDocument
 from veltrix.processing.service import ProcessingService
 
 
@@ -70,7 +77,11 @@ class Engines:
         now_ms = SystemClock().now_ms()
         envelope = Envelope(identity, ORGANIZER, event, body, Actor.ORGANIZER, now_ms, "f")
         if isinstance(body, Register):
-            envelope = replace(envelope, body=replace(body, box=replace(body.box, command=identity)))
+            keys = await (await self.vault("veltrix_registration")).keys([key_id := body.box.key_id])
+            box = encrypt_person(
+                Person(body.person, "", "en"), keys[key_id], bytes(12), event, identity, key_id, 1
+            )
+            envelope = replace(envelope, body=replace(body, box=box))
         return (await self.log.append(0, Record(encode_command(envelope)))).offset
 
     async def register(self, event: str, person: str) -> str:
@@ -111,7 +122,8 @@ class Engines:
 
     async def event(self, name: str) -> str:
         """An open event, decided."""
-        await self.ask(CreateEvent(event_spec(), "key_hash"), name=name)
+        ((hash_key, _),) = await (await self.vault("veltrix_registration")).reserve(1)
+        await self.ask(CreateEvent(event_spec(), hash_key), name=name)
         assert await self.decide() == {}
         (row,) = await self.cluster.sql("SELECT id FROM ledger.events")
         await self.ask(OpenEvent(), str(row[0]))
@@ -123,7 +135,8 @@ async def engines(cluster: Cluster) -> AsyncIterator[Engines]:
     """The engines, open."""
     async with AsyncExitStack() as stack:
         etcd = await opened_etcd(cluster.config, stack)
-        log, _ = await opened_log(cluster.config, "test", etcd, stack)
+        postgres = await opened_postgres(cluster.config, "test", "veltrix_processing", stack)
+        log, _ = await opened_log(cluster.config, "test", postgres, stack)
         yield Engines(cluster, etcd, log, stack)
 
 
@@ -146,6 +159,35 @@ async def _copied(cluster: Cluster, source: str, target: str) -> None:
         f"DROP DATABASE IF EXISTS {target} WITH (FORCE)",
         f"CREATE DATABASE {target} TEMPLATE {source} OWNER veltrix_owner",
     )
+
+
+async def _delete_topics(broker: str, *topics: str) -> None:
+    admin = AdminClient({"bootstrap.servers": broker})
+    await asyncio.gather(*map(asyncio.wrap_future, admin.delete_topics(list(topics)).values()))
+    async with asyncio.timeout(WAIT_S):
+        while admin.list_topics(timeout=10).topics.keys() & topics:  # noqa: ASYNC110 - Kafka gives no signal
+            await asyncio.sleep(0.1)
+
+
+async def _empty_etcd(etcd: EtcdClient) -> None:
+    listing = await etcd.run(etcd.list, etcd.prefix)
+    await etcd.run(etcd.txn, [], [delete(entry.key) for entry in listing.entries])
+
+
+@asynccontextmanager
+async def _serving(cluster: Cluster, key: str) -> AsyncIterator[tuple[str, httpx.AsyncClient]]:
+    """Runs the services. Yields registration's URL and an organizer's client."""
+    *_, url = [await cluster.run(kind) for kind in ("processing", "ticker", "registration")]
+    headers = {"authorization": f"Bearer {key}", "prefer": "wait=20"}
+    async with httpx.AsyncClient(base_url=url, headers=headers, trust_env=False, timeout=WAIT_S) as client:
+        yield url, client
+    await cluster.stop()
+
+
+async def _until_listed(client: httpx.AsyncClient, path: str, text: str, *, listed: bool = True) -> None:
+    async with asyncio.timeout(WAIT_S):
+        while (text in (await client.get(path)).raise_for_status().text) != listed:  # noqa: ASYNC110 - no signal
+            await asyncio.sleep(0.1)
 
 
 async def _rows(cluster: Cluster, vault: bool = False) -> list[tuple[object, ...]]:
@@ -237,14 +279,8 @@ async def test_a_topic_that_was_made_anew_is_taken_as_a_later_log(
         event = await at.event("n")
         await at.register(event, "anna")
         assert await at.decide() == {}
-    topic = kafka_settings(cluster.config, "test").commands
-    admin = AdminClient({"bootstrap.servers": kafka_broker})
-    admin.delete_topics([topic])[topic].result(30)
-    async with asyncio.timeout(WAIT_S):
-        while topic in admin.list_topics(timeout=10).topics:  # noqa: ASYNC110 - Kafka gives no signal
-            await asyncio.sleep(0.1)
-    with pytest.raises(Mismatch, match="restore --new-log"):
-        await prepare(cluster.config, {})
+    await _delete_topics(kafka_broker, kafka_settings(cluster.config, "test").commands)
+    assert "restore --new-log" in (await prepare(cluster.config, {}))["etcd"][-1]
     with pytest.raises(Mismatch, match="restore --new-log"):
         async with engines(cluster):
             raise AssertionError("the log was opened")
@@ -299,6 +335,101 @@ async def test_an_etcd_from_a_snapshot_is_refused_until_the_epoch_is_raised(
                     assert await now.decide() == {}
     (row,) = await cluster.sql("SELECT epoch, next_offset FROM ledger.partitions WHERE partition = 0")
     assert row == (2, 3)
+
+
+@pytest.mark.timeout(600)
+async def test_a_restore_names_lost_orders_and_completes_erasures(cluster: Cluster) -> None:
+    """Both databases go back while the log survives. An event from the lost period can be used again."""
+    databases, key = (
+        (cluster.config.postgres.database, cluster.config.postgres.vault_database),
+        await cluster.key(),
+    )
+    async with _serving(cluster, key) as (url, organizer):
+        event = await open_event(url, key)
+        await register(url, event, [1, 2])
+        invitations = f"/v1/events/{event}/invitations"
+        (await organizer.post(invitations, json={"addresses": "greta@example.org"})).raise_for_status()
+        await _until_listed(organizer, invitations, "greta@")
+        await _until_listed(organizer, "/v1/jobs", '"status":"done"')
+    assert len(await _rows(cluster, vault=True)) < 10, "registration has released its unused keys"
+    for name in databases:
+        await _copied(cluster, name, f"{name}_backup")
+    lost_since = datetime.now(UTC)
+    async with _serving(cluster, key) as (url, organizer):
+        newer_event = await open_event(url, key, "newer")
+        lost = await register(url, event, [3]) + await register(url, newer_event, [4])
+        for email in ("greta@example.org", "person1@example.org"):
+            (await organizer.post(f"/v1/events/{event}/erasures", json={"email": email})).raise_for_status()
+    for name in databases:
+        await _copied(cluster, f"{name}_backup", name)
+        await _maintain(cluster, f"DROP DATABASE {name}_backup")
+    code, out, err = await cluster.veltrix("restore", "--json")
+    assert code == 0, out + err
+    report = json.loads(out)
+    assert (report["verdict"], report["lost_period"]["repeat"]) == ("OPEN", ["revocations"])
+    assert datetime.fromisoformat(report["lost_period"]["since"]) <= lost_since
+    named = {item["details"]["registration"] or item["details"]["event"] for item in report["open_items"]}
+    assert named == {newer_event, *(response.json()["registration"]["id"] for response in lost)}
+    code, out, _ = await cluster.veltrix("restore", "--check")
+    assert (code, out.count("cannot decrypt"), "PASS" in out) == (1, 2, False), out
+    async with _serving(cluster, key) as (url, organizer):
+        assert "greta@" not in (await organizer.get(invitations)).raise_for_status().text
+        people = (await organizer.get(f"/v1/events/{event}/registrations")).text
+        assert ("person1@" in people, "person2@" in people) == (False, True)
+        assert (await register(url, newer_event, [5]))[0].status_code == 201
+
+
+@pytest.mark.timeout(600)
+async def test_postgres_alone_is_enough_to_recover(cluster: Cluster, kafka_broker: str) -> None:
+    """After Kafka and etcd are lost, the settings are back, and a sale, an erasure and an audit succeed."""
+    key, topics = await cluster.key(), kafka_settings(cluster.config, "test")
+    assert (await cluster.veltrix("cluster", "settings", "set", "processing.rules_version=12"))[0] == 0
+    async with engines(cluster) as at:
+        await at.etcd.run(raise_epoch, at.etcd, 5)
+    async with _serving(cluster, key) as (url, organizer):
+        event = await open_event(url, key)
+        seats = [{"category": "std", "attendee": {"name": "Greta", "email": "greta@example.org"}}]
+        body = {"contact": {"name": "Ada", "email": "ada@example.org"}, "seats": seats}
+        people = f"/v1/events/{event}/registrations"
+        (await organizer.post(people, json=body, headers={"idempotency-key": "a" * 32})).raise_for_status()
+    async with engines(cluster) as at:
+        await _empty_etcd(at.etcd)
+    await _delete_topics(kafka_broker, topics.commands, topics.facts, topics.replies)
+    await prepare(cluster.config, {})
+    code, out, err = await cluster.veltrix("restore", "--new-log")
+    assert (code, "repeat their erasures and revocations from 2" in out) == (0, True), out + err
+    async with _serving(cluster, key) as (url, organizer):
+        assert (await register(url, event, [1]))[0].status_code == 201
+        await _until_listed(organizer, people, "Greta")
+        await organizer.post(f"/v1/events/{event}/erasures", json={"email": "greta@example.org"})
+        await _until_listed(organizer, people, "Greta", listed=False)
+    assert await cluster.sql("SELECT DISTINCT epoch, rules_version FROM ledger.partitions") == [(6, 12)]
+    code, out, err = await cluster.veltrix("audit")
+    assert (code, "checkpoint" in out) == (0, True), out + err
+
+
+async def test_an_empty_etcd_needs_only_a_new_epoch(cluster: Cluster) -> None:
+    """A running process saves the settings and gives them back. The epoch passes the ledger's."""
+    async with engines(cluster) as at:
+        await at.etcd.run(raise_epoch, at.etcd, 5)
+        event = await at.event("e")
+        in_etcd, pinned = EtcdClusterSettings(at.etcd), SettingsDocument(1, {"processing.rules_version": 12})
+        await in_etcd.set(pinned)
+        postgres = await opened_postgres(cluster.config, "test", "veltrix_processing", at.stack)
+        async with aclosing(SavedSettings(at.etcd, postgres).watch()) as changes, asyncio.timeout(WAIT_S):
+            assert await anext(changes) == pinned
+            next_change = asyncio.ensure_future(anext(changes))
+            while not await cluster.sql("SELECT FROM ledger.settings"):  # noqa: ASYNC110 - no signal
+                await asyncio.sleep(0.05)
+            await _empty_etcd(at.etcd)
+            while await in_etcd.history() != [pinned]:  # noqa: ASYNC110 - the watch is under test
+                await asyncio.sleep(0.05)
+            await in_etcd.set(SettingsDocument(2))
+            assert (await next_change).version == 2
+    assert json.loads((await cluster.veltrix("cluster", "epoch", "raise", "--json"))[1]) == {"epoch": 6}
+    async with engines(cluster) as at:
+        await at.register(event, "anna")
+        assert await at.decide() == {}
 
 
 def _etcdctl(tools: Tools, endpoint: str, *arguments: str) -> None:

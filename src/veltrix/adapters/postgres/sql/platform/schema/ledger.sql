@@ -176,6 +176,18 @@ CREATE TABLE ledger.published (
     PRIMARY KEY (partition, seq)
 );
 
+-- The versions of the cluster settings, as JSON. etcd distributes them, and gets them back from here.
+CREATE TABLE ledger.settings (
+    version bigint PRIMARY KEY,
+    document bytea NOT NULL
+);
+GRANT SELECT, INSERT ON ledger.settings TO veltrix_registration, veltrix_processing, veltrix_notification;
+
+-- The operator's backup job adds a row after each successful backup.
+CREATE TABLE ledger.backups (
+    finished_at timestamptz PRIMARY KEY DEFAULT clock_timestamp()
+);
+
 -- The rows that `ledger.commit_batch` takes. They are not the tables' own row types: those change with the
 -- tables, while processes of the previous version still write.
 CREATE TYPE ledger.decision_row AS (

@@ -1,0 +1,74 @@
+"""The checkpoint of an audit: the ledger's state at the start of a log that replaced a lost one.
+
+The commands before it are gone, but the ledger has their decisions and facts. The state is rebuilt from those
+facts under all constraints of a ledger, so the audit still finds a row that they do not explain. It cannot
+tell whether the lost commands were decided correctly.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import aclosing
+from dataclasses import replace
+from typing import Final, cast
+
+import msgspec
+
+from veltrix.domain import limits
+from veltrix.domain.commands import KIND_OF, ChangeEvent
+from veltrix.domain.facts import NumberedFact
+from veltrix.domain.identifiers import first_offset, generation_of
+from veltrix.domain.outcomes import Decision
+from veltrix.domain.state import PartitionState, evolve
+from veltrix.encoding.wire import decode_fact
+from veltrix.ports.ledger import Ledger, LedgerRows, Term
+from veltrix.ports.log import LogIdentity
+from veltrix.processing.batch import collect_changes
+
+AUDIT_TERM: Final = Term(0, 1)
+
+
+async def rebuild_checkpoint(
+    source: LedgerRows, target: Ledger, log: LogIdentity, on_fact: Callable[[NumberedFact], None]
+) -> int:
+    """Fill the empty `target` with everything before `log`, and return the number of those decisions.
+
+    Raises `Rejected` if decisions or facts have a gap, or violate a constraint.
+    """
+    decisions, facts = defaultdict[int, list[Decision]](list), defaultdict[object, list[bytes]](list)
+    async with aclosing(source.rows()) as rows:
+        async for table, row in rows:
+            if table == "facts":
+                facts[row[0]].append(cast(bytes, row[2]))
+            elif table == "decisions" and cast(int, row[1]) < first_offset(log.generation):
+                decision = msgspec.convert(dict(zip(Decision.__match_args__, row, strict=True)), Decision)
+                decisions[decision.partition].append(decision)
+    for partition, decided in decisions.items():
+        state = PartitionState(partition)
+        for batch in _batches(decided):
+            lost_log = replace(log, generation=generation_of(batch[0].offset))
+            head = await target.rebind(partition, AUDIT_TERM, "audit", lost_log)
+            state.next_offset, state.log_time_ms = batch[-1].offset + 1, batch[-1].log_time_ms
+            state.next_seq += sum(decision.facts for decision in batch)
+            applied = [decode_fact(data) for data in facts[partition][head.next_seq - 1 : state.next_seq - 1]]
+            for numbered in applied:
+                evolve(state, numbered.fact)
+                on_fact(numbered)
+            await target.commit(collect_changes(state, AUDIT_TERM, head.next_offset, "", batch, applied))
+    return sum(map(len, decisions.values()))
+
+
+def _batches(decisions: Sequence[Decision]) -> Iterator[list[Decision]]:
+    """A batch has consecutive offsets, and changes an event only at its start, as in processing."""
+    batch: list[Decision] = []
+    for decision in decisions:
+        if batch and (
+            decision.kind == KIND_OF[ChangeEvent]
+            or decision.offset != batch[-1].offset + 1
+            or len(batch) == limits.READ_BATCH_MAX
+        ):
+            yield batch
+            batch = []
+        batch.append(decision)
+    yield batch

@@ -1,0 +1,44 @@
+"""Names what a restore could not recover: data whose keys are newer than the vault, and the lost period."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from typing import TYPE_CHECKING, Final
+
+from veltrix.config import Config
+from veltrix.ops.open_items import OpenItem
+from veltrix.ops.restoring.repair import LostPeriod, RestoreReport
+from veltrix.ops.vault_recovery import audit_vault
+from veltrix.schemas.registration_responses import format_timestamp
+
+if TYPE_CHECKING:
+    from veltrix.ops.restoring.session import RestoreSession
+
+_DATA_REMEDY: Final = (
+    "Restore a later backup of the vault if there is one. Otherwise tickets and payments stay valid, but "
+    "names, addresses and answers are lost, and these buyers get no mail."
+)
+_EVENT_REMEDY: Final = (
+    "A cluster's restore gives each event a new key. The organizer then enters its access codes again, "
+    "and cancels it if it has a pending draw. Limits per person do not count earlier orders."
+)
+
+
+async def unreadable_data(config: Config) -> list[OpenItem]:
+    """Decrypts everything, and lists what is unreadable although it was not erased."""
+    return [
+        OpenItem(
+            "unreadable_data",
+            loss.organizer,
+            str(loss),
+            _EVENT_REMEDY if loss.owner == "event" else _DATA_REMEDY,
+            asdict(loss),
+        )
+        for loss in (await audit_vault(config)).losses
+    ]
+
+
+async def name_lost_period(report: RestoreReport, repeat: tuple[str, ...], session: RestoreSession) -> None:
+    if restore := await session.base.stores.restores.last():
+        since, until = format_timestamp(restore.backup_ms), format_timestamp(restore.restored_ms)
+        report.lost_period = LostPeriod(since, until, repeat)

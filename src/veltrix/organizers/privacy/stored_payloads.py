@@ -1,0 +1,86 @@
+"""Finds every version of the personal data of some events, so that its keys can be destroyed.
+
+The log has all versions. Where a log was lost, the only remaining copies are in the ledger's facts. Invoices
+are left out, because the law requires them to be kept.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import AsyncIterator, Collection, Iterator
+from functools import partial
+from typing import NamedTuple
+
+from veltrix.domain import limits
+from veltrix.domain.commands import IssueInvoice, Register
+from veltrix.domain.payloads import payloads_of
+from veltrix.domain.registration import EncryptedPayload
+from veltrix.encoding.wire import WireError, decode_command
+from veltrix.ports.paging import read_pages
+from veltrix.ports.registration import Ports
+from veltrix.registrations.attendee_lookup import small_batches
+from veltrix.web.problems import Problem
+
+
+class StoredPayload(NamedTuple):
+    """`person` is the keyed hash of the owner's address. No decision lists the key of a guest."""
+
+    event: str
+    box: EncryptedPayload
+    person: str | None
+    is_guest: bool
+
+
+async def stored_payloads(
+    ports: Ports, partition: int, events: Collection[str], offset: int, end: int
+) -> AsyncIterator[list[StoredPayload]]:
+    """The payloads between two offsets, in small batches. Raises `Problem` if some cannot be read now."""
+    log_start, _ = await ports.log.bounds(partition)
+    if offset < log_start:
+        async for payloads in _in_facts(ports, partition, events, log_start):
+            yield payloads
+        offset = log_start
+    names_event = re.compile("|".join(events).encode()).search
+    while offset < end:
+        batch_size = min(limits.READ_BATCH_MAX, end - offset)
+        records = await ports.log.read(partition, offset, batch_size, limits.READ_WAIT_S)
+        if not records:
+            raise Problem("unavailable").retry_after(1)
+        offset = records[-1].offset + 1
+        for batch in small_batches([record.value for record in records if names_event(record.value)]):
+            yield [payload for record in batch for payload in _in_record(record) if payload.event in events]
+            await asyncio.sleep(0)
+
+
+def _in_record(record: bytes) -> Iterator[StoredPayload]:
+    try:
+        envelope = decode_command(record)
+    except WireError:
+        return
+    if isinstance(envelope.body, Register):
+        for guest in filter(None, envelope.body.guests or ()):
+            yield StoredPayload(envelope.event, guest.box, guest.person, is_guest=True)
+    if envelope.box is not None and not isinstance(envelope.body, IssueInvoice):
+        yield StoredPayload(envelope.event, envelope.box, envelope.person, is_guest=False)
+
+
+async def _in_facts(
+    ports: Ports, partition: int, events: Collection[str], end: int
+) -> AsyncIterator[list[StoredPayload]]:
+    """Later facts repeat a payload. The first one has the owner that its command named."""
+    seen_keys = set[str]()
+    async for page in read_pages(partial(ports.queries.facts, partition), 0, lambda numbered: numbered.seq):
+        if page[0].offset >= end:
+            return
+        payloads = []
+        for numbered in page:
+            registration = numbered.fact.registration
+            if registration is None or registration.event not in events or numbered.offset >= end:
+                continue
+            for box, person in payloads_of(registration):
+                if person is not None and box.key_id not in seen_keys:
+                    seen_keys.add(box.key_id)
+                    is_guest = any(seat.box is box for seat in registration.seats)
+                    payloads.append(StoredPayload(registration.event, box, person, is_guest))
+        yield payloads

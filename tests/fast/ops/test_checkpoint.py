@@ -1,0 +1,75 @@
+"""The audit of a ledger whose log replaced a lost one."""
+
+from dataclasses import replace
+
+import pytest
+
+from tests.support.released.rules_replay import path_of, read_recording, recorded_versions
+from veltrix.adapters.generations import renumbered
+from veltrix.adapters.memory import MemoryLedger, MemoryLog
+from veltrix.domain.state import PartitionState
+from veltrix.ops.audit import audit
+from veltrix.ports.ledger import Term
+from veltrix.ports.log import LogRecord
+from veltrix.processing.batch import decide_batch, read_entries
+
+TERM = Term(1, 1)
+
+
+async def decided_on_logs(recorded, lengths):
+    """Decide a recording, replacing the log after each length. Returns the last log and the ledger."""
+    ledger, partition, steps = MemoryLedger(), recorded.partition, iter(recorded.steps)
+    state = PartitionState(partition)
+    for generation, length in enumerate(lengths):
+        log = MemoryLog(partition + 1, topic_id=f"log-{generation}", generation=generation)
+        head = await ledger.rebind(partition, TERM, "test", log.identity)
+        state.generation, state.next_offset = generation, head.next_offset
+        for offset, step in zip(range(length), steps, strict=False):
+            log._records[partition].append(LogRecord(offset, step.append_ms, step.record.encode("latin-1")))
+            entries = read_entries(await renumbered(log).read(partition, state.next_offset, 1, 0))
+            await ledger.commit(decide_batch(state, entries, TERM, {}).changes)
+    return renumbered(log), ledger
+
+
+@pytest.mark.alike
+@pytest.mark.parametrize("rules_version", recorded_versions()[::-1])
+async def test_recorded_logs_pass_after_their_loss(rules_version, request):
+    """The facts alone rebuild every row, under each released rules version."""
+    logs = read_recording(path_of(rules_version)).logs
+    for recorded in logs[:: 1 if request.config.getoption("--full") else 10]:
+        report = await audit(*await decided_on_logs(recorded, [len(recorded.steps), 0]), lambda *_: None)
+        assert report.passed, (recorded.source, report)
+        assert (report.before_checkpoint, report.commands) == (len(recorded.steps), 0)
+
+
+@pytest.fixture(scope="module")
+def recorded():
+    return next(log for log in read_recording(path_of(3)).logs if len(log.steps) >= 60)
+
+
+async def test_the_replay_continues_from_the_checkpoint(recorded):
+    """Several logs were lost, one of them unused."""
+    report = await audit(*await decided_on_logs(recorded, [20, 0, 20, 20]), lambda *_: None)
+    assert (report.passed, report.before_checkpoint, report.commands) == (True, 40, 20), report
+
+
+def change_a_pool(tables, partition):
+    key, pool = next(iter(tables.pools.items()))
+    tables.pools[key] = replace(pool, taken=pool.taken + 1)
+
+
+@pytest.mark.parametrize(
+    "damage",
+    [
+        change_a_pool,
+        lambda tables, partition: tables.seats.popitem(),
+        lambda tables, partition: partition.decisions.pop(5),
+        lambda tables, partition: partition.facts.pop(1),
+        lambda tables, partition: partition.facts.pop(),
+    ],
+)
+async def test_damage_before_the_checkpoint_fails_the_audit(recorded, damage):
+    """The checkpoint is verified, not copied."""
+    log, ledger = await decided_on_logs(recorded, [60, 0])
+    damage(ledger._tables, ledger._tables.partitions[recorded.partition])
+    assert not (await audit(log, ledger, lambda *_: None)).passed

@@ -1,0 +1,55 @@
+"""Erasure and retention find the keys of data from a log that was lost."""
+
+import pytest
+
+from tests.support.house import QuickLog, a_house, person
+from tests.support.registrations.erasure import erase, readable
+from tests.support.registrations.retention import delete_answers
+
+FORM = {"questions": [{"key": "diet", "label": "Diet", "scope": "seat"}]}
+
+
+class LosingLog(QuickLog):
+    """Begins later after `lose`. Tests can still read the lost records, to see which keys remain."""
+
+    start = 0
+
+    async def lose(self):
+        _, self.start = await self.bounds(0)
+
+    async def bounds(self, partition):
+        return self.start, (await super().bounds(partition))[1]
+
+
+async def register_with_guest(house, event, host):
+    guest = {"name": "Greta", "email": "greta@example.org"}
+    seats = [
+        {"category": "std", "answers": {"diet": "vegan"}},
+        {"category": "std", "attendee": guest, "answers": {"diet": "kosher"}},
+    ]
+    response = await house.register(event, person(host) | {"seats": seats})
+    assert response.status_code == 201, response.text
+
+
+@pytest.mark.parametrize("rules", [{}, {"rules_version": 5}], ids=["own key", "in the contact's data"])
+async def test_a_guest_is_erased_on_both_sides_of_a_lost_log(rules):
+    """The contacts who registered the guest stay."""
+    async with a_house(log=LosingLog(), **rules) as house:
+        event = await house.open_event(form=FORM)
+        await register_with_guest(house, event, "Ada")
+        await house.log.lose()
+        await register_with_guest(house, event, "Bo")
+        await erase(house, event, "greta@example.org")
+        remaining = await readable(house, event)
+        assert [name for name in ("Ada", "Bo", "Greta", "kosher") if name in remaining] == ["Ada", "Bo"]
+
+
+async def test_answers_from_a_lost_log_are_deleted():
+    """The facts still have the old ciphertexts, so their keys must go."""
+    async with a_house(log=LosingLog()) as house:
+        event = await house.open_event(form=FORM, answers_kept_days=1)
+        await register_with_guest(house, event, "Ada")
+        await house.log.lose()
+        await delete_answers(house, event)
+        remaining = await readable(house, event)
+        assert [text for text in ("Ada", "Greta", "vegan", "kosher") if text in remaining] == ["Ada", "Greta"]

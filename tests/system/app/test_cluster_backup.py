@@ -1,0 +1,62 @@
+"""A cluster's backup that is missing, old or failing is a problem."""
+
+import asyncio
+from dataclasses import replace
+
+import httpx
+import pytest
+
+from tests.support.cluster.running import open_event
+from tests.support.conformance.own_postgres import own_postgres
+from tests.support.moving.prepared import WAIT_S, clusters
+from veltrix.domain import limits
+from veltrix.ops.preflight.problems import examine_problems
+
+
+@pytest.fixture
+async def cluster(tmp_path, engine_tools, kafka_broker, etcd_server):
+    with own_postgres(engine_tools, archive_mode="on") as server:
+        async with clusters(tmp_path / "cluster", kafka_broker, server, etcd_server) as cluster:
+            yield cluster
+
+
+async def problems(config):
+    return {result.name: result.said for result in await examine_problems(config)}
+
+
+async def archive_with(cluster, command, expected):
+    """Finish a segment of the WAL, and wait for these kinds of problems."""
+    await cluster.sql(f"ALTER SYSTEM SET archive_command = '{command}'")
+    await cluster.sql("SELECT pg_reload_conf()")
+    async with asyncio.timeout(WAIT_S):
+        while list(await problems(cluster.config)) != expected:
+            await cluster.sql("SELECT pg_logical_emit_message(false, '', ''), pg_switch_wal()")
+            await asyncio.sleep(0.5)
+
+
+async def test_a_missing_or_old_backup_is_reported(cluster):
+    """Doctor and registration report it once the data is two days old, unless a provider is in charge."""
+    await cluster.run("processing")
+    await open_event(await cluster.run("registration"), await cluster.key())
+    assert await problems(cluster.config) == {}
+    await cluster.sql(f"UPDATE ledger.events SET created_ms = created_ms - {3 * limits.DAY_MS}")
+    assert "no base backup" in (await problems(cluster.config))["backup_old"]
+    url = await cluster.run("registration")
+    async with httpx.AsyncClient(trust_env=False) as client, asyncio.timeout(WAIT_S):
+        while "no base backup" not in (await client.get(f"{url}/readyz")).text:  # noqa: ASYNC110 - no signal
+            await asyncio.sleep(0.1)
+    managed = replace(cluster.config.postgres, monitor_backup=False)
+    assert await problems(replace(cluster.config, postgres=managed)) == {}
+    await cluster.sql("INSERT INTO ledger.backups VALUES (now() - interval '3 days')")
+    assert await problems(cluster.config) == {"backup_old": "the latest backup is old: 3 days"}
+    await cluster.sql("INSERT INTO ledger.backups DEFAULT VALUES")
+    assert await problems(cluster.config) == {}
+
+
+async def test_a_failing_or_stuck_archive_is_reported_until_it_works(cluster, monkeypatch):
+    """Without a command, PostgreSQL counts no failure, but the segments wait."""
+    await archive_with(cluster, "false", ["backup_failed"])
+    await archive_with(cluster, "true", [])
+    monkeypatch.setattr(limits, "WAL_ARCHIVE_BEHIND_S", 0.0)
+    await archive_with(cluster, "", ["backup_failed"])
+    await archive_with(cluster, "true", [])

@@ -1,0 +1,115 @@
+"""Engines that somebody else runs: no superuser, a connection pooler, and topics that may not be changed."""
+
+import asyncio
+from dataclasses import replace
+
+import pytest
+from confluent_kafka import admin as kafka
+
+from tests.support.cluster.running import open_event, register
+from tests.support.conformance.on_kafka import settings_for
+from tests.support.conformance.on_postgres import execute, settings_of
+from tests.support.conformance.own_postgres import own_postgres, pgbouncer
+from tests.support.moving.prepared import Cluster, clusters
+from veltrix.adapters.kafka import prepare_topics
+from veltrix.adapters.kafka.settings import MESSAGE_MAX_BYTES, client
+from veltrix.adapters.kafka.topics import Admin
+from veltrix.adapters.postgres import Postgres
+from veltrix.adapters.postgres.roles import ROLES
+from veltrix.app.prepare import prepare
+from veltrix.config import Secret
+from veltrix.ports.errors import Mismatch
+
+
+async def test_an_administrator_prepares_and_the_owner_operates(
+    tmp_path, engine_tools, kafka_broker, etcd_server
+):
+    """Every role has its own password, and no superuser logs in."""
+    passwords = {role: f"secret-of-{role}" for role in ROLES}
+    with own_postgres(engine_tools, passwords=True) as server:
+        cluster = await Cluster.make(tmp_path / "cluster", kafka_broker, server, etcd_server, prepared=False)
+        login = replace(cluster.config.postgres, user="admin", password=Secret("admin"))
+        config = replace(cluster.config, postgres=login)
+        await execute(server, "postgres", "CREATE ROLE admin LOGIN PASSWORD 'admin'")
+        with pytest.raises(Mismatch, match="CREATEROLE and CREATEDB"):
+            await prepare(config, passwords)
+        await execute(server, "postgres", "ALTER ROLE admin CREATEROLE CREATEDB")
+        for _ in range(2):
+            await prepare(config, passwords)
+        file = tmp_path / "passwords.toml"
+        file.write_text("".join(f'{role} = "{password}"\n' for role, password in passwords.items()))
+        file.chmod(0o600)
+        code, out, err = await cluster.veltrix("restore", "--passwords", str(file))
+        assert (code, "VERDICT PASS" in out) == (0, True), out + err
+        owner = '[postgres]\nuser = "veltrix_owner"\npassword = "secret-of-veltrix_owner"'
+        cluster.file.write_text(cluster.file.read_text().replace("[postgres]", owner))
+        for command in ("audit", "vault scrub", "cluster settings get"):
+            code, out, err = await cluster.veltrix(*command.split())
+            assert (code, "not checked" in out, "Warning" in err) == (0, False, False), out + err
+
+
+async def test_a_cluster_sells_through_pgbouncer(
+    tmp_path, engine_tools, kafka_broker, postgres_server, etcd_server
+):
+    """PgBouncer has its default settings."""
+    with pgbouncer(engine_tools, postgres_server) as pooler:
+        async with clusters(tmp_path / "cluster", kafka_broker, pooler, etcd_server) as cluster:
+            await cluster.run("processing")
+            url = await cluster.run("registration")
+            responses = await register(url, await open_event(url, await cluster.key()), range(3))
+            assert [response.status_code for response in responses] == [201] * 3
+            assert (await cluster.veltrix("audit"))[0] == 0
+
+
+async def test_timeouts_apply_behind_a_pooler(engine_tools, postgres_server):
+    """Even if the pooler is told to ignore them as startup parameters."""
+    ignored = "ignore_startup_parameters = statement_timeout,lock_timeout"
+    with pgbouncer(engine_tools, postgres_server, ignored) as pooler:
+        postgres = await Postgres.open(settings_of(pooler, pooler.superuser, "postgres"))
+        query = "SELECT current_setting('statement_timeout'), current_setting('lock_timeout')"
+        assert tuple(await postgres.read(lambda connection: connection.fetchrow(query))) == ("5s", "2s")
+        await postgres.close()
+
+
+@pytest.mark.parametrize("mode", ["transaction", "statement", "transaction\nserver_round_robin = 1"])
+async def test_a_pooler_that_shares_sessions_is_refused(engine_tools, postgres_server, mode):
+    """With one server connection in the pool, and with several."""
+    with pgbouncer(engine_tools, postgres_server, f"pool_mode = {mode}") as pooler:
+        postgres = await Postgres.open(settings_of(pooler, pooler.superuser, "postgres"))
+        for clients in (1, 2, 4):
+            await asyncio.gather(
+                *(execute(pooler, "postgres", "SELECT pg_sleep(0.1)") for _ in range(clients))
+            )
+            with pytest.raises(Mismatch, match="set its pool_mode to session"):
+                await postgres.check()
+        await postgres.close()
+
+
+async def create_foreign_topics(settings, log_retention_ms):
+    """Topics with the manual's settings, which the client may use but not change."""
+    admin, topics = Admin(settings), dict.fromkeys((settings.commands, settings.facts, settings.replies), 1)
+    common = {"max.message.bytes": str(2 * MESSAGE_MAX_BYTES)}
+    log = common | {"message.timestamp.type": "LogAppendTime", "retention.ms": log_retention_ms}
+    for topic in topics:
+        await admin.create(topic, 1, 1, log if topic == settings.commands else common)
+    await admin.settled(topics)
+    resource = kafka.ResourceType.TOPIC, settings.topic_prefix, kafka.ResourcePatternType.PREFIXED
+    rights = [
+        kafka.AclBinding(*resource, "User:*", "*", kafka.AclOperation[name], kafka.AclPermissionType.ALLOW)
+        for name in ("READ", "WRITE", "DESCRIBE_CONFIGS")
+    ]
+    acl_client = kafka.AdminClient(client(settings))
+    await asyncio.gather(*map(asyncio.wrap_future, acl_client.create_acls(rights).values()))
+
+
+async def test_foreign_topics_only_need_safe_settings(tmp_path, kafka_broker):
+    """A log that deletes commands is refused, with the one setting to change."""
+    shape = {"partitions": 1, "replication": 1, "min_insync": 1, "reply_partitions": 1}
+    safe, unsafe = settings_for(tmp_path / "safe", kafka_broker), settings_for(tmp_path, kafka_broker)
+    await create_foreign_topics(safe, "-1")
+    await create_foreign_topics(unsafe, "86400000")
+    assert [step.split()[0] for step in await prepare_topics(safe, **shape)] == ["kept"] * 3
+    with pytest.raises(Mismatch, match=r"administrator to set retention\.ms=-1$"):
+        await prepare_topics(unsafe, **shape)
+    with pytest.raises(Mismatch, match=r"more partitions.*administrator"):
+        await prepare_topics(safe, **shape | {"partitions": 2})
