@@ -310,6 +310,8 @@ class Cancel:
     declines: bool | UnsetType = UNSET
     suspicious: bool | UnsetType = UNSET
     unless_confirmed: bool | UnsetType = UNSET
+    returned: bool | UnsetType = UNSET
+    """The buyer returns the ticket at the box office, which costs the same as cancelling it online."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -145,6 +145,8 @@ class Category:
 
     valid_days: tuple[str, ...] | None = field(default=None, metadata=ADDED_LATER)
     """The keys of a ticket's days. None is the whole event; without any, it is valid only for its slots."""
+    withdrawn: bool = field(default=False, metadata=ADDED_LATER)
+    """The organizer ended its sale at once, instead of scheduling the end. Only the rules set this."""
 
     @property
     def may_cost(self) -> bool:

@@ -453,6 +453,10 @@ DOOR_LINK_DAYS_MAX: Final = 60
 
 # -- searching people ----------------------------------------------------------------------------
 SEARCHED_EVENTS_MAX: Final = 8
+WITHDRAWAL_TOLERANCE_MS: Final = 10_000
+"""A change that ends a sale this soon ends it at once, because the sender's clock may be ahead."""
+DOOR_RETURN_RULES: Final = 13
+"""From this version on, a return at the box office costs the same as online."""
 BOX_OFFICE_RULES: Final = 12  # from which money has a device, and may come from a card terminal
 DISPUTE_RULES: Final = 12  # from which accounts have chargebacks
 MAILBOX_COUNT_RULES: Final = 12  # `Fix.COUNT_MAILBOX_REFUSALS`, for `evolve`, which cannot import the rules

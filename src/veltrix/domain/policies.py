@@ -37,6 +37,8 @@ class Policy(StrEnum):
 
     EVENT_WINDOW = auto()
     CATEGORY_WINDOW = auto()
+    WITHDRAWAL = auto()
+    """The organizer has not taken the category off sale."""
     ACCESS_CODE = auto()
     INVITATION = auto()
     SELECTION = auto()
@@ -56,6 +58,7 @@ _CONDITIONS_OF_SALE: Final = frozenset(
     {
         Policy.EVENT_WINDOW,
         Policy.CATEGORY_WINDOW,
+        Policy.WITHDRAWAL,
         Policy.ACCESS_CODE,
         Policy.INVITATION,
         Policy.SELECTION,
@@ -67,7 +70,7 @@ _CONDITIONS_OF_SALE: Final = frozenset(
 
 OVERRIDES: Final[dict[SalesChannel, frozenset[Policy]]] = {
     SalesChannel.CHECKOUT: frozenset(),
-    SalesChannel.BOX_OFFICE: _CONDITIONS_OF_SALE | {Policy.BEGUN_SLOT},
+    SalesChannel.BOX_OFFICE: (_CONDITIONS_OF_SALE - {Policy.WITHDRAWAL}) | {Policy.BEGUN_SLOT},
     SalesChannel.ORGANIZER: _CONDITIONS_OF_SALE | {Policy.BEGUN_SLOT, Policy.PAST_PERIOD},
     SalesChannel.WAITLIST: _CONDITIONS_OF_SALE,
     SalesChannel.RESERVATION: _CONDITIONS_OF_SALE | {Policy.BEGUN_SLOT, Policy.LATE_JOINER_PRICE},
@@ -80,8 +83,8 @@ def is_offered(spec: EventSpec, category: Category, now_ms: int, channel: SalesC
 
 
 def is_in_window(category: Category, now_ms: int, channel: SalesChannel) -> bool:
-    window = category.window
-    return window is None or window.contains(now_ms) or Policy.CATEGORY_WINDOW in OVERRIDES[channel]
+    window, policy = category.window, Policy.WITHDRAWAL if category.withdrawn else Policy.CATEGORY_WINDOW
+    return window is None or window.contains(now_ms) or policy in OVERRIDES[channel]
 
 
 def offered_until_ms(spec: EventSpec, kind: str, channel: SalesChannel) -> int:

@@ -23,6 +23,7 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.identifiers import KEY
+from veltrix.door.rights import DoorRights
 from veltrix.door.ticket_list import DoorTicketReader
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.documents import Documents
@@ -57,6 +58,8 @@ class DoorLink(msgspec.Struct, omit_defaults=True):
     secret: str
     made_by: str = ""
     series: str = ""
+    may_sell: bool = True
+    may_refund: bool = True
 
 
 class DoorDevice(msgspec.Struct, omit_defaults=True):
@@ -100,6 +103,8 @@ class DoorLinkIn(msgspec.Struct, forbid_unknown_fields=True):
     lists: Annotated[list[Key], Meta(max_length=limits.CHECK_IN_LISTS_MAX)] = []
     expires_at: Annotated[str, Meta(max_length=40)] | None = None
     all_dates: bool | msgspec.UnsetType = msgspec.UNSET
+    may_sell: bool | msgspec.UnsetType = msgspec.UNSET
+    may_refund: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 class DoorLinkOut(msgspec.Struct):
@@ -114,6 +119,8 @@ class DoorLinkOut(msgspec.Struct):
     url: str
     made_by: str | None
     all_dates: bool
+    may_sell: bool
+    may_refund: bool
 
     @property
     def creator_name(self) -> str | None:
@@ -271,6 +278,7 @@ class DoorAccess:
             raise Problem("too_many_doors", params={"most": limits.DOOR_LINKS_MAX})
         creator = await self._actors.name(key.id)
         link = DoorLink(body.label, body.lists, until_ms, secret, creator, series)
+        link.may_sell, link.may_refund = body.may_sell is not False, body.may_refund is not False
         record = self.links.new(event.organizer, link_id, link, now_ms, event=event.id, expires_ms=until_ms)
         await self.links.add(record)
         headers = [(b"location", f"/v1/events/{event.id}/doors/{record.id}".encode())]
@@ -417,6 +425,21 @@ class DoorAccess:
             await self.devices.change(device, msgspec.structs.replace(device.value, seen_ms=now_ms))
         return device
 
+    async def rights(self, key: ApiKey) -> DoorRights:
+        """The rights of a caller. A helper's device has those of its link."""
+        device = (
+            await self.devices.get(key.organizer, key.id) if key.id.startswith(DOOR_DEVICE_PREFIX) else None
+        )
+        return DoorRights() if device is None else await self.device_rights(device)
+
+    async def device_rights(self, device: Record[DoorDevice]) -> DoorRights:
+        if not device.value.link:
+            return DoorRights()
+        link = await self.links.get(device.document.organizer, device.value.link)
+        if link is None:
+            raise Problem("unauthorized")
+        return DoorRights(link.value.lists, link.value.may_sell, link.value.may_refund)
+
     async def device_name(self, organizer: str, device_id: str) -> str:
         """The name of a device; empty if it is not known any more."""
         device = (
@@ -454,7 +477,16 @@ class DoorAccess:
         url = f"{self._settings.current.base_url}/door/{event}/join/{value.secret}"
         until = format_timestamp(value.until_ms)
         return DoorLinkOut(
-            link.id, event, value.label, value.lists, until, url, value.made_by or None, bool(value.series)
+            link.id,
+            event,
+            value.label,
+            value.lists,
+            until,
+            url,
+            value.made_by or None,
+            bool(value.series),
+            value.may_sell,
+            value.may_refund,
         )
 
     def _new_secret(self) -> str:

@@ -18,13 +18,16 @@ from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
 from veltrix.domain import limits
 from veltrix.domain.commands import RecordPayment, ReversePayment
 from veltrix.domain.event import Event
+from veltrix.domain.journal import EntryKind
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import MoneySource, Registration, RegistrationStatus
 from veltrix.domain.statement import statement_of
+from veltrix.door.access import DoorAccess
 from veltrix.door.commands import DoorCommands, registration_after
 from veltrix.door.sales import offered_sources
 from veltrix.events.operations import load_own_event
-from veltrix.ports.access import Scope
+from veltrix.ports.access import ApiKey, Scope
+from veltrix.ports.paging import history_of
 from veltrix.ports.queries import Queries
 from veltrix.schemas.registration_requests import check_line
 from veltrix.series.bookings.booking_actions import BookingActions, SharedPayment
@@ -75,7 +78,9 @@ class DoorPaymentOperations:
         submitter: CommandSubmitter,
         reads: ConsistentReads,
         all_dates: BookingActions,
+        access: DoorAccess,
     ) -> None:
+        self._access = access
         self._queries = queries
         self._event_cache = event_cache
         self._submitter = submitter
@@ -111,6 +116,8 @@ class DoorPaymentOperations:
         registration = await self._reads.find(lambda: self._queries.registration(body.registration))
         if registration is None or registration.event != event.id:
             raise Problem("unknown_registration")
+        if body.undo and not await self._may_reverse(request.organizer_key, event, registration):
+            raise Problem(Refusal.PAYMENT_REFUSED.value)
         commands = DoorCommands(self._submitter, request, cached_event, _ROUTE, body.scan_id)
         if body.all_dates:
             return await self._record_for_booking(commands, registration, body)
@@ -134,6 +141,19 @@ class DoorPaymentOperations:
         settled = await commands.submit("scan", payment, content)
         updated = registration_after(settled) or registration
         return json_response(_payment_out(event, updated), headers=[REPLAYED] if settled.replayed else [])
+
+    async def _may_reverse(self, key: ApiKey, event: Event, registration: Registration) -> bool:
+        """Every helper corrects their own mistake. Handing back another device's money is a refund."""
+        rights = await self._access.rights(key)
+        if rights.may_refund and rights.admits_sold(event.spec, registration, registration.tickets()):
+            return True
+        cashiers = [
+            numbered.fact.device
+            async for decision, numbered in history_of(self._queries, event.id, registration.person)
+            if numbered and decision.subject == registration.id
+            if any(row.kind is EntryKind.PAYMENT for row in numbered.fact.entries)
+        ]
+        return not cashiers or cashiers[-1] in (key.id, None)  # earlier rules record no device
 
     async def _record_for_booking(
         self, commands: DoorCommands, registration: Registration, body: DoorPaymentIn

@@ -6,6 +6,8 @@ completes an interrupted request without repeating a step.
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from typing import TypeVar
 
@@ -15,11 +17,21 @@ from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.gateway import DecidedCommand, QueuedCommand
 from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
 from veltrix.domain import limits
-from veltrix.domain.commands import Cancel, CheckIn, Command, ConfirmHold, RecordPayment, Register
+from veltrix.domain.commands import (
+    Cancel,
+    CheckIn,
+    ChosenAddOn,
+    Command,
+    ConfirmHold,
+    RecordPayment,
+    Register,
+    ReversePayment,
+)
 from veltrix.domain.identifiers import KEY, command_id
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import MoneySource, PaymentMethod, Registration, RegistrationStatus, Source
 from veltrix.domain.statement import statement_of
+from veltrix.door.sale_schemas import DoorSeatIn
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.formatting.email_addresses import cleaned_email
 from veltrix.formatting.formats import language_of
@@ -35,6 +47,15 @@ _Result = TypeVar("_Result")
 def registration_after(settled: DecidedCommand) -> Registration | None:
     """None if the command changed nothing."""
     return None if settled.own is None else settled.own.fact.registration
+
+
+@contextmanager
+def ignoring(*refusals: Refusal) -> Iterator[None]:
+    try:
+        yield
+    except Problem as problem:
+        if problem.code not in refusals:
+            raise
 
 
 @dataclass(slots=True)
@@ -86,7 +107,7 @@ class DoorCommands:
         self.is_replayed = settled.replayed
         return settled
 
-    async def new_order(self, categories: tuple[str, ...], name: str, email: str | None) -> Register:
+    async def new_order(self, seats: Sequence[DoorSeatIn], name: str, email: str | None) -> Register:
         """Without an address, each sale is a distinct person."""
         event, spec, register_id = self.entry.event, self.entry.event.spec, self.command_id("register")
         language = language_of(spec.title.default)
@@ -96,7 +117,14 @@ class DoorCommands:
         key_id, key = self.submitter.reserve.take_now() or await self.submitter.reserve.take()
         nonce = self.submitter.random_bytes.token(NONCE_BYTES)
         box = encrypt_person(person, key, nonce, event.id, register_id, key_id, spec.form.version)
+        categories = tuple(seat.category for seat in seats)
         order = Register(person_hash, box, categories, spec.form.version, None, Source.ORGANIZER)
+        addons = [(index, addon) for index, seat in enumerate(seats) for addon in seat.addons]
+        order.addons = tuple(ChosenAddOn(index, addon.category) for index, addon in addons) or UNSET
+        slots = (*(seat.slot for seat in seats), *(addon.slot for _, addon in addons))
+        spots = tuple(seat.spot for seat in seats)
+        order.slots, order.spots = slots if any(slots) else UNSET, spots if any(spots) else UNSET
+        order.device = await self.device()
         if spec.payment is not None and spec.payment.at_door:
             order.payment = PaymentMethod.AT_DOOR
         return order
@@ -118,6 +146,24 @@ class DoorCommands:
             confirmed = await self.submit("confirm", ConfirmHold(registration.id))
             return registration_after(confirmed) or registration
         return registration
+
+    async def undo(self, registration: Registration, paid_minor: int) -> None:
+        """Reverse a sale's payment and check-ins, and cancel its tickets."""
+        if paid_minor:
+            reversal = ReversePayment(
+                registration.id,
+                registration.person,
+                paid_minor,
+                MoneySource.AT_DOOR,
+                accept_less=True,  # nothing is due again, because the tickets are cancelled next
+                device=await self.device(),
+            )
+            await self.submit("reverse", reversal)
+        for index, seat in enumerate(registration.seats):
+            if seat.checked_in_ms is not None:
+                with ignoring(Refusal.NOT_CHECKED_IN, Refusal.NOT_CONFIRMED, Refusal.UNKNOWN_SEAT):
+                    await self.check_in(registration, index, None, undo=True)
+        await self.submit("cancel", Cancel(registration.id))
 
     async def check_in(
         self, registration: Registration, index: int, list_key: str | None, *, undo: bool = False

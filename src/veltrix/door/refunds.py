@@ -17,14 +17,18 @@ from veltrix.domain.commands import Cancel, RecordRefund
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.journal import EntryKind
 from veltrix.domain.money.allocation import bookkeeper_of, settle
-from veltrix.domain.outcomes import Refusal
+from veltrix.domain.money.fees import charge_cancellation_fees, waive_called_off
+from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import ACTIVE, Registration, Seat
-from veltrix.domain.rules.lookup import is_addon_to
+from veltrix.domain.statement import statement_of
+from veltrix.door.access import DoorAccess
 from veltrix.door.commands import DoorCommands, registration_after
+from veltrix.door.rights import with_addons
 from veltrix.door.sale_schemas import DoorRefundIn, DoorRefundOut
 from veltrix.ports.access import Scope
 from veltrix.ports.paging import all_registrations
 from veltrix.ports.queries import Filter, Queries
+from veltrix.ports.system import Clock
 from veltrix.web.links import Links, parse_scan
 from veltrix.web.operations import ORGANIZER, Idempotency, Operation
 from veltrix.web.problems import Problem
@@ -34,7 +38,11 @@ _PATH: Final = "/v1/events/{event}/door-refunds"
 
 
 class DoorRefundOperations:
-    def __init__(self, queries: Queries, links: Links, submitter: CommandSubmitter) -> None:
+    def __init__(
+        self, queries: Queries, links: Links, submitter: CommandSubmitter, clock: Clock, access: DoorAccess
+    ) -> None:
+        self._clock = clock
+        self._access = access
         self._queries = queries
         self._links = links
         self._submitter = submitter
@@ -46,7 +54,8 @@ class DoorRefundOperations:
         "Refund a ticket at the box office",
         ORGANIZER,
         "Cancels an unused ticket with its add-ons, and records the refund of what was paid for them at the "
-        "door, without a fee. Refused if that is nothing.",
+        "door. Refund terms and quantity discounts apply as if the buyer cancelled online, so the refund may "
+        "be zero. Refused if nothing was paid at the door.",
         scope=Scope.DOOR,
         idempotency=Idempotency.SCAN,
         example={"ticket": "T1AAAAAAAAAAAAAAAAAAAAAAA", "scan_id": "door-1-0006"},
@@ -58,6 +67,7 @@ class DoorRefundOperations:
             "upgrade_in_progress",
             Refusal.UNKNOWN_SEAT,
             Refusal.TICKET_REPLACED,
+            Refusal.NOT_ON_LIST,
             Refusal.ALREADY_CHECKED_IN,
             Refusal.PAYMENT_REFUSED,
         ),
@@ -68,10 +78,13 @@ class DoorRefundOperations:
         event = entry.event
         request.is_dry_run = body.dry_run
         await self._submitter.gateway.require_rules(entry.partition, limits.BOX_OFFICE_RULES)
+        rights = await self._access.rights(request.organizer_key)
+        if not rights.may_refund:
+            raise Problem("forbidden", params={"scope": "may_refund"})
         registration, ticket = await self._find(event, body.ticket)
-        seats = tuple(
-            seat.number for seat in registration.seats if seat is ticket or is_addon_to(seat, ticket.number)
-        )
+        if not rights.admits_sold(event.spec, registration, [ticket]):
+            raise Problem(Refusal.NOT_ON_LIST.value)
+        seats = tuple(seat.number for seat in with_addons(registration, ticket))
         is_valid = (
             ticket.active and registration.status in ACTIVE and event.status is not EventStatus.CANCELLED
         )
@@ -79,16 +92,21 @@ class DoorRefundOperations:
             raise Problem(Refusal.ALREADY_CHECKED_IN.value)
         commands = DoorCommands(self._submitter, request, entry, f"POST {_PATH}", body.scan_id, ticket.number)
         recorded = await self._recorded(commands)
-        amounts = _refundable(_without(event, registration, seats) if is_valid else registration, seats)
-        if not (amounts or recorded):
+        is_paid_here = _refundable(_without(event, registration, seats) if is_valid else registration, seats)
+        if not (is_paid_here or recorded or await self._kept_whole_price(commands, seats)):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
+        has_terms = await self._submitter.gateway.has_rules(entry.partition, limits.DOOR_RETURN_RULES)
+        returned_ms = self._clock.now_ms() if has_terms else None
+        amounts = _refundable(
+            _without(event, registration, seats, returned_ms) if is_valid else registration, seats
+        )
         if not body.dry_run:
             if is_valid and not recorded:
-                cancelled = await commands.submit("cancel", Cancel(registration.id, ticket.number))
-                registration = registration_after(cancelled) or registration
+                cancel = Cancel(registration.id, ticket.number, returned=has_terms or UNSET)
+                registration = registration_after(await commands.submit("cancel", cancel)) or registration
             amounts = recorded | _refundable(registration, seats)
-            if not amounts:  # another device has undone or refunded the sale meanwhile
-                raise Problem(Refusal.PAYMENT_REFUSED.value)
+            if not (amounts or await self._kept_whole_price(commands, seats)):
+                raise Problem(Refusal.PAYMENT_REFUSED.value)  # another device has undone or refunded the sale
             await _record(commands, registration, seats, amounts)
         cash_minor, terminal_minor = amounts[MoneySource.AT_DOOR], amounts[MoneySource.TERMINAL]
         return commands.respond(
@@ -104,6 +122,17 @@ class DoorRefundOperations:
                 if (seat.number, seat.holder) == claim and seat.passed_on is UNSET:
                     return registration, seat
         raise Problem(Refusal.TICKET_REPLACED.value)
+
+    async def _kept_whole_price(self, commands: DoorCommands, seats: tuple[int, ...]) -> bool:
+        """Whether this request cancelled the seats, and a fee or a lost discount left nothing to refund."""
+        decision, numbered = await self._queries.decision(commands.command_id("cancel")) or (None, None)
+        if (
+            not (decision and numbered)
+            or decision.outcome is not Outcome.ACCEPTED
+            or not (after := numbered.fact.registration)
+        ):
+            return False
+        return statement_of(commands.entry.event, after).paid_minor > 0 and not _refundable(after, seats)
 
     async def _recorded(self, commands: DoorCommands) -> Counter[MoneySource]:
         """What earlier attempts of this request have refunded."""
@@ -133,10 +162,17 @@ async def _record(
         await commands.submit(source, refund)
 
 
-def _without(event: Event, registration: Registration, seats: tuple[int, ...]) -> Registration:
-    """The registration as it would be after these seats were cancelled."""
+def _without(
+    event: Event, registration: Registration, seats: tuple[int, ...], returned_ms: int | None = None
+) -> Registration:
+    """The registration as it would be after these seats were cancelled: by the organizer, or by their buyer
+    at `returned_ms`."""
     rest = (replace(seat, active=False) if seat.number in seats else seat for seat in registration.seats)
     after = replace(registration, seats=tuple(rest))
+    if returned_ms is not None:
+        active = {seat.number for seat in registration.active_seats() if seat.number in seats}
+        charged = waive_called_off(event, registration, after, active)
+        charge_cancellation_fees(event, registration, after, charged, returned_ms)
     settle(event, after)
     return after
 

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
 from typing import Final, NamedTuple
 
-from msgspec import UNSET
+from msgspec.structs import replace
 
 from veltrix.commands.consistent_reads import ConsistentReads
 from veltrix.commands.event_cache import CachedEvent
@@ -14,7 +13,7 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.account import DOOR_SOURCES, MoneySource
-from veltrix.domain.commands import KIND_OF, Cancel, ChosenAddOn, JoinOccurrence, Register, ReversePayment
+from veltrix.domain.commands import KIND_OF, JoinOccurrence, Register
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import EventSpec, EventStatus
 from veltrix.domain.identifiers import REGISTRATION, is_id
@@ -23,7 +22,8 @@ from veltrix.domain.money.pricing import seats_across_steps
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import Arrangement, Registration
 from veltrix.domain.statement import statement_of
-from veltrix.door.commands import DoorCommands, registration_after
+from veltrix.door.access import DoorAccess
+from veltrix.door.commands import DoorCommands, ignoring, registration_after
 from veltrix.door.sale_schemas import DoorSaleIn, DoorSaleOut, DoorUndoIn
 from veltrix.door.ticket_list import DoorTicketReader
 from veltrix.door.walk_ins import SALE_PROBLEMS, buyer_faults, list_faults
@@ -56,7 +56,9 @@ class DoorSaleOperations:
         submitter: CommandSubmitter,
         reads: ConsistentReads,
         tickets: DoorTicketReader,
+        access: DoorAccess,
     ) -> None:
+        self._access = access
         self._queries = queries
         self._restores = restores
         self._clock = clock
@@ -99,7 +101,7 @@ class DoorSaleOperations:
         commands = DoorCommands(self._submitter, request, entry, f"POST {_PATH}", body.scan_id, body)
         registration = await commands.register(await self._order(commands, body, source), source)
         for index in range(len(body.seats)) if body.check_in else ():
-            with _ignoring(Refusal.NOT_ON_LIST, Refusal.LIST_NOT_OPEN):
+            with ignoring(Refusal.NOT_ON_LIST, Refusal.LIST_NOT_OPEN):
                 scanned = await commands.check_in(registration, index, body.check_in_list)
                 registration = registration_after(scanned) or registration
         return commands.respond(await self._sale_out(request, entry, registration))
@@ -152,21 +154,7 @@ class DoorSaleOperations:
             raise Problem(Refusal.PAYMENT_REFUSED.value)
         content = sale, body.paid_minor
         commands = DoorCommands(self._submitter, request, entry, f"POST {_PATH}/undo", body.scan_id, content)
-        if paid_minor:
-            reversal = ReversePayment(
-                sale,
-                registration.person,
-                paid_minor,
-                MoneySource.AT_DOOR,
-                accept_less=True,  # nothing is due again, because the tickets are cancelled next
-                device=await commands.device(),
-            )
-            await commands.submit("reverse", reversal)
-        for index, seat in enumerate(registration.seats):
-            if seat.checked_in_ms is not None:
-                with _ignoring(Refusal.NOT_CHECKED_IN, Refusal.NOT_CONFIRMED, Refusal.UNKNOWN_SEAT):
-                    await commands.check_in(registration, index, None, undo=True)
-        await commands.submit("cancel", Cancel(sale))
+        await commands.undo(registration, paid_minor)
         return commands.respond(await self._sale_out(request, entry, await self._find(entry, sale)))
 
     async def _order(self, commands: DoorCommands, body: DoorSaleIn, source: MoneySource | None) -> Register:
@@ -175,16 +163,14 @@ class DoorSaleOperations:
         free = {} if view is None else {pool.key: pool.free for pool in view.pools}
         wanted = [seat.category for seat in body.seats]
         steps = seats_across_steps(event.spec, wanted, self._clock.now_ms(), free)
-        order = await commands.new_order(tuple(steps), body.name, body.email)
-        addons = [(index, addon) for index, seat in enumerate(body.seats) for addon in seat.addons]
-        order.addons = tuple(ChosenAddOn(index, addon.category) for index, addon in addons) or UNSET
-        slots = (*(seat.slot for seat in body.seats), *(addon.slot for _, addon in addons))
-        spots = tuple(seat.spot for seat in body.seats)
-        order.slots, order.spots = slots if any(slots) else UNSET, spots if any(spots) else UNSET
+        seats = [replace(seat, category=step) for seat, step in zip(body.seats, steps, strict=True)]
+        rights = await self._access.rights(commands.request.organizer_key)
+        rights.require_sale(event.spec, seats)
+        order = await commands.new_order(seats, body.name, body.email)
         if body.max_total_minor is not None:
             order.max_total_minor = body.max_total_minor
-        if device := await commands.device():
-            order.device, order.arrangement = device, Arrangement.PAY_LATER
+        if order.device:
+            order.arrangement = Arrangement.PAY_LATER
             if not await self._restores.is_paused(event, Pause.SALES):  # else lost buyers' seats look free
                 order.while_closed = True
             if source:
@@ -220,9 +206,10 @@ class DoorSaleOperations:
             return _Rights(may_print=False, may_undo=False)
         lines = statement_of(entry.event, registration).payments
         has_all_money = cashiers <= {caller} and all(line.payment.source in DOOR_SOURCES for line in lines)
-        return _Rights(
-            caller in (seller, *cashiers), has_all_money and entry.event.status is not EventStatus.CANCELLED
-        )
+        link = await self._access.rights(request.organizer_key)
+        may_sell = link.may_sell and link.admits_sold(entry.event.spec, registration, registration.tickets())
+        may_undo = may_sell and has_all_money and entry.event.status is not EventStatus.CANCELLED
+        return _Rights(caller in (seller, *cashiers), may_undo)
 
     async def _sale_out(
         self, request: HttpRequest, entry: CachedEvent, registration: Registration
@@ -264,12 +251,3 @@ def _category_faults(spec: EventSpec, body: DoorSaleIn) -> Iterator[FieldFault]:
             if key not in offered:
                 pointer = f"/seats/{index}{path}/category"
                 yield FieldFault(pointer, "wrong_value", {"expected": ", ".join(offered)})
-
-
-@contextmanager
-def _ignoring(*refusals: Refusal) -> Iterator[None]:
-    try:
-        yield
-    except Problem as problem:
-        if problem.code not in refusals:
-            raise

@@ -13,16 +13,14 @@ from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
-from veltrix.domain.commands import (
-    Cancel,
-    ReversePayment,
-)
 from veltrix.domain.event import EventSpec
 from veltrix.domain.money.pricing import price_steps
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import MoneySource
 from veltrix.domain.statement import statement_of
+from veltrix.door.access import DoorAccess
 from veltrix.door.commands import DoorCommands
+from veltrix.door.sale_schemas import DoorSeatIn
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
 from veltrix.schemas.registration_requests import (
@@ -46,6 +44,8 @@ SALE_PROBLEMS: Final = (
     Refusal.EVENT_ENDED,
     Refusal.NOT_OPEN,
     Refusal.UNKNOWN_CATEGORY,
+    Refusal.CATEGORY_NOT_ON_SALE,
+    Refusal.NOT_ON_LIST,
     Refusal.PARTY_TOO_LARGE,
     Refusal.SLOT_NOT_OFFERED,
     Refusal.ALREADY_REGISTERED,
@@ -75,7 +75,10 @@ class WalkInBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class WalkInOperations:
-    def __init__(self, queries: Queries, settings: LiveSettings, submitter: CommandSubmitter) -> None:
+    def __init__(
+        self, queries: Queries, settings: LiveSettings, submitter: CommandSubmitter, access: DoorAccess
+    ) -> None:
+        self._access = access
         self._queries = queries
         self._settings = settings
         self._submitter = submitter
@@ -97,7 +100,6 @@ class WalkInOperations:
             "unknown_registration",
             Refusal.NOT_CONFIRMED,
             Refusal.NOT_CHECKED_IN,
-            Refusal.NOT_ON_LIST,
             Refusal.LIST_NOT_OPEN,
         ),
     )
@@ -109,9 +111,12 @@ class WalkInOperations:
         if body.paid and not body.undo and terms is not None and not terms.cash_at_door:
             raise Problem(Refusal.PAYMENT_REFUSED.value)
         commands = DoorCommands(self._submitter, request, cached_event, _ROUTE, body.scan_id, body)
+        rights = await self._access.rights(request.organizer_key)
+        seats = [DoorSeatIn(key) for key in body.steps or (body.category,) * body.count]
+        rights.require_sale(cached_event.event.spec, seats)
         if body.undo:
             return await self._submitter.decided(request, await self._undo(commands))
-        order = await commands.new_order(body.steps or (body.category,) * body.count, body.name, body.email)
+        order = await commands.new_order(seats, body.name, body.email)
         registration = await commands.register(order, MoneySource.AT_DOOR if body.paid else None)
         scans = [await commands.check_in(registration, index, body.list) for index in range(body.count)]
         return await self._submitter.decided(request, scans[0])
@@ -137,8 +142,7 @@ class WalkInOperations:
             raise invalid_body(*faults)
 
     async def _undo(self, commands: DoorCommands) -> DecidedCommand:
-        """Undo the check-ins, reverse the cash payment and cancel the registration. Returns the first
-        decision."""
+        """Undo the sale with this scan id. Returns the decision that undid its first check-in."""
         _, sold = await self._queries.decision(commands.command_id("register")) or (None, None)
         if sold is None or (registration := sold.fact.registration) is None or not registration.seats:
             raise Problem("unknown_registration")
@@ -148,23 +152,9 @@ class WalkInOperations:
             for line in statement_of(commands.entry.event, current).payments
             if line.payment.source is MoneySource.AT_DOOR
         )
-        reversal = ReversePayment(  # the cash is not due again, because the tickets are cancelled next
-            registration.id,
-            registration.person,
-            cash_minor,
-            MoneySource.AT_DOOR,
-            accept_less=True,
-            device=await commands.device(),
-        )
-        await self._submitter.gateway.require_rules_for(commands.entry.partition, reversal)
-        scans = [
-            await commands.check_in(registration, index, None, undo=True)
-            for index in range(len(registration.seats))
-        ]
-        if cash_minor:
-            await commands.submit("undo pay", reversal)
-        await commands.submit("undo register", Cancel(registration.id))
-        return scans[0]
+        scan = await commands.check_in(registration, 0, None, undo=True)
+        await commands.undo(current, cash_minor)
+        return scan
 
 
 def buyer_faults(scan_id: str, name: str, email: str | None, settings: LiveSettings) -> Iterator[FieldFault]:

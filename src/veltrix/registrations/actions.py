@@ -70,6 +70,7 @@ from veltrix.schemas.registration_requests import (
 from veltrix.schemas.registration_responses import (
     Changed,
     FormerHolderOut,
+    MissingAnswer,
     RegistrationView,
     add_addon_positions,
     add_details,
@@ -84,7 +85,7 @@ from veltrix.schemas.registration_responses import (
     restrict_view_to_ticket,
     view_out,
 )
-from veltrix.schemas.requested_files import RequestedFile
+from veltrix.schemas.requested_files import RequestedFile, missing_answers
 from veltrix.web.authentication import require_scope
 from veltrix.web.authorization import Audience
 from veltrix.web.headers import etag, preferred_locale
@@ -555,6 +556,11 @@ class RegistrationOperations:
         else:
             add_holder_balance(out, event, registration)
         view = view_out(out, decrypted)
+        view.missing_answers = [
+            MissingAnswer(question.key, seat)
+            for question, seat in missing_answers(event, registration, decrypted, self._ports.clock.now_ms())
+            if subject.link is None or subject.seat == (seat if seat in decrypted.seats else None)
+        ] or UNSET
         view.join_url = join_url_for(event, registration, subject.seat) or UNSET
         if subject.link is None and key is not None and registration.former_holders:
             orders = [former.order for former in registration.former_holders]

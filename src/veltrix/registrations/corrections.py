@@ -58,6 +58,7 @@ from veltrix.schemas.registration_requests import (
     check_name_and_locale,
     check_texts,
     consents_of,
+    is_asked,
 )
 from veltrix.schemas.registration_responses import Changed, format_timestamp
 from veltrix.schemas.requested_files import requested_files
@@ -343,7 +344,9 @@ class CorrectionOperations:
         if body.answers or is_claiming:
             categories = subject.registration.categories_of(seat_number)
             form_with_old_choices = form.with_choices(chosen_keys([old_person.answers]))
-            answers = _answers_to_validate(form, QuestionScope.SEAT, new_person.answers, old_person.answers)
+            answers = _answers_to_validate(
+                form, QuestionScope.SEAT, new_person.answers, old_person.answers, categories
+            )
             form_faults = check_answers(form_with_old_choices, {}, [answers], [categories])
             faults += [
                 fault._replace(field=fault.field.removeprefix("/seats/0"))
@@ -426,11 +429,7 @@ class CorrectionOperations:
         faults += _check_size(new_person)
         if version == form.version:
             form = form.with_choices(chosen_keys([old_person.answers, *old_person.seat_answers]))
-            form_faults = _check_form(form, registration, old_person, new_person.answers, seat_answers)
-            changed_keys = {
-                key for answers in (body.answers, *(seat.answers for seat in body.seats)) for key in answers
-            }
-            faults += [fault for fault in form_faults if _blocks_change(fault, form, changed_keys)]
+            faults += _check_form(form, registration, body, old_person, new_person.answers, seat_answers)
         if faults:
             raise invalid_body(*faults)
         return new_person
@@ -522,20 +521,32 @@ def _merged_answers(
 def _check_form(
     form: Form,
     registration: Registration,
+    body: ChangeBody,
     old_person: Person,
     answers: dict[str, FormAnswer],
     seat_answers: list[dict[str, FormAnswer] | None],
 ) -> list[FieldFault]:
-    """Validate the answers against the current form."""
+    """Validate the answers against the current form. One ticket's missing answer does not block another's."""
     old_seat_answers = _padded(old_person.seat_answers, len(registration.seats))
-    ticket_answers, categories = [], []
+    ticket_answers: list[dict[str, FormAnswer]] = []
+    categories, changed = [], {"": [*body.answers]}
     for index, seat in enumerate(registration.seats):
         if seat.active and seat.box is None and seat.addon is UNSET:
+            changed[f"/seats/{len(ticket_answers)}"] = [
+                key for change in body.seats if change.number == seat.number for key in change.answers
+            ]
             new_and_old = (seat_answers[index] or {}, old_seat_answers[index] or {})
-            ticket_answers.append(_answers_to_validate(form, QuestionScope.SEAT, *new_and_old))
             categories.append(registration.categories_of(seat.number))
+            ticket_answers.append(
+                _answers_to_validate(form, QuestionScope.SEAT, *new_and_old, categories[-1])
+            )
     registration_answers = _answers_to_validate(form, QuestionScope.REGISTRATION, answers, old_person.answers)
-    return check_answers(form, registration_answers, ticket_answers, categories)
+    faults = check_answers(form, registration_answers, ticket_answers, categories)
+    return [
+        fault
+        for fault in faults
+        if _blocks_change(fault, form, changed[fault.field.partition("/answers/")[0]])
+    ]
 
 
 def _answers_to_validate(
@@ -543,9 +554,15 @@ def _answers_to_validate(
     scope: QuestionScope,
     new_answers: Mapping[str, FormAnswer],
     old_answers: Mapping[str, FormAnswer],
+    categories: Collection[str] = (),
 ) -> dict[str, FormAnswer]:
-    """The answers, except unchanged ones to questions that the form no longer has."""
-    current_keys = {question.key for question in form.questions if question.scope is scope}
+    """The answers, except unchanged ones to questions that the form, or a ticket of these `categories`, no
+    longer has."""
+    current_keys = {
+        question.key
+        for question in form.questions
+        if question.scope is scope and (not categories or is_asked(question, categories))
+    }
     return {
         key: answer
         for key, answer in new_answers.items()

@@ -220,6 +220,13 @@ class FormerHolderOut(msgspec.Struct):
     email: str
 
 
+class MissingAnswer(msgspec.Struct):
+    """A required question without an answer."""
+
+    question: str
+    seat: int | None
+
+
 class RegistrationView(msgspec.Struct):
     """A registration with its personal data. `contact` is null if that was erased. Only organizers see
     `former_holders`."""
@@ -236,6 +243,7 @@ class RegistrationView(msgspec.Struct):
     former_holders: list[FormerHolderOut] | UnsetType = UNSET
     join_url: str | UnsetType = UNSET
     decline_note: str | UnsetType = UNSET
+    missing_answers: list[MissingAnswer] | UnsetType = UNSET
 
 
 class Registered(msgspec.Struct):
@@ -565,14 +573,6 @@ def restrict_view_to_ticket(view: RegistrationView, number: int, personal_data: 
     view.metadata = {}
     view.consents = []
     view.decline_note = UNSET
-
-
-def seats_missing_details(registration: Registration, person: Person, spec: EventSpec) -> tuple[int, ...]:
-    """The numbers of the tickets for which `is_missing_details` holds."""
-    seats = enumerate(registration.seats)
-    return tuple(
-        seat.number for index, seat in seats if is_missing_details(registration, index, person, spec)
-    )
 
 
 def is_missing_details(registration: Registration, index: int, person: Person, spec: EventSpec) -> bool:

@@ -1,12 +1,20 @@
-"""Finds the files that a form asks of a registration, and those that the registration has."""
+"""Finds the questions that a form asks of a registration as it is now, with their answers and files."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from veltrix.domain.events.questions import Form, Question, QuestionKind, QuestionScope, skipped_questions
-from veltrix.domain.registration import Registration
+from veltrix.domain.event import Event
+from veltrix.domain.events.questions import (
+    CHECKBOXES,
+    Form,
+    Question,
+    QuestionKind,
+    QuestionScope,
+    skipped_questions,
+)
+from veltrix.domain.registration import ACTIVE, Registration
 from veltrix.encoding.encryption import Answer
 from veltrix.encoding.file_answers import file_id, file_name
 from veltrix.schemas.personal_data import PersonalData
@@ -24,34 +32,66 @@ class RequestedFile(NamedTuple):
     guest_seat: int | None
 
 
+def missing_answers(
+    event: Event, registration: Registration, data: PersonalData, now_ms: int
+) -> Iterator[tuple[Question, int | None]]:
+    """The required questions that lack an answer, each with its ticket's number or None. Nothing is missing
+    after the event, when answers may have been deleted."""
+    form = event.spec.form
+    if not form.questions or registration.status not in ACTIVE or event.spec.ends_ms() <= now_ms:
+        return
+    for seat, _, answers in answer_sets(registration, data):
+        for question in _asked_questions(form, registration, seat, answers):
+            if question.required and not is_answered(question, answers):
+                yield question, seat
+
+
+def is_answered(question: Question, answers: Mapping[str, Answer]) -> bool:
+    """An unticked checkbox is no answer, but "no" and zero are."""
+    answer = answers.get(question.key)
+    return bool(answer) if question.kind in CHECKBOXES else answer not in (None, "", [])
+
+
 def requested_files(form: Form, registration: Registration, data: PersonalData) -> Iterator[RequestedFile]:
     """Erased people have no files, and cancelled tickets miss none."""
     if not form.file_keys:
         return
-    tickets = {seat.number for seat in registration.tickets()}
-    for seat, name, answers in _answer_sets(registration, data):
-        skipped = skipped_questions(form.questions, answers)
+    for seat, name, answers in answer_sets(registration, data):
+        asked = _asked_questions(form, registration, seat, answers)
         for question in form.questions:
-            if question.kind is not QuestionKind.FILE:
-                continue
-            if question.scope is QuestionScope.REGISTRATION:
-                applies = seat is None
-            else:
-                applies = seat in tickets and is_asked(question, registration.categories_of(seat or 0))
             answer = str(answers[question.key]) if file_name(answers.get(question.key)) else ""
-            if answer or (applies and question.key not in skipped):
+            if question.kind is QuestionKind.FILE and (answer or question in asked):
                 yield RequestedFile(question, answer, name, seat, seat if seat in data.seats else None)
+
+
+def _asked_questions(
+    form: Form, registration: Registration, seat: int | None, answers: Mapping[str, Answer]
+) -> list[Question]:
+    """The questions of an active ticket, or with None those of the whole registration."""
+    if seat is None:
+        questions = [question for question in form.questions if question.scope is QuestionScope.REGISTRATION]
+    elif categories := registration.categories_of(seat):
+        questions = [
+            question
+            for question in form.questions
+            if question.scope is QuestionScope.SEAT and is_asked(question, categories)
+        ]
+    else:
+        return []
+    skipped = skipped_questions(questions, answers)
+    return [question for question in questions if question.key not in skipped]
 
 
 def files_by_id(registration: Registration, data: PersonalData) -> dict[str, str]:
     """The stored answers of all files of a registration, also for questions that were removed."""
-    answers = (answer for _, _, given in _answer_sets(registration, data) for answer in given.values())
+    answers = (answer for _, _, given in answer_sets(registration, data) for answer in given.values())
     return {file_id(str(answer)): str(answer) for answer in answers if file_name(answer)}
 
 
-def _answer_sets(
+def answer_sets(
     registration: Registration, data: PersonalData
 ) -> Iterator[tuple[int | None, str, Mapping[str, Answer]]]:
+    """The seat number, name and answers of each attendee, and without a number those of the contact."""
     yield from ((number, guest.name, guest.answers) for number, guest in data.seats.items() if guest)
     if (contact := data.person) is None:
         return

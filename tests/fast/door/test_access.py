@@ -53,7 +53,7 @@ async def test_a_walk_in_pays_and_comes_in():
         second = await door.post(path, json=body | {"scan_id": "b"})
         assert second.json()["type"].endswith("full")
         rows = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
-        assert sorted(row["status"] for row in rows) == ["cancelled", "confirmed"]
+        assert [row["status"] for row in rows] == ["confirmed"]
         assert DOOR_DEVICE_PREFIX not in str(rows)
 
 

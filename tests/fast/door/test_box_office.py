@@ -8,13 +8,18 @@ import pytest
 
 from tests.support.console.door_payments import MANY, payment_of
 from tests.support.house import a_house
+from tests.support.invoices.bookings import invoices
+from tests.support.invoices.business import SELLER, invoiced
 from tests.support.restores import paused
 from tests.support.site.conference import ACCOUNT
+from tests.support.slots import item
 from veltrix.domain.account import MoneySource
 from veltrix.domain.commands import RecordPayment
+from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.rules.bridge.versions import required_rules
 
 SCANS = count()
+GROUP_OF_FOUR = {"min_tickets": 4, "percent": 25, "all_tickets": True}
 
 
 class Till:
@@ -46,8 +51,8 @@ class Till:
 
 
 @asynccontextmanager
-async def two_tills(**settings):
-    async with a_house() as house:
+async def two_tills(rules=NEWEST_RULES, **settings):
+    async with a_house(rules_version=rules) as house:
         await house.adopted()
         event = await house.open_event(**({"payment": {"transfer": ACCOUNT}} | MANY | settings))
         yield house, *[Till(house.client(await house.new_key("door")), event) for _ in range(2)]
@@ -115,7 +120,8 @@ async def test_an_online_order_is_not_printed_undone_or_refunded():
 @pytest.mark.parametrize("percent", [0, 30, 100])
 @pytest.mark.parametrize("cancelled", ["nothing", "order", "event"])
 async def test_each_ticket_is_refunded_once(cancelled, percent):
-    """In full, in any order, and also if two devices try at once."""
+    """By the refund terms, or in full after the organizer's cancellation; in any order,
+    and also if two devices try at once."""
     async with two_tills(refund_steps=[{"hours": 1, "percent": percent}] if percent else []) as (
         house,
         till,
@@ -125,15 +131,58 @@ async def test_each_ticket_is_refunded_once(cancelled, percent):
         if cancelled != "nothing":
             path = till.path if cancelled == "event" else f"/v1/registrations/{sale['registration']}"
             assert (await house.organizer.post(f"{path}/cancel")).is_success
+        refund_minor = 750 if (cancelled, percent) == ("nothing", 30) else 2500
         for code in (sale["codes"][index] for index in (1, 0, 2)):
             preview = await till.post("door-refunds", ticket=code, dry_run=True)
-            assert (preview["cash_minor"], preview["terminal_minor"]) == (0, 2500)
+            assert (preview["cash_minor"], preview["terminal_minor"]) == (0, refund_minor)
             both = await asyncio.gather(
                 *(device.post("door-refunds", ticket=code) for device in (till, other))
             )
             assert both.count(preview) == 1
             assert await till.post("door-refunds", ticket=code) == "payment_refused"
-        assert (await payment_of(house, sale["registration"]))[1:] == (0, 0)
+        assert (await payment_of(house, sale["registration"]))[1:] == (3 * (2500 - refund_minor), 0)
+
+
+@pytest.mark.parametrize("percent", [None, 30, 100])
+@pytest.mark.parametrize("discount", [{"min_tickets": 2, "percent": 50}, GROUP_OF_FOUR])
+async def test_a_return_costs_the_same_as_online(discount, percent):
+    """After each returned ticket, including one that refunds nothing. The preview names the amount."""
+    steps = [{"hours": 1, "percent": percent}] if percent else []
+    settings = {"quantity_discounts": [discount], "refund_steps": steps, "returning": True}
+    async with two_tills(payment={"at_door": True}, **settings) as (house, till, _):
+        sale, refunded_minor = await till.sell(4), 0
+        body = {"contact": {"name": "Ada", "email": "ada@example.org"}, "seats": [{"category": "std"}] * 4}
+        online = (await house.register(till.event, body)).json()
+        order = online["registration"]
+        await till.post("door-payments", registration=order["id"], amount_minor=sale["paid_minor"])
+        for code, seat in zip(sale["codes"], order["seats"], strict=True):
+            preview = await till.post("door-refunds", ticket=code, dry_run=True)
+            assert await till.post("door-refunds", ticket=code) == preview
+            refunded_minor += preview["cash_minor"]
+            path = f"/v1/registrations/{online['link']}"
+            (await house.public.post(f"{path}/cancel", json={"seat": seat["number"]})).raise_for_status()
+            payment = (await house.public.get(path)).json()["registration"]["payment"]
+            assert refunded_minor == payment.get("refund_minor", 0)
+
+
+async def test_a_return_under_rules_12_refunds_the_whole_price():
+    """A pinned installation behaves like its release."""
+    async with two_tills(12, quantity_discounts=[GROUP_OF_FOUR]) as (_, till, _):
+        code = (await till.sell(4))["codes"][0]
+        for dry_run in True, False:
+            assert (await till.post("door-refunds", ticket=code, dry_run=dry_run))["cash_minor"] == 1875
+
+
+@pytest.mark.parametrize(("rules", "reissued"), [(12, True), (13, False)])
+async def test_undoing_an_invoiced_sale_issues_only_a_credit_note(rules, reissued):
+    """Rules 12 also issued an invoice for nothing."""
+    async with two_tills(rules) as (house, till, _):
+        (await house.organizer.put("/v1/invoice-details", json=SELLER)).raise_for_status()
+        sale = await till.sell(2, check_in=True)
+        await invoiced(house, sale["registration"])
+        await till.undo(sale)
+        totals = [abs(total) for _, total in await invoices(house, sale["registration"])]
+        assert totals == [5000, 5000] + [0] * reissued
 
 
 async def test_an_undo_reverses_only_the_amount_that_is_handed_back():
@@ -184,3 +233,18 @@ async def test_refusals_take_no_money():
 def test_earlier_rules_never_see_a_terminal():
     """Their release could not read the command."""
     assert required_rules(RecordPayment("", "", 1, source=MoneySource.TERMINAL)) == 12
+
+
+@pytest.mark.parametrize(("rules", "is_refused"), [(12, False), (13, True)])
+async def test_a_ticket_with_a_full_appointment_is_not_sold(rules, is_refused):
+    """Rules 12 took the money for the ticket."""
+    categories = [
+        {"key": "std", "pools": ["main"], "price": {"amount_minor": 2500}},
+        {"key": "meal", "pools": ["meals"], "addon_to": []},
+    ]
+    pools = [{"key": key, "capacity": 9} for key in ("main", "meals")]
+    programme = [item("meal", "12:00", "meal", capacity=1)]
+    async with two_tills(rules, pools=pools, categories=categories, programme=programme) as (_, till, _):
+        seats = [{"category": "std", "addons": [{"category": "meal", "slot": "meal/1"}]}]
+        first, second = [await till.post("door-sales", seats=seats, paid_by="at_door") for _ in range(2)]
+        assert (first["paid_minor"], second == "full") == (2500, is_refused)

@@ -143,3 +143,24 @@ async def test_the_public_api_omits_the_pool_of_a_hidden_ticket():
         for path in (f"/v1/events/{event}", f"/v1/events/{event}/seats"):
             assert [pool["key"] for pool in (await house.public.get(path)).json()["pools"]] == ["main"]
             assert len((await house.organizer.get(path)).json()["pools"]) == 2
+
+
+async def test_an_added_companion_is_asked_the_tickets_questions():
+    """The ticket is added once, with its answer."""
+    meal = {"key": "meal", "label": "Meal", "scope": "seat", "required": True}
+    async with a_host(invited_only=True) as host:
+        public = host.house.public
+        link = (await host.accept(await host.invite(companions=1))).json()["link"]
+        change = {"form": {"version": 2, "questions": [meal]}}
+        (
+            await host.house.organizer.patch(
+                f"/v1/events/{host.event}", json=change, headers={"if-match": "*"}
+            )
+        ).raise_for_status()
+        form = {"category": "std", "key": "0123456789abcdef" * 2}
+        assert "Meal" in (await public.post(f"/r/{link}/companion", data=form)).text
+        for _ in range(2):
+            added = await public.post(f"/r/{link}/companion", data=form | {"asked": 1, "s0.q.meal": "Fish"})
+            assert added.status_code == 303
+        seats = (await public.get(f"/v1/registrations/{link}")).json()["registration"]["seats"]
+        assert [seat["answers"] for seat in seats] == [{}, {"meal": "Fish"}]

@@ -16,8 +16,10 @@ from msgspec.structs import replace
 from veltrix.domain import limits
 from veltrix.domain.event import Category, EventSpec
 from veltrix.domain.money.pricing import TicketChoice, is_past_step, price_steps, prorated, quote
+from veltrix.domain.policies import SalesChannel, is_offered, slot_offered_until_ms
 from veltrix.domain.slots.timetable import Slot, event_slots
 from veltrix.domain.spots.occupancy import Occupancy
+from veltrix.door.rights import DoorRights
 from veltrix.door.sale_schemas import DoorAddOnIn, DoorSeatIn
 from veltrix.kit.seat_maps import MapTicket
 from veltrix.ports.queries import EventView
@@ -32,21 +34,28 @@ class Offer(NamedTuple):
 
 
 class Basket:
-    def __init__(self, view: EventView, fields: Mapping[str, str], list_key: str, now_ms: int) -> None:
-        """With `list_key`, only tickets that this check-in list admits are offered."""
+    def __init__(
+        self, view: EventView, fields: Mapping[str, str], rights: DoorRights, list_key: str, now_ms: int
+    ) -> None:
+        """Offers what the link's lists admit. `list_key` narrows that to one list, if it admits a ticket."""
         spec, free = view.event.spec, {pool.key: pool.free for pool in view.pools}
         self._fields = fields
         self.offers: list[Offer] = []
         for category in spec.categories:
-            is_past = is_past_step(spec, category, now_ms, free) and not self._count(category)
-            if category.hidden or is_past:
+            # A stale page's choice stays, so that the rules refuse the basket instead of selling a part.
+            if category.hidden or not (is_sold_now(spec, category, now_ms, free) or self._count(category)):
                 continue
             steps, slots = price_steps(spec, category.key), event_slots(spec, category.key)
             left = max(min(free.get(pool, 0) for pool in step.pools) for step in steps)
-            coming = [slot for slot in slots if now_ms < slot.ends_ms and view.free_in(slot)]
+            coming = [
+                slot
+                for slot in slots
+                if now_ms < slot_offered_until_ms(slot, SalesChannel.BOX_OFFICE) and view.free_in(slot)
+            ]
             left = min(left, sum(map(view.free_in, coming))) if slots else left
             self.offers.append(Offer(prorated(spec, category, now_ms), max(0, left), coming))
-        admitted = [offer for offer in self.offers if _admits(spec, list_key, offer.category)]
+        self.offers = _admitted(spec, self.offers, rights)
+        admitted = _admitted(spec, self.offers, DoorRights([list_key] if list_key else []))
         self.is_filtered = admitted != self.offers and any(
             offer.category.addon_to is None for offer in admitted
         )
@@ -112,8 +121,32 @@ class Basket:
         return seats
 
 
-def _admits(spec: EventSpec, list_key: str, category: Category) -> bool:
-    door = spec.check_in_list(list_key) if list_key else None
-    if door is None or category.addon_to is not None or category.valid_days == ():
-        return True
-    return spec.day_admits(list_key, [category.key]) if spec.day(list_key) else door.admits([category.key])
+def is_sold_now(spec: EventSpec, category: Category, now_ms: int, free: Mapping[str, int]) -> bool:
+    return is_offered(spec, category, now_ms, SalesChannel.BOX_OFFICE) and not is_past_step(
+        spec, category, now_ms, free
+    )
+
+
+def _admitted(spec: EventSpec, offers: list[Offer], rights: DoorRights) -> list[Offer]:
+    """The add-ons, and the tickets and entry times that the lists admit, alone or with an add-on."""
+
+    def admits(category: Category, slot: str | None) -> bool:
+        ticket = DoorSeatIn(category.key, slot)
+        addons = (
+            DoorAddOnIn(offer.category.key, key)
+            for offer in offers
+            if offer.category.adds_to(category.key)
+            for key in (None, *(addon_slot.key for addon_slot in offer.slots))
+        )
+        return (
+            category.addon_to is not None
+            or rights.admits(spec, [ticket])
+            or any(rights.admits(spec, [ticket, addon]) for addon in addons)
+        )
+
+    admitted = []
+    for offer in offers:
+        slots = [slot for slot in offer.slots if admits(offer.category, slot.key)]
+        if slots or (not offer.slots and admits(offer.category, None)):
+            admitted.append(offer._replace(slots=slots))
+    return admitted

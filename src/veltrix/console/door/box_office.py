@@ -83,8 +83,9 @@ class BoxOfficePages:
     @_page("GET", "", "boxOffice")
     async def basket(self, request: HttpRequest) -> HttpResponse:
         helper = await self._devices.required(request)
-        if helper.entry.event.status is EventStatus.CANCELLED:
-            return _redirect(_url(request, "/refund"))
+        rights = await self._devices.access.device_rights(helper.device)
+        if helper.entry.event.status is EventStatus.CANCELLED or not rights.may_sell:
+            return _redirect(_url(request, "/refund" if rights.may_refund else "/summary"))
         is_open = self.console.clock.now_ms() >= helper.entry.event.spec.starts_ms() - _DOORS_OPEN_MS
         fields = {"check_in": "1" if is_open else ""}
         basket = await self._basket(request, helper, fields)
@@ -207,7 +208,8 @@ class BoxOfficePages:
         if view is None:
             raise Problem("unknown_event")
         list_key = "" if "all" in lenient_query(request.scope) else _list_key(request) or ""
-        basket = Basket(view, fields, list_key, self.console.clock.now_ms())
+        rights = await self._devices.access.device_rights(helper.device)
+        basket = Basket(view, fields, rights, list_key, self.console.clock.now_ms())
         if basket.seats and (hall := hall_of(view.event.spec)):
             basket.suggest_spots(Occupancy(hall, await self._queries.taken_spots(view.event.id)))
         return basket
@@ -264,6 +266,7 @@ class BoxOfficePages:
             request,
             template,
             helper=helper,
+            rights=await self._devices.access.device_rights(helper.device),
             spec=spec,
             dates=await self._date_tabs(helper),
             sources=offered_sources(spec),

@@ -189,6 +189,7 @@ class HelperPages:
             door=shown.decode(),
             title=settings["title"],
             camera="",
+            rights=await self._devices.access.device_rights(helper.device),
             other_dates=await self.other_dates_path(helper),
         )
 

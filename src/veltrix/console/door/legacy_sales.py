@@ -8,9 +8,10 @@ from typing import Annotated, Any
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
+from veltrix.console.door.basket import is_sold_now
 from veltrix.domain import limits
 from veltrix.domain.event import Category, EventSpec
-from veltrix.domain.money.pricing import is_past_step, marginal_prices, prorated, seats_across_steps
+from veltrix.domain.money.pricing import marginal_prices, prorated, seats_across_steps
 
 
 class Sale(msgspec.Struct):
@@ -30,9 +31,7 @@ def sale_settings(spec: EventSpec, now_ms: int, free: dict[str, int]) -> dict[st
     offers = [
         _offer(spec, category, now_ms, free)
         for category in spec.categories
-        if category.addon_to is None
-        and not category.hidden
-        and not is_past_step(spec, category, now_ms, free)
+        if category.addon_to is None and not category.hidden and is_sold_now(spec, category, now_ms, free)
     ]
     return {"sale": offers, "most": spec.seats_per_registration}
 

@@ -132,8 +132,11 @@ class DoorPages:
         try:
             if action == "link":
                 lists = [key for key in _list_titles(visitor, event) if fields.get(f"list.{key}")]
-                all_dates, key = bool(fields.get("all_dates")), fields.get("key", "")
-                body = {"label": fields.get("label", ""), "lists": lists, "all_dates": all_dates}
+                switches = {name: bool(fields.get(name)) for name in ("all_dates", "may_sell", "may_refund")}
+                body, key = (
+                    {"label": fields.get("label", ""), "lists": lists, **switches},
+                    fields.get("key", ""),
+                )
                 link = await visitor.api.call(DoorLinkOut, "POST", f"{path}/doors", body, key=key)
                 return _render(
                     visitor, "door_link.html", event, link=link, qr=qr_code(link.url), changed=True

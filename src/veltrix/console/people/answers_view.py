@@ -64,6 +64,10 @@ def answers_of(
         answers[seat.number] = _texts(
             visitor, event, seat.answers or {}, consents, place, f"{files}{seat.number}"
         )
+    questions = {question.key: text_of(question.label, visitor) for question in event.form.questions}
+    for missing in order.missing_answers or () if isinstance(order, RegistrationView) else ():
+        label = questions.get(missing.question, missing.question)
+        answers[missing.seat or 0].append((label, visitor.text["person"]["answer_missing"]))
     return answers
 
 

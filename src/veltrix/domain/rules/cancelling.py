@@ -71,7 +71,9 @@ def cancel(context: Context, body: Cancel) -> Decided:
         after.seats = tuple(
             replace(seat, active=False) if seat.number in numbers else seat for seat in registration.seats
         )
-    _apply_refund_terms(context, registration, after, numbers)
+    _apply_refund_terms(
+        context, registration, after, numbers, by_buyer=context.by_registrant or body.returned is True
+    )
     if body.fee_minor is not UNSET and after.status is RegistrationStatus.CANCELLED:
         _apply_course_fee(context, registration, after, body.fee_minor)
     settle(context.event.event, after)
@@ -149,7 +151,7 @@ def _transferred_seats(registration: Registration) -> set[int]:
 
 
 def _apply_refund_terms(
-    context: Context, before: Registration, after: Registration, numbers: set[int]
+    context: Context, before: Registration, after: Registration, numbers: set[int], *, by_buyer: bool
 ) -> None:
     """Apply the refund terms to the cancelled seats.
 
@@ -158,7 +160,7 @@ def _apply_refund_terms(
     """
     spec, now_ms = context.event.event.spec, context.now_ms
     numbers = waive_called_off(context.event.event, before, after, numbers)
-    if context.by_registrant:
+    if by_buyer:
         charge_cancellation_fees(context.event.event, before, after, numbers, now_ms)
         was_confirmed = before.status is RegistrationStatus.CONFIRMED
         if was_confirmed and context.has(Fix.FEES_ELSEWHERE):

@@ -16,6 +16,7 @@ from veltrix.domain.commands import (
     AddTicket,
     Approve,
     BeginRefund,
+    Cancel,
     ChangeEvent,
     ChangeSpots,
     ChooseAddOn,
@@ -35,7 +36,7 @@ from veltrix.domain.commands import (
 from veltrix.domain.draws.model import Draw
 from veltrix.domain.event import SETTINGS, Category, EventSpec, Question, QuestionKind
 from veltrix.domain.events.programme import ProgrammeItem
-from veltrix.domain.limits import BASE_RULES, DISPUTE_RULES, MAILBOX_COUNT_RULES
+from veltrix.domain.limits import BASE_RULES, DISPUTE_RULES, DOOR_RETURN_RULES, MAILBOX_COUNT_RULES
 
 NEW_COMMANDS: Final[dict[type[Command], int]] = {
     FixRound: 12,
@@ -48,6 +49,7 @@ NEW_COMMANDS: Final[dict[type[Command], int]] = {
 NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     AddTicket: {"allowance": 12, "slot": 12},
     Approve: {"declined_person": 12},
+    Cancel: {"returned": DOOR_RETURN_RULES},
     ErasePerson: {"applications": 12},
     RecordPayment: {"device": 12},
     ReversePayment: {"device": 12},
@@ -62,7 +64,7 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
         "paid_by": 12,
         "device": 12,
     },
-    Category: {"valid_days": 12},
+    Category: {"valid_days": 12, "withdrawn": 13},
     ChooseAddOn: {"slot": 12},
     Move: {"slot": 12, "together": 12},
     ProgrammeItem: {"slots": 12},
@@ -94,6 +96,9 @@ class Fix(Enum):
     EXACT_PARTIAL_REFUND = 12, "exact partial refunds for cancelled events"
     COUNT_MAILBOX_REFUSALS = MAILBOX_COUNT_RULES, "counting all orders refused for unpaid seats"
     ONE_ADMISSION = 13, "the same checks and prices for every way to a ticket"
+    WITHDRAWN_CATEGORIES = 13, "taking a ticket type off sale at the box office too"
+    DOOR_KEEPS_FEES = DOOR_RETURN_RULES, "refund terms at the box office"
+    REVERSAL_ONLY_CREDITS = 13, "undone sales without an invoice for nothing"
 
     def __init__(self, since: int, summary: str) -> None:
         self.since = since

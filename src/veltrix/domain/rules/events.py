@@ -23,7 +23,7 @@ from veltrix.domain.commands import (
     Remind,
 )
 from veltrix.domain.draws.model import Draw, DrawPhase
-from veltrix.domain.event import Day, DayRefund, Event, EventSpec, EventStatus, FullRefund
+from veltrix.domain.event import Category, Day, DayRefund, Event, EventSpec, EventStatus, FullRefund
 from veltrix.domain.event_validation import (
     Fault,
     check_booked_slots,
@@ -77,6 +77,13 @@ def change_event(context: Context, body: ChangeEvent) -> Decided:
     if spec.full_refund is not None and not spec.full_refund.before_ms:
         spec = replace(spec, full_refund=replace(spec.full_refund, before_ms=context.now_ms))
     spec = _with_day_limits(context, _with_draw_protocol(context, spec, event.spec.draw))
+    if context.has(Fix.WITHDRAWN_CATEGORIES):
+        spec = replace(
+            spec,
+            categories=tuple(
+                replace(category, withdrawn=_is_withdrawn(context, category)) for category in spec.categories
+            ),
+        )
     changed = _changed_fields(event.spec, spec)
     if refusal := finished_refusal(event):
         if changed != "archived":
@@ -94,6 +101,16 @@ def change_event(context: Context, body: ChangeEvent) -> Decided:
         if changed and body.silent:
             changed += f",{SILENT_CHANGE}"
     return accepted(context.event_fact(FactKind.EVENT_CHANGED, after, reason=changed))
+
+
+def _is_withdrawn(context: Context, changed: Category) -> bool:
+    """Whether this change or an earlier one has cut the category's sale short."""
+    stored = context.event.event.spec.category(changed.key)
+    closes_ms = changed.window.closes_ms if changed.window else None
+    if stored is None or closes_ms is None or closes_ms > context.now_ms + limits.WITHDRAWAL_TOLERANCE_MS:
+        return False
+    planned_ms = stored.window.closes_ms if stored.window else None
+    return stored.withdrawn or planned_ms is None or planned_ms > max(closes_ms, context.now_ms)
 
 
 def _with_draw_protocol(context: Context, spec: EventSpec, before: Draw | None) -> EventSpec:

@@ -47,6 +47,7 @@ from veltrix.domain.registration import (
     RegistrationStatus,
 )
 from veltrix.domain.rules.billing import charged_to, invoiced_orders, invoices_of, open_invoice, wished_order
+from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import find_any_registration, next_version
 from veltrix.domain.rules.restores import invoice_range
@@ -130,7 +131,7 @@ def _with_order(body: IssueInvoice, registration: Registration, *, is_correction
     return replace(body, order=order, elsewhere=tuple(passed_seats(registration)) if was_split else UNSET)
 
 
-def update_invoice(event: EventState, fact: Fact, now_ms: int) -> None:
+def update_invoice(version: int, event: EventState, fact: Fact, now_ms: int) -> None:
     """Issue or correct the invoices of a fact's registration, so that they show what is charged now."""
     after = fact.registration
     if after is None or after.invoices is after.invoice_wish is UNSET:
@@ -148,8 +149,12 @@ def update_invoice(event: EventState, fact: Fact, now_ms: int) -> None:
         is_reversed = (
             fact.reason == MISTAKEN and not last.cancels and is_wrongly_marked_paid(last, paid_minor)
         )
-        if is_outdated or is_reversed:
-            _issue(event, after, now_ms, _Draft(order, last.prefix, last.language))
+        draft = _Draft(order, last.prefix, last.language)
+        is_undone = (fact.reason == MISTAKEN or last.cancels) and not total_of(lines)
+        if is_undone and version >= Fix.REVERSAL_ONLY_CREDITS.since:
+            _credit(event, after, draft, _local_date(event.event.spec, now_ms))
+        elif is_outdated or is_reversed:
+            _issue(event, after, now_ms, draft)
     _issue_wished(event, after, now_ms)
 
 

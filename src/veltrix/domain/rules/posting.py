@@ -15,6 +15,7 @@ from veltrix.domain.journal import charges_between, entries_between
 from veltrix.domain.money.allocation import settle
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.domain.rules.bridge.accounts import account_of, open_account
+from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.deadlines import limit_holds
 from veltrix.domain.rules.invoices import update_invoice
 from veltrix.domain.rules.spots.assigning import assign_spots
@@ -24,17 +25,13 @@ _NOTHING: Final = Account("")
 _MINUTE_MS: Final = 60_000
 
 
-def limit_holds_and_complete(event: EventState, fact: Fact, now_ms: int) -> None:
-    if event.lapses.are_possible and fact.registration and fact.registration.hold_deadline_ms:
-        limit_holds(event, fact.registration, now_ms)
-    complete_fact(event, fact, now_ms)
-
-
-def complete_fact(event: EventState, fact: Fact, now_ms: int) -> None:
+def complete_fact(version: int, event: EventState, fact: Fact, now_ms: int) -> None:
     """Free registrations have no account, and those for practice have no rows."""
     after = fact.registration
     if after is None:
         return
+    if after.hold_deadline_ms and version >= Fix.ONE_ADMISSION.since and event.lapses.are_possible:
+        limit_holds(event, after, now_ms)
     spec, before = event.event.spec, event.registrations.get(after.id)
     if event.occupancy is not None:
         if fact.reason != SPOTS_CHANGED:
@@ -49,7 +46,7 @@ def complete_fact(event: EventState, fact: Fact, now_ms: int) -> None:
         new = _NOTHING if after.is_practice else after.account
         today = _local_day(now_ms // _MINUTE_MS, spec.time_zone)
         fact.charges, fact.entries = charges_between(old, new, today), entries_between(old, new, today)
-    update_invoice(event, fact, now_ms)
+    update_invoice(version, event, fact, now_ms)
 
 
 @lru_cache(maxsize=64)

@@ -297,6 +297,8 @@ def record_refund(context: Context, body: RecordRefund) -> Decided:
     positions = books.refundable(named)
     if body.only_seats is not UNSET:
         positions = [position for position in positions if position.seat in body.only_seats]
+        if context.has(Fix.DOOR_KEEPS_FEES):  # else a second device would pay out the fee as the same refund
+            positions = [position for position in positions if position.pot is not Pot.FEE]
     if body.payments or body.source is MoneySource.PROVIDER:
         positions = [position for position in positions if position.payment in (body.payments or named)]
     if sending_minor := sum(minor for key, minor in books.funds.items() if key.pot is Pot.SENDING):

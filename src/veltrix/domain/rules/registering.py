@@ -115,7 +115,9 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
         return _record_refusal(context, body, refusal)
     status = RegistrationStatus.CONFIRMED if is_seated else RegistrationStatus.WAITLISTED
     registration = _with_seats(context, body, status)
-    if refusal := _total_refusal(body, registration):
+    if refusal := _total_refusal(body, registration) or (
+        _appointment_refusal(context, registration) if body.device else None
+    ):
         return _record_refusal(context, body, refusal)
     if _must_apply(context, body):
         return _apply(context, body, registration)
@@ -133,6 +135,15 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
     if registration.hold_deadline_ms is None:
         return accepted(context.fact(FactKind.REGISTRATION_CONFIRMED, registration))
     return accepted(context.fact(FactKind.REGISTRATION_HELD, registration))
+
+
+def _appointment_refusal(context: Context, registration: Registration) -> Decided | None:
+    """The box office takes no money for a ticket whose chosen appointment is full."""
+    if context.has(Fix.ONE_ADMISSION) and any(
+        seat.slot and not seat.has_place for seat in registration.seats
+    ):
+        return refused(Refusal.FULL, "there is no room in a chosen slot")
+    return None
 
 
 def _is_added_while_closed(context: Context, body: Register) -> bool:

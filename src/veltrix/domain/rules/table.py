@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final
 
 from veltrix.domain import commands, limits, seating
@@ -112,7 +113,7 @@ def rules_of(version: int) -> RuleSet:
     return RuleSet(
         steps,
         granting.promotions if ends_lapsed else seating.promotions,
-        posting.limit_holds_and_complete if ends_lapsed else posting.complete_fact,
+        partial(posting.complete_fact, version),
         limits,
         preceding=refunds.pending_day_refunds,
         ends_lapsed=ends_lapsed,

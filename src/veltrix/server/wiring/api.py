@@ -318,7 +318,7 @@ def _door(base: Foundation, features: Features) -> list[object]:
     return [
         CheckInOperations(base.ports.queries, base.links, base.submitter),
         features.door_lists,
-        WalkInOperations(base.ports.queries, base.settings, base.submitter),
+        WalkInOperations(base.ports.queries, base.settings, base.submitter, features.door_access),
         DoorSaleOperations(
             base.ports.queries,
             base.stores.restores,
@@ -328,8 +328,11 @@ def _door(base: Foundation, features: Features) -> list[object]:
             base.submitter,
             base.reads,
             features.door_tickets,
+            features.door_access,
         ),
-        DoorRefundOperations(base.ports.queries, base.links, base.submitter),
+        DoorRefundOperations(
+            base.ports.queries, base.links, base.submitter, base.ports.clock, features.door_access
+        ),
         DoorSummaryOperations(base.ports.queries, base.journal, features.door_tickets),
         DoorPaymentOperations(
             base.ports.queries,
@@ -337,6 +340,7 @@ def _door(base: Foundation, features: Features) -> list[object]:
             base.submitter,
             base.reads,
             features.bookings.actions,
+            features.door_access,
         ),
         features.door_access,
     ]

@@ -18,6 +18,7 @@ from veltrix.site.event.legal_page import LegalPages
 from veltrix.site.event.queue_page import QueuedRegistrationOperations
 from veltrix.site.event.reservations import Reservations
 from veltrix.site.event.series_page import SeriesPages
+from veltrix.site.registration.added_questions import AddedQuestions
 from veltrix.site.registration.attendee_bounces import AttendeeBouncePages, BouncedAttendeesSection
 from veltrix.site.registration.checkout_redirect import CheckoutRedirect
 from veltrix.site.registration.companions import CompanionSection
@@ -192,19 +193,12 @@ def _registration_pages(
     """A registration's page and its forms."""
     actions, payments = features.registrations.actions, features.online_payments
     pay_pages = PayPages(base.ports.clock, pages, actions, own_page, payments)
-    reservations = _reservations(base, features)
+    added, questions = features.registrations.added_tickets, _added_questions(base, features, pages)
     return [
         RegistrationPages(
-            base.ports.clock,
-            base.settings,
-            base.signer,
-            pages,
-            actions,
-            payments,
-            own_page,
-            features.registrations.added_tickets,
+            base.ports.clock, base.settings, base.signer, pages, actions, payments, own_page, added, questions
         ),
-        SlotChoicePages(base.ports.queries, pages, actions),
+        SlotChoicePages(base.ports.queries, pages, actions, questions),
         SpotChoicePages(features.seat_availability, pages, actions),
         TicketTransferPages(
             base.ports.queries,
@@ -228,7 +222,9 @@ def _registration_pages(
         EditRegistrationPages(base.ports.vault, base.ports.clock, pages, actions, features.corrections),
         AttendeeBouncePages(base.ports.vault, pages, own_page, features.corrections, friends),
         pay_pages,
-        CheckoutRedirect(base.settings, base.signer, pages, actions, pay_pages, reservations),
+        CheckoutRedirect(
+            base.settings, base.signer, pages, actions, pay_pages, _reservations(base, features)
+        ),
         DoorPayPages(
             base.ports.queries,
             base.signer,
@@ -242,6 +238,18 @@ def _registration_pages(
         PracticeCheckoutPages(pages, base.stores.practice),
         InvoicePages(pages, actions, own_page, features.invoices),
     ]
+
+
+def _added_questions(base: Foundation, features: Features, pages: Pages) -> AddedQuestions:
+    return AddedQuestions(
+        base.ports.queries,
+        base.ports.vault,
+        pages,
+        base.submitter,
+        features.registrations.actions,
+        features.corrections,
+        base.stores.answer_files,
+    )
 
 
 def _series_pages(

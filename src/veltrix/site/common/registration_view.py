@@ -46,7 +46,7 @@ from veltrix.formatting.spot_labels import ticket_spots_label
 from veltrix.ports.queries import PoolView
 from veltrix.schemas.personal_data import PersonalData
 from veltrix.schemas.registration_responses import is_missing_details
-from veltrix.schemas.requested_files import requested_files
+from veltrix.schemas.requested_files import missing_answers, requested_files
 from veltrix.site.common.draw_view import (
     BEFORE_RESULT,
     EntryView,
@@ -165,6 +165,7 @@ class RegistrationPageView(NamedTuple):
     may_cancel: bool
     permissions: list[PermissionView]
     missing_files: list[str]
+    missing_answers: list[str]
     terms: str
     back: RefundPreview | None
     practice: bool
@@ -313,6 +314,7 @@ class RegistrationViewBuilder:
             may_cancel=active and only_seat is None and self._may_cancel(registration.active_seats()),
             permissions=list(self._permissions()),
             missing_files=self._missing_files() if active else [],
+            missing_answers=self._missing_answers() if active else [],
             terms=self._cancellation_policy() if active else "",
             back=self._refund_preview(registration.active_seats()),
             practice=registration.is_practice,
@@ -436,6 +438,16 @@ class RegistrationViewBuilder:
             file.question.label.best(self._language)
             for file in files
             if file.question.required and not file.answer and file.guest_seat == self._only_seat
+        ]
+
+    def _missing_answers(self) -> list[str]:
+        """The other required questions that the reader still has to answer."""
+        data = self._personal_data
+        return [
+            question.label.best(self._language)
+            for question, seat in missing_answers(self._event, self._registration, data, self._fmt.now_ms)
+            if question.kind is not QuestionKind.FILE
+            and self._only_seat == (seat if seat in data.seats else None)
         ]
 
     def _permissions(self) -> Iterator[PermissionView]:

@@ -50,6 +50,7 @@ from veltrix.site.common.registration_view import (
 from veltrix.site.common.shared_renderings import OneSecondCache, Placeholders
 from veltrix.site.common.transferred_tickets import TransferredTickets, transferred_view
 from veltrix.site.event.recent_registrations import RecentRegistrationCookie
+from veltrix.site.registration.added_questions import AddedQuestions
 from veltrix.site.registration.order_page import PERSONAL_FIELDS, OrderPageBuilder, Validity
 from veltrix.site.registration.order_skeletons import OrderModel, OrderSkeletons
 from veltrix.site.registration.refund_form import RefundForm, RefundFormLoader
@@ -366,7 +367,9 @@ class RegistrationPages:
         payments: OnlinePayments,
         renderer: RegistrationRenderer,
         added_tickets: AddedTickets,
+        questions: AddedQuestions,
     ) -> None:
+        self._questions = questions
         self._clock = clock
         self._settings = settings
         self._pages = pages
@@ -478,8 +481,7 @@ class RegistrationPages:
             content = str(parse_seat_number(values))
             if isinstance(command, ChooseAddOn | AddTicket):
                 content += f" {command.category}"
-            identity = self._pages.request(subject, name, values)
-            return await self._pages.submit_and_redirect(request, subject, identity, command, content)
+            return await self._questions.submit(request, subject, name, values, command, content)
         except Problem as problem:
             if is_decided(problem):
                 subject = await self._registrations.resolve_for_page(request)

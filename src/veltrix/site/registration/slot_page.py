@@ -29,6 +29,7 @@ from veltrix.site.common.registration_view import RegistrationPageView, can_chan
 from veltrix.site.common.slot_fields import WAITS
 from veltrix.site.common.slot_picker import SlotGroup, SlotPicker
 from veltrix.site.common.ticket_types import ON_SALE, CategoryAvailability, CategoryView, CategoryViewBuilder
+from veltrix.site.registration.added_questions import AddedQuestions
 from veltrix.texts import texts
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import html_page
@@ -124,7 +125,10 @@ def _alternatives(spec: EventSpec, seat: Seat) -> list[str]:
 
 
 class SlotChoicePages:
-    def __init__(self, queries: Queries, pages: Pages, registrations: RegistrationOperations) -> None:
+    def __init__(
+        self, queries: Queries, pages: Pages, registrations: RegistrationOperations, questions: AddedQuestions
+    ) -> None:
+        self._questions = questions
         self._queries = queries
         self._pages = pages
         self._registrations = registrations
@@ -139,9 +143,8 @@ class SlotChoicePages:
         values, subject = await self._pages.read_registration_form(request)
         try:
             command = _command(subject, values)
-            identity = self._pages.request(subject, "slots", values)
             content = repr(sorted(values.items()))
-            return await self._pages.submit_and_redirect(request, subject, identity, command, content)
+            return await self._questions.submit(request, subject, "slots", values, command, content)
         except Problem as problem:
             return await self._dialog(request, subject, values, problem)
 

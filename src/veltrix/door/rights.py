@@ -1,0 +1,52 @@
+"""What the caller of a box office operation may sell and refund."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+
+from veltrix.domain.event import EventSpec
+from veltrix.domain.outcomes import Refusal
+from veltrix.domain.registration import Registration, Seat
+from veltrix.domain.rules.lookup import is_addon_to
+from veltrix.domain.slots.timetable import find_slot
+from veltrix.door.sale_schemas import DoorAddOnIn, DoorSeatIn
+from veltrix.web.problems import Problem
+
+
+@dataclass(frozen=True, slots=True)
+class DoorRights:
+    """The rights of a helper's link. Members and API keys have the defaults. Empty `lists` admit all."""
+
+    lists: Sequence[str] = ()
+    may_sell: bool = True
+    may_refund: bool = True
+
+    def require_sale(self, spec: EventSpec, tickets: Iterable[DoorSeatIn]) -> None:
+        if not self.may_sell:
+            raise Problem("forbidden", params={"scope": "may_sell"})
+        if not all(self.admits(spec, [ticket, *ticket.addons]) for ticket in tickets):
+            raise Problem(Refusal.NOT_ON_LIST.value)
+
+    def admits_sold(self, spec: EventSpec, registration: Registration, tickets: Iterable[Seat]) -> bool:
+        return all(self.admits(spec, with_addons(registration, ticket)) for ticket in tickets)
+
+    def admits(self, spec: EventSpec, seats: Sequence[Seat | DoorSeatIn | DoorAddOnIn]) -> bool:
+        """Whether one of the lists is for a ticket, given with its add-ons. Unlike a check-in, this holds
+        for cancelled tickets and days too, whose buyers come for refunds."""
+        categories = [seat.category for seat in seats]
+        slot_days = {slot.row.day for seat in seats if (slot := find_slot(spec, seat.slot))}
+        has_entry_time = bool(seats[0].slot)
+
+        def is_on(key: str) -> bool:
+            if spec.day(key):
+                return key in slot_days or (not has_entry_time and spec.day_admits(key, categories))
+            check_in_list = spec.check_in_list(key)
+            return check_in_list is not None and check_in_list.admits(categories)
+
+        return not self.lists or any(map(is_on, self.lists))
+
+
+def with_addons(registration: Registration, ticket: Seat) -> list[Seat]:
+    """A ticket, followed by its add-ons, including cancelled ones."""
+    return [ticket, *(seat for seat in registration.seats if is_addon_to(seat, ticket.number))]

@@ -1,0 +1,169 @@
+"""Asks the questions that come with an added ticket, an added extra or a swap, before the change is made.
+
+The answers are validated against the resulting order, and stored once the change is accepted. If storing them
+fails, the order shows them as missing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Final
+
+import msgspec
+
+from veltrix.commands.submitter import CommandSubmitter
+from veltrix.domain.commands import AddTicket, ChooseAddOn, Command, Move
+from veltrix.domain.event import Form, Question, QuestionScope
+from veltrix.domain.registration import Seat
+from veltrix.domain.rules.lookup import active_seat
+from veltrix.ports.queries import Queries
+from veltrix.ports.vault import Vault
+from veltrix.records.answer_files import AnswerFileStore
+from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.corrections import ChangeBody, CorrectionOperations, SeatChange
+from veltrix.schemas.personal_data import decrypt_registrations
+from veltrix.schemas.registration_requests import check_answers, check_limits, check_texts
+from veltrix.schemas.requested_files import answer_sets, is_answered
+from veltrix.site.common.event_view import event_view
+from veltrix.site.common.forms import faults_by_field, parse_form_answers, seat_questions
+from veltrix.site.common.pages import Pages
+from veltrix.web.problems import Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, parse_msgspec_error
+
+_Addition = AddTicket | ChooseAddOn | Move
+_PREFIX: Final = "s0.q."
+
+
+class AddedQuestions:
+    def __init__(
+        self,
+        queries: Queries,
+        vault: Vault,
+        pages: Pages,
+        submitter: CommandSubmitter,
+        registrations: RegistrationOperations,
+        corrections: CorrectionOperations,
+        files: AnswerFileStore,
+    ) -> None:
+        self._queries = queries
+        self._vault = vault
+        self._pages = pages
+        self._submitter = submitter
+        self._registrations = registrations
+        self._corrections = corrections
+        self._files = files
+
+    async def submit(
+        self,
+        request: HttpRequest,
+        subject: RegistrationAccess,
+        name: str,
+        values: dict[str, str],
+        command: Command,
+        content: str,
+    ) -> HttpResponse:
+        """Submit the command of the form `name`, or respond with the questions that it raises. Raises
+        `Problem` if the command is refused."""
+        pages, identity = self._pages, self._pages.request(subject, name, values)
+        if not isinstance(command, _Addition):
+            return await pages.submit_and_redirect(request, subject, identity, command, content)
+        ticket, form = await self._open_questions(subject, command)
+        if not form.questions:
+            return await pages.submit_and_redirect(request, subject, identity, command, content)
+        if "asked" not in values:
+            return self._dialog(request, subject, name, values, command.category, form)
+        answers_identity = pages.request(subject, f"{name}/change", values)
+        try:
+            change = _validated_answers(subject, form, values)
+            command_id = self._submitter.command_id(answers_identity, subject.entry)
+            await self._files.attach(subject.entry.event, command_id, ChangeBody(seats=[change]))
+        except Problem as problem:
+            return self._dialog(request, subject, name, values, command.category, form, problem)
+        response = await pages.submit_and_redirect(request, subject, identity, command, content)
+        _, decided = await self._queries.decision(self._submitter.command_id(identity, subject.entry)) or (
+            None,
+            None,
+        )
+        if change.answers and decided and (changed := decided.fact.registration):
+            ticket = ticket or changed.tickets()[-1]
+            subject, change.number = await self._registrations.resolve_for_page(request), ticket.number
+            body = ChangeBody(seats=[change], form_version=form.version)
+            if ticket.box is not None:  # as in the checkout, the contact answers for a guest
+                subject, body = (
+                    replace(subject, holder=ticket.holder, seat=ticket.number),
+                    ChangeBody(answers=change.answers),
+                )
+            answering = await self._corrections.build_command(body, subject, answers_identity)
+            await pages.submit_and_redirect(request, subject, answers_identity, answering, content)
+        return response
+
+    async def _open_questions(
+        self, subject: RegistrationAccess, command: _Addition
+    ) -> tuple[Seat | None, Form]:
+        """The ticket that a command changes, or None for a new one, and a form with the unanswered questions
+        that the command's category brings."""
+        order, form = subject.registration, subject.entry.event.spec.form
+        if isinstance(command, AddTicket):
+            return None, replace(form, questions=tuple(seat_questions(form, [command.category])))
+        seat = active_seat(order, command.seat)
+        ticket = active_seat(order, seat.addon.ticket) if seat and seat.addon else seat
+        if seat is None or ticket is None or seat.category == command.category:
+            return None, Form()
+        (data,) = await decrypt_registrations(self._vault, [order])
+        answers = {number: given for number, _, given in answer_sets(order, data)}.get(ticket.number, {})
+        questions: dict[str, Question] = {}
+        for question in seat_questions(form, [command.category]):
+            condition = question.only_if
+            if not question.asked_with and not (condition and condition.question in questions):
+                continue
+            if is_answered(question, answers):
+                continue
+            if condition is None or condition.question in questions:
+                questions[question.key] = question
+            elif condition.is_met_by(answers.get(condition.question)):
+                questions[question.key] = replace(question, only_if=None)
+        return ticket, replace(form, questions=tuple(questions.values()))
+
+    def _dialog(
+        self,
+        request: HttpRequest,
+        subject: RegistrationAccess,
+        name: str,
+        values: dict[str, str],
+        category: str,
+        form: Form,
+        problem: Problem | None = None,
+    ) -> HttpResponse:
+        pages, event, fmt = self._pages, subject.entry.event, self._pages.formatter(request)
+        event = pages.translated(request, replace(event, spec=replace(event.spec, form=form)))
+        response = pages.page(
+            request,
+            "order_questions.html",
+            event=event_view(event, fmt.language, fmt.now_ms),
+            link=subject.link,
+            category=event.spec.category(category),
+            action=name,
+            sent={field: value for field, value in values.items() if not field.startswith(_PREFIX)},
+            values=values,
+            errors=faults_by_field(problem, fmt.language),
+            problem=problem and problem.body(fmt.language, request.trace_id),
+        )
+        response.status = problem.status if problem else 200
+        return response
+
+
+def _validated_answers(subject: RegistrationAccess, form: Form, values: Mapping[str, str]) -> SeatChange:
+    """The submitted answers, with a placeholder for the ticket's number. Raises `Problem`."""
+    answers = parse_form_answers(values, _PREFIX, form.questions, QuestionScope.SEAT)
+    try:
+        body = msgspec.convert({"seats": [{"number": 1, "answers": answers}]}, ChangeBody)
+    except msgspec.ValidationError as error:
+        raise invalid_body(parse_msgspec_error(str(error))) from None
+    if faults := [
+        *check_texts("/seats/0/answers", answers),
+        *check_answers(form, {}, [answers]),
+        *check_limits(form, subject.entry.event.spec.starts_local, {}, [answers]),
+    ]:
+        raise invalid_body(*faults)
+    return body.seats[0]

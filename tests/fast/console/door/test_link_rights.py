@@ -1,0 +1,139 @@
+"""What a helper's link may sell and refund."""
+
+import re
+
+import pytest
+
+from tests.support.console.browsing import Browser, a_console
+from tests.support.console.door import a_phone
+from tests.support.console.door_payments import MANY, payment_of
+
+DAYS = {"starts_at": "2031-04-04T10:00", "ends_at": "2031-04-04T22:00", "rule": "FREQ=DAILY;COUNT=3"}
+
+
+def ticket(key, **more):
+    return {"key": key, "pools": ["main"], "price": {"amount_minor": 2500}} | more
+
+
+class Cashier(Browser):
+    @classmethod
+    async def join(cls, house, event, **link):
+        cashier = cls((await a_phone(house, None, event, **link))[0])
+        cashier.path = f"/door/{event}/box-office"
+        return cashier
+
+    async def offers(self):
+        return re.findall(r'name="n\.(\w+)"', await self.open(f"{self.path}?all=1"))
+
+    async def post(self, page, fields):
+        await self.open(f"{self.path}/refund")  # has a form with a new key
+        await self.send(fields, self.path + page)
+        return self.page.is_success
+
+    async def sell(self, *categories, action="at_door"):
+        """The sale's id and first code; None if nothing was sold."""
+        await self.post("", {f"n.{key}": "1" for key in categories} | {"action": action, "name": "Ada"})
+        codes = re.findall("<code>(.+)</code>", self.page.text)
+        return (self.page.url.path.rpartition("/")[2], codes[0]) if codes else None
+
+    async def refund(self, code):
+        return await self.post("/refund", {"ticket": code, "action": "refund"})
+
+
+async def a_box_office(house, **settings):
+    await house.adopted()
+    event = await house.open_event(payment={"at_door": True}, **(MANY | settings))
+    return event, await Cashier.join(house, event)
+
+
+@pytest.mark.parametrize("may_sell", [False, True])
+@pytest.mark.parametrize("may_refund", [False, True])
+async def test_a_link_sells_and_refunds_only_with_that_right(may_sell, may_refund):
+    """Releasing a reservation counts as selling, and reversing another device's payment as refunding."""
+    async with a_console() as (house, _, _):
+        event, main = await a_box_office(house)
+        helper = await Cashier.join(house, event, may_sell=may_sell, may_refund=may_refund)
+        assert bool(await helper.offers()) == bool(await helper.sell("std")) == may_sell
+        walk_in = await helper.client.post(f"/door/{event}/sales", json={"category": "std", "scan_id": "1"})
+        assert (walk_in.json()["result"] == "in") == may_sell
+        reservation, _ = await main.sell("std", action="reserve")
+        assert await helper.post(f"/sales/{reservation}", {"action": "undo"}) == may_sell
+        assert await helper.refund((await main.sell("std"))[1]) == may_refund
+        payment = {"action": "at_door", "amount_minor": "2500"}
+        sale, _ = await main.sell("std")
+        assert await helper.post(f"/sales/{sale}", payment | {"reverse": "1"}) == may_refund
+        unpaid, _ = await main.sell("std", action="reserve")
+        assert await helper.post(f"/sales/{unpaid}", payment)
+        assert await helper.post(f"/sales/{unpaid}", payment | {"reverse": "1"})
+
+
+async def test_a_new_link_in_the_console_has_only_the_ticked_rights():
+    """The list of links shows them."""
+    async with a_console() as (house, _, sign_in):
+        event, staff = await house.open_event(), await sign_in()
+        path = f"/console/events/{event}/door"
+        for ticked in {}, {"may_sell": "1"}:
+            assert "checked" not in await staff.open(f"{path}?show=link")
+            await staff.send(ticked, f"{path}s")
+            page = await staff.open(path)
+            assert ("May sell" in page, "May refund" in page) == (bool(ticked), False)
+
+
+async def test_a_workshops_link_handles_only_tickets_with_the_workshop():
+    """Other tickets are neither sold, released nor refunded."""
+    categories = [ticket("std"), ticket("child"), ticket("clay", addon_to=["std"], pools=["clay"])]
+    pools = [{"key": key, "capacity": 9} for key in ("main", "clay")]
+    lists = [{"key": "main"}, {"key": "room", "categories": ["clay"]}]
+    async with a_console() as (house, _, _):
+        event, main = await a_box_office(house, pools=pools, categories=categories, check_in_lists=lists)
+        helper = await Cashier.join(house, event, lists=["room"])
+        assert await helper.offers() == ["std", "clay"]
+        assert not await helper.sell("std")
+        sale, code = await main.sell("std")
+        assert not await helper.refund(code)
+        assert await payment_of(house, sale) == ("confirmed", 2500, 0)
+        reservation, _ = await main.sell("std", action="reserve")
+        assert not await helper.post(f"/sales/{reservation}", {"action": "undo"})
+        assert await helper.refund((await helper.sell("std", "clay"))[1])
+
+
+@pytest.mark.usefixtures("nothing_is_cached")
+async def test_a_days_link_sells_that_day_until_it_is_cancelled_and_then_refunds_it():
+    """No route of the door sells a cancelled day."""
+    categories = [ticket("fri", days=["day-1"]), ticket("sat", days=["day-2"]), ticket("all")]
+    times = {"starts_at": DAYS["starts_at"], "ends_at": "2031-04-06T22:00", "days": DAYS}
+    async with a_console() as (house, _, _):
+        event, main = await a_box_office(house, categories=categories, **times)
+        helper = await Cashier.join(house, event, lists=["day-2"])
+        assert await helper.offers() == ["sat", "all"]
+        (_, friday), (_, saturday) = await main.sell("fri"), await helper.sell("sat")
+        (
+            await house.organizer.post(f"/v1/events/{event}/days/day-2/cancel", json={"refund": True})
+        ).raise_for_status()
+        assert await main.offers() == ["fri", "all"]
+        assert not await main.sell("fri", "sat")
+        door = house.client(await house.new_key("door"))
+        walk_in = await door.post(f"/v1/events/{event}/walk-ins", json={"category": "sat", "scan_id": "1"})
+        assert walk_in.json()["type"].endswith("category_not_on_sale")
+        assert (await helper.refund(friday), await helper.refund(saturday)) == (False, True)
+
+
+@pytest.mark.usefixtures("nothing_is_cached")
+@pytest.mark.parametrize("rules", [12, 13])
+async def test_a_type_that_is_taken_off_sale_is_not_sold_until_it_is_put_back(rules):
+    """A presale that ended as planned goes on at the door. Rules 12 sell both."""
+    categories = [ticket("std"), ticket("dinner"), ticket("presale", closes_at="2020-01-01T00:00:00Z")]
+    async with a_console(rules_version=rules) as (house, _, sign_in):
+        (event, main), staff = await a_box_office(house, categories=categories), await sign_in()
+        for key, action, is_sold in (
+            ("dinner", "off", rules == 12),
+            ("std", "off", rules == 12),
+            ("dinner", "on", True),
+        ):
+            path = f"/console/events/{event}/tickets"
+            await staff.open(path)
+            await staff.client.post(
+                path, data={"csrf": staff.hidden()["csrf"], "row": f"t-{key}", "action": action}
+            )
+            assert ("dinner" in await main.offers()) == bool(await main.sell("dinner")) == is_sold
+            assert await main.sell("presale")

@@ -1,0 +1,118 @@
+"""Questions follow the order as it is after a change."""
+
+import pytest
+
+from tests.support.console.browsing import Browser, a_console
+
+BORN = {"key": "born", "label": "Born", "kind": "date", "scope": "seat", "required": True, "min_age": 18}
+ADULT = {"s0.q.born": "1990-01-01"}
+TASTING = {
+    "pools": [{"key": "main", "capacity": 9}, {"key": "drinks", "capacity": 9}],
+    "categories": [
+        *({"key": key, "pools": ["main"]} for key in ("std", "bar")),
+        *({"key": key, "pools": ["drinks"], "addon_to": [], "group": "drink"} for key in ("wine", "juice")),
+    ],
+    "form": {"version": 1, "questions": [BORN | {"categories": ["wine", "bar"]}]},
+}
+
+
+async def an_order(house, *seats, **settings):
+    await house.adopted()
+    event = await house.open_event(**(TASTING | settings))
+    body = {"contact": {"name": "Ada", "email": "ada@example.org"}, "seats": seats or [{"category": "std"}]}
+    order = (await house.register(event, body)).raise_for_status().json()
+    return event, order["registration"]["id"], f"/r/{order['link']}"
+
+
+async def read(house, order):
+    return (await house.organizer.get(f"/v1/registrations/{order}")).json()
+
+
+async def seats_of(house, order):
+    seats = (await read(house, order))["registration"]["seats"]
+    return [(seat["category"], seat["answers"]) for seat in seats]
+
+
+@pytest.mark.parametrize("dialog", ["addons", "slots?seat=2"])
+async def test_an_added_or_swapped_extra_needs_valid_answers(dialog):
+    """Nothing changes before, and a form that is sent twice counts once."""
+    async with a_console() as (house, _, _):
+        _, order, page = await an_order(
+            house, {"category": "std", "addons": ["juice"] * (dialog != "addons")}
+        )
+        buyer, before = Browser(house.client()), await seats_of(house, order)
+        await buyer.open(f"{page}/{dialog}")
+        assert 'name="s0.q.born"' in await buyer.send({"category": "wine"})
+        for born in "", "soon", "2025-01-01":
+            assert 'aria-invalid="true"' in await buyer.send({"s0.q.born": born})
+            assert await seats_of(house, order) == before
+        form, path = buyer.hidden() | ADULT, buyer.page.url.path
+        for _ in range(2):
+            assert (await buyer.client.post(path, data=form)).status_code == 303
+        assert await seats_of(house, order) == [("std", {"born": "1990-01-01"}), ("wine", {})]
+
+
+async def test_an_extra_for_a_guest_stores_the_answer_with_the_guest():
+    """A guest with an address has personal data of their own."""
+    guest = {"category": "std", "attendee": {"name": "Bo", "email": "bo@example.org"}}
+    async with a_console() as (house, _, _):
+        _, order, page = await an_order(house, {"category": "std"}, guest)
+        buyer = Browser(house.client())
+        await buyer.open(f"{page}/addons")
+        await buyer.send({"category": "wine", "seat": "2"})
+        await buyer.send(ADULT)
+        assert await seats_of(house, order) == [("std", {}), ("std", {"born": "1990-01-01"}), ("wine", {})]
+
+
+@pytest.mark.parametrize(
+    ("action", "body", "seat"),
+    [
+        ("addons", {"seat": 1, "category": "wine"}, 1),
+        ("move", {"seat": 1, "category": "bar"}, 1),
+        ("seats", {"category": "bar"}, 2),
+    ],
+)
+async def test_an_answer_that_staff_skip_is_missing_until_it_is_given(action, body, seat):
+    """In the API, in the console and on the buyer's page."""
+    async with a_console() as (house, _, sign_in):
+        event, order, page = await an_order(house)
+        path, staff = f"/v1/registrations/{order}", await sign_in()
+        (await house.organizer.post(f"{path}/{action}", json=body)).raise_for_status()
+        assert (await read(house, order))["missing_answers"] == [{"question": "born", "seat": seat}]
+        assert "Born: Answer missing" in await staff.open(f"/console/events/{event}/people/{order}")
+        assert "Still to answer: Born" in await staff.open(page)
+        await house.organizer.patch(
+            path, json={"seats": [{"number": seat, "answers": {"born": "1990-01-01"}}]}
+        )
+        assert "missing_answers" not in await read(house, order)
+        assert "Still to answer" not in await staff.open(page)
+
+
+async def test_a_transfer_and_a_box_office_sale_show_their_missing_answers():
+    """The previous holder's answer does not count for the new one."""
+    async with a_console() as (house, _, _):
+        event, order, _ = await an_order(house, {"category": "bar", "answers": {"born": "1990-01-01"}})
+        contact = {"name": "Bo", "email": "bo@example.org"}
+        await house.organizer.post(f"/v1/registrations/{order}/transfer", json={"contact": contact})
+        door = house.client(await house.new_key("door"))
+        sale = await door.post(
+            f"/v1/events/{event}/door-sales", json={"scan_id": "1", "seats": [{"category": "bar"}]}
+        )
+        for seat, registration in enumerate((order, sale.json()["registration"]), 1):
+            assert (await read(house, registration))["missing_answers"] == [
+                {"question": "born", "seat": seat}
+            ]
+
+
+async def test_the_answer_for_a_former_extra_blocks_no_other_answer():
+    """The wine is swapped for juice, which has a question of its own."""
+    fruit = {"key": "fruit", "label": "Fruit", "scope": "seat", "required": True, "categories": ["juice"]}
+    form = {"version": 1, "questions": [*TASTING["form"]["questions"], fruit]}
+    async with a_console() as (house, _, _):
+        seat = {"category": "std", "addons": ["wine"], "answers": {"born": "1990-01-01"}}
+        _, order, page = await an_order(house, seat, form=form)
+        buyer = Browser(house.client())
+        await buyer.open(f"{page}/slots?seat=2")
+        await buyer.send({"category": "juice"})
+        await buyer.send({"s0.q.fruit": "Pear"})
+        assert (await seats_of(house, order))[0][1]["fruit"] == "Pear"
