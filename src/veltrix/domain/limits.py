@@ -306,6 +306,7 @@ PAYMENT_CLOSING_DAYS_MAX: Final = 1  # providers are seldom away for longer
 PAYMENT_CLOSED_KEPT_DAYS: Final = 30
 BOOKING_HOLD_S: Final = 24 * 3600  # dates without a price wait so long for others; mostly it takes a second
 BOOKED_DATES_MAX: Final = 100
+SHOWN_TOTAL_MAX_MINOR: Final = 10**15  # above any order, and exact in JSON
 BOOKING_ATTEMPTS_MAX: Final = 20  # of one request, if seats become free again after each refusal
 CARD_VISITS_MAX: Final = 200
 CARD_MONTHS_MAX: Final = 60

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from base64 import b64encode
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 
@@ -91,6 +92,18 @@ class SeatAvailability:
     async def occupancy(self, event: Event) -> Occupancy:
         """It is shared, so callers must not take or release spots."""
         return (await self._snapshot(event)).occupancy
+
+    async def common_occupancy(self, events: Sequence[Event]) -> Occupancy:
+        """The first event's plan, in which a spot is free only if it is free at all these events."""
+        snapshots = [await self._snapshot(event) for event in events]
+        hall, plans = snapshots[0].hall, {snapshot.hall for snapshot in snapshots}
+        taken = set[str]().union(*(snapshot.taken for snapshot in snapshots))
+        unavailable = (
+            key
+            for key, spot in hall.spots.items()
+            if spot.is_for_sale and (key in taken or not all(plan.offers(key, spot.pool) for plan in plans))
+        )
+        return Occupancy(hall, unavailable)
 
     async def _snapshot(self, event: Event) -> _Snapshot:
         hall, key = hall_of(event.spec), (event.id, event.version)

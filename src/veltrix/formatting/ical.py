@@ -13,7 +13,7 @@ from typing import Final
 import icalendar
 
 from veltrix.domain.event import Day, EventSpec, Text
-from veltrix.domain.slots.schedule import ScheduleEntry, slots_span
+from veltrix.domain.slots.schedule import ScheduleEntry, as_scheduled, slots_span
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 CANCELLED: Final = "CANCELLED"
@@ -69,6 +69,14 @@ def calendar_slots(
             own_uid = uid if seat.number == first else f"{uid}.seat-{seat.number}"
             entries.append((own_uid, shown, period.cancelled or not seat.active))
     return entries
+
+
+def calendar_periods(
+    spec: EventSpec, uid: str, schedule: Sequence[ScheduleEntry]
+) -> list[tuple[str, EventSpec, bool]]:
+    """The UID, times and cancellation of each day and slot of a ticket's schedule."""
+    days = [] if slots_span(schedule) else calendar_days(as_scheduled(spec, schedule), uid)
+    return days + calendar_slots(spec, uid, schedule)
 
 
 def _joined(first: Text | None, separator: str, second: Text | None) -> Text | None:

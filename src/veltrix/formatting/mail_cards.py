@@ -73,25 +73,25 @@ def days_card(spec: EventSpec, locale: str, fmt: Formatter) -> EventCard:
 
 
 def dates_card(
-    dates: Sequence[tuple[EventSpec, str]], fmt: Formatter, spots: Sequence[str] = ()
+    dates: Sequence[tuple[EventSpec, str]], fmt: Formatter, details: Sequence[str] = ()
 ) -> EventCard:
-    """The card of one or more dates, each with its URL, the earliest first. `spots` names the reserved seats
-    of each date."""
+    """The card of one or more dates, each with its URL, the earliest first. `details` names the reserved
+    seats and the add-ons of each date."""
     cards = [event_card(spec, fmt.language, fmt) for spec, _ in dates]
     first, spec = cards[0], dates[0][0]
-    if len(cards) == 1 and not any(spots):
+    if len(cards) == 1 and not any(details):
         return first
     titles, venues = dict.fromkeys(card.title for card in cards), {card.venue for card in cards}
     shared = first._replace(title=", ".join(titles), date_count=len(cards))
     slots = {_weekly_slot(other) for other, _ in dates}
-    if len(titles) == len(venues) == len(slots) == 1 and None not in slots and not any(spots):
+    if len(titles) == len(venues) == len(slots) == 1 and None not in slots and not any(details):
         hours = _with_zone(
             fmt.hours(spec.starts_ms(), spec.ends_ms(), spec.time_zone), spec, fmt, spec.starts_ms()
         )
         return shared._replace(when=hours, weekday=_start(spec).weekday(), months=_by_month(dates, fmt))
     listed = []
-    for card, (_, url), seats in zip(cards, dates, spots or [""] * len(dates), strict=True):
-        differences = (card.title if len(titles) > 1 else "", card.venue if len(venues) > 1 else "", seats)
+    for card, (_, url), detail in zip(cards, dates, details or [""] * len(dates), strict=True):
+        differences = (card.title if len(titles) > 1 else "", card.venue if len(venues) > 1 else "", detail)
         listed.append(ListedDate(card.when, url, " · ".join(filter(None, differences))))
     shared = shared._replace(when="", month="", day="", dates=listed)
     return shared if len(venues) == 1 else shared._replace(venue="", venue_url="")

@@ -120,7 +120,8 @@ class Bill:
         held = [
             registration for registration in registrations if registration.status is RegistrationStatus.HELD
         ]
-        return not held or (not self.parts.is_booking and all(map(is_billable, held)))
+        is_ordered = self.parts.is_payment_requested or not self.parts.is_booking
+        return not held or (is_ordered and all(map(is_billable, held)))
 
     def practice_invoice(self) -> Invoice | None:
         """What is shown instead of the invoice that was asked for, once the order is paid in practice."""

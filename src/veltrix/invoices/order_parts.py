@@ -47,6 +47,8 @@ class OrderParts(NamedTuple):
     others: list[Part]
     is_booking: bool
     is_incomplete: bool
+    is_payment_requested: bool = False
+    """Whether the booking holds all its dates, and its buyer was asked to pay."""
 
 
 class _Node(NamedTuple):
@@ -78,7 +80,11 @@ class OrderFinder:
         numbers = _numbers(nodes, billing, order)
         load = self._event_cache.latest if len(nodes) > 1 else self._event_cache.find
         parts = [Part(part, await load(part.event), numbers[part.id]) for part in (billing, *covered)]
-        return OrderParts(parts[0], parts[1:], len(roots) > 1, not is_complete)
+        booking = billing.booking and await self._bookings.get(
+            parts[0].entry.event.organizer, billing.booking
+        )
+        is_requested = bool(booking and booking.value.payment_requested)
+        return OrderParts(parts[0], parts[1:], len(roots) > 1, not is_complete, is_requested)
 
     async def _roots(self, registration: Registration, order: str) -> list[Registration | None]:
         """The registrations of the purchase; None for an occurrence that may still be decided."""

@@ -133,6 +133,12 @@ class DirectMailer:
 
     async def _render(self, organizer: str, mail: DirectMail, name: str) -> Letter:
         branding = await self._brandings.find(organizer, mail.event)
+        if mail.replaces and (
+            templates := await self._notification.notification_settings.templates(organizer)
+        ):
+            seats = render_mail(mail, name, branding, self._base_url, "booked_dates.{}.j2")
+            if letter := self._notification.previews.customized(seats, mail.replaces, templates):
+                return letter
         return render_mail(mail, name, branding, self._base_url)
 
     async def status(self, number: int | None) -> NoticeStatus:

@@ -17,7 +17,7 @@ from veltrix.domain.facts import ADDRESS_CORRECTED, Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.mail.kinds import NoticeKind, spec_of
 from veltrix.domain.mail.spec import Source
-from veltrix.domain.money.bookings import awaits_payment
+from veltrix.domain.money.bookings import awaits_payment, is_incomplete
 from veltrix.domain.money.orders import BuyerContact, buyer_in, order_of, orders_of_person
 from veltrix.domain.notices import (
     buyer_notices,
@@ -552,7 +552,7 @@ def _is_quiet(kind: str, first: Registration) -> bool:
     """Whether this notice is about being registered, or ends a hold that nobody was told of. Dates that were
     booked together are confirmed later, and only the first one tells."""
     if first.booking is not UNSET:
-        return kind in _OF_BOOKING
+        return kind in _OF_BOOKING or (kind == NoticeKind.PAYMENT_DUE and is_incomplete(first))
     if kind == NoticeKind.EXPIRED:
         return first.version == _ONLY_HELD_BEFORE
     return first.version == 1 and spec_of(kind).source is not Source.ACTION

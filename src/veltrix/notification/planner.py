@@ -415,8 +415,12 @@ class Planner:
                 for notice in made:
                     self.maker.delay(notice, notice.created_ms + delay_ms)
             planned.notices += made
-            if fact.registration is not None and has_days_to_pay(fact.registration):
-                await self._plan_payment_reminder(numbered, fact.registration, planned)
+        order = fact.registration
+        # A booking requests its payment itself, so its holds have no addressee.
+        is_booked = fact.kind is FactKind.REGISTRATION_HELD and order is not None and order.booking
+        if order is not None and (people or is_booked) and has_days_to_pay(order):
+            await self._plan_payment_reminder(numbered, order, planned)
+        if people:
             return
         kind = fan_out(fact)
         if kind is not None:

@@ -20,7 +20,7 @@ BOOKING: Final = "bok_"
 class BookingStage(StrEnum):
     """The state of a booking.
 
-    `taking`: not every occurrence is decided yet. `held`: all are held until they are paid online.
+    `taking`: not every occurrence is decided yet. `held`: all are held until they are paid.
     `confirming` and `releasing` end in `confirmed` and `released`.
     """
 
@@ -57,7 +57,7 @@ class Booking(msgspec.Struct):
     or has the events that were `sold_out` as its final result.
 
     `paid` has the registrations that a payment confirmed before the booking was confirmed.
-    `payment_requested`: it stayed unpaid for some minutes, and the mail that asks to pay is queued.
+    `payment_requested`: the mail that asks to pay is queued.
     """
 
     dates: list[BookingEntry]

@@ -773,3 +773,16 @@ async def test_calendar_entries_count_on_after_a_restore():
     await stage.parts().run()
     (mail,) = stage.mails()
     assert opened(mail.content).calendar.sequence > 10_000
+
+
+async def test_an_unpaid_booking_gets_one_reminder(desk):
+    """Only its first date writes, and the reminder does not ask for the price of that date alone."""
+    await desk.stage.ask(AdoptRules(NEWEST_RULES))
+    for is_later in False, True, True:
+        box = await desk.stage.box(desk.event, Person("Ada", address_of("Ada"), quiet=is_later, listed=True))
+        body = Register(person_of("Ada"), box, ("std",), 1, payment=PaymentMethod.TRANSFER, booking="bok_1")
+        await desk.stage.ask(body, desk.event, actor=Actor.REGISTRANT)
+    assert await desk.mails() == {}
+    desk.stage.clock.ms += 12 * DAY_MS
+    assert "left to pay for all dates" in (await desk.mails())["Ada"].text
+    assert len(desk.stage.mails()) == 1

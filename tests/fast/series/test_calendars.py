@@ -84,7 +84,9 @@ async def test_a_booking_adds_its_entries_and_its_cancellation_removes_them():
     async with a_house() as house:
         events = [occurrence["event"] for occurrence in await dates(house, await a_series(house))]
         links = [date["link"] for date in (await book(house, booking(events[:3]))).json()["dates"]]
-        added = invitations(house, "ada", "REQUEST")
+        (file,) = files_for(house, "ada")
+        added = file.events
+        assert file["method"] == "PUBLISH"
         assert [entry["uid"] for entry in added] == [(await downloaded(house, link))["uid"] for link in links]
         await house.public.post(
             f"/v1/registrations/{links[0]}/dates/cancel", headers={"idempotency-key": strong_key()}

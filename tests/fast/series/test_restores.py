@@ -8,6 +8,7 @@ from tests.support.house import a_house
 from tests.support.payments.shop import a_shop
 from tests.support.series import passes
 from tests.support.series.bookings import book, booking, open_dates, paid_dates
+from tests.support.series.course_transfers import ACCOUNT
 from tests.support.series.series import dates
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.ops.restoring.bookings import recover_bookings
@@ -45,6 +46,16 @@ async def test_holds_that_may_be_incomplete_are_released():
         _, record = await book_and_restore(house, events)
         assert record.value.stage == "released"
         assert [(await house.ledger.event(event)).pools[0].taken for event in events] == [0, 0]
+
+
+async def test_holds_for_a_bank_transfer_are_kept():
+    """The money may be on its way."""
+    async with a_house() as house:
+        await house.adopted()
+        events = await paid_dates(house, [5, 5], payment={"transfer": ACCOUNT})
+        _, record = await book_and_restore(house, events)
+        assert record.value.stage == "held"
+        assert [(await house.ledger.event(event)).pools[0].taken for event in events] == [1, 1]
 
 
 async def test_a_visit_returns_to_its_pass_when_its_ticket_is_cancelled():

@@ -16,12 +16,17 @@ def is_incomplete(registration: Registration) -> bool:
     return registration.booking is not UNSET and registration.status is RegistrationStatus.HELD
 
 
-def awaits_payment(registration: Registration) -> bool:
-    """Whether the registration is held until it is paid online."""
+def is_held_until_paid(registration: Registration) -> bool:
+    """Whether the registration is held until it is paid, online or by bank transfer."""
+    return awaits_payment(registration) or awaits_payment(registration, PaymentMethod.TRANSFER)
+
+
+def awaits_payment(registration: Registration, method: PaymentMethod = PaymentMethod.ONLINE) -> bool:
+    """Whether the registration is held until it is paid with this method."""
     payment = registration.payment
     return (
         registration.status is RegistrationStatus.HELD
         and payment is not UNSET
-        and payment.method is PaymentMethod.ONLINE
+        and payment.method is method
         and registration.payment_state() is PaymentState.DUE
     )

@@ -99,6 +99,7 @@ class Fix(Enum):
     WITHDRAWN_CATEGORIES = 13, "taking a ticket type off sale at the box office too"
     DOOR_KEEPS_FEES = DOOR_RETURN_RULES, "refund terms at the box office"
     REVERSAL_ONLY_CREDITS = 13, "undone sales without an invoice for nothing"
+    BOOKING_BY_TRANSFER = 13, "one bank transfer for several dates"
 
     def __init__(self, since: int, summary: str) -> None:
         self.since = since

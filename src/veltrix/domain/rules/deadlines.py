@@ -90,7 +90,8 @@ def grant_grace(context: Context, after: Registration) -> bool:
         due_addons = [seat for seat in after.seats if seat.held_until_ms == due_ms]
         held = after.tickets() if after.status is RegistrationStatus.HELD else due_addons
         until_ms = min(until_ms, _usable_until_ms(context.event, after, held))
-    if until_ms <= context.now_ms or is_provisional(after) or is_incomplete(after):
+    is_excluded = is_incomplete(after) and not context.has(Fix.BOOKING_BY_TRANSFER)
+    if until_ms <= context.now_ms or is_provisional(after) or is_excluded:
         return False
     if after.status is not RegistrationStatus.HELD:
         after.set_seats(

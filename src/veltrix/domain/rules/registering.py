@@ -263,9 +263,11 @@ def _waitlist_refusal(context: Context, body: Register) -> Decided | None:
 
 
 def _bank_transfer_refusal(context: Context, body: Register, registration: Registration) -> Decided | None:
-    """Of a series, registrants can pay only a whole course by bank transfer."""
+    """Registrants cannot pay the add-ons of a visit by bank transfer; under earlier rules, no booking
+    either, except that of a whole course."""
     payment = registration.payment
-    if not context.by_registrant or body.course is True or payment is UNSET:
+    may_transfer = body.course or (body.booking and context.has(Fix.BOOKING_BY_TRANSFER))
+    if not context.by_registrant or may_transfer or payment is UNSET:
         return None
     if payment.method is PaymentMethod.TRANSFER and registration.total_minor() > 0:
         return refused(Refusal.PAYMENT_REFUSED, "several dates are paid online or at the door")

@@ -67,6 +67,9 @@ class Occupancy:
     def free_in(self, pool: str) -> int:
         return sum(mask.bit_count() for mask in self._free.get(pool, {}).values())
 
+    def has_room_for(self, pools: Sequence[str]) -> bool:
+        return all(self.free_in(pool) >= pools.count(pool) for pool in pools)
+
     def choose(
         self, pools: Sequence[str], wishes: Sequence[str | None] = (), near: Sequence[str] = ()
     ) -> list[str]:

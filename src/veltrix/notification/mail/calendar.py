@@ -125,9 +125,11 @@ def calendar_files(
     attendee: tuple[str, str],
     base_url: str,
     stamp_ms: int,
+    *,
+    in_one_file: bool = False,
 ) -> list[CalendarFile]:
     """The calendar files of a mail. People are a name and an address."""
-    invites = len(entries) <= limits.MAIL_INVITATIONS_MAX
+    invites = len(entries) <= (1 if in_one_file else limits.MAIL_INVITATIONS_MAX)
     attendee_line = _attendee(*attendee) if invites else b""  # PUBLISH allows none
     components = []
     for entry in entries:

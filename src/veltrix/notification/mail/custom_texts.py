@@ -154,6 +154,11 @@ class CustomText:
 
     def rendered(self, values: Mapping[str, Any]) -> MailText:
         """The text of a mail; `values` are the same for all recipients."""
+        subject, text, html = self.with_blanks(values)
+        return MailText(subject, EncodedTemplate(text), EncodedTemplate(html))
+
+    def with_blanks(self, values: Mapping[str, Any]) -> tuple[str, str, str]:
+        """The subject, plain text and HTML, with blanks for the personal values."""
         subject = clean(rendered("subject", self._subject, values))
         if not subject:
             raise TemplateFault("subject", "subject_empty")
@@ -170,7 +175,7 @@ class CustomText:
             html = rendered("html", self._html, {**values, **marked})
         if self._html is None and is_right_to_left(self.draft.text):
             html = _BLOCK_TAG.sub(r'\g<0> dir="auto"', html)
-        return MailText(subject, EncodedTemplate(_ended(text)), EncodedTemplate(_ended(html)))
+        return subject, _ended(text), _ended(html)
 
     def on_page(self, values: Mapping[str, Any], name: str, link: str) -> tuple[str, Markup]:
         """A message's subject and HTML for a page, which shows tickets and deadlines by itself."""
@@ -220,13 +225,14 @@ class CustomTextCache:
         if key not in self._found:
             if len(self._found) >= _FOUND_MAX:
                 self._found.clear()  # recipients choose their locale, so there may be very many
-            self._found[key] = self._best(theirs, kind, locale, default)
+            self._found[key] = self.best(theirs.values(), kind, locale, default)
         return self._found[key]
 
-    def _best(
-        self, theirs: dict[tuple[str, str], NoticeTemplate], kind: str, locale: str, default: str
+    def best(
+        self, templates: Iterable[NoticeTemplate], kind: str, locale: str, default: str
     ) -> CustomText | None:
-        left = {template.locale: template for (of, _), template in theirs.items() if of == kind}
+        """Like `find`, among these templates."""
+        left = {template.locale: template for template in templates if template.kind == kind}
         for wanted in (locale, default):
             while tag := best_tag((wanted,), left):
                 custom = self._compile(left.pop(tag))

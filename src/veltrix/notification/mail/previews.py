@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from base64 import b64encode
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from email import policy
 from email.message import EmailMessage, MIMEPart
 from email.parser import BytesParser
 from functools import cache, lru_cache
+from html import escape
 from typing import Final
 
 from veltrix.domain import limits
@@ -18,9 +19,10 @@ from veltrix.domain.event import Category, Event, EventSpec, EventStatus, PoolSp
 from veltrix.domain.event_validation import Fault
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.mail.kinds import TEMPLATED, NoticeKind, spec_of
-from veltrix.domain.registration import Registration, RegistrationStatus
+from veltrix.domain.registration import PaymentMethod, Registration, RegistrationStatus
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.email_addresses import mailable_email
+from veltrix.formatting.formats import format_instant
 from veltrix.formatting.venues import join_url_for
 from veltrix.notification.mail.branding import MailBrandings
 from veltrix.notification.mail.built_in_texts import BuiltInTexts
@@ -34,22 +36,31 @@ from veltrix.notification.mail.composition import (
 )
 from veltrix.notification.mail.custom_text_language import TemplateFault
 from veltrix.notification.mail.custom_texts import (
+    KNOWN,
     VARIABLES,
     CustomText,
+    CustomTextCache,
     check_locale,
     check_place,
     status_of,
 )
 from veltrix.notification.mail.messages import MessageTexts, message_text
-from veltrix.notification.mail.mime import encoded
-from veltrix.notification.mail.prepared_template import PersonalValues, PreparedTemplate, Variant, locale_of
+from veltrix.notification.mail.mime import clean, encoded, filled
+from veltrix.notification.mail.prepared_template import (
+    Details,
+    PersonalValues,
+    PreparedTemplate,
+    Variant,
+    locale_of,
+)
 from veltrix.notification.mail.renderer import Renderer
 from veltrix.notification.mail.seat_lines import SeatLine
 from veltrix.notification.notice_data import NoticeData
 from veltrix.ports.branding import NO_BRANDING, Branding
 from veltrix.ports.notification.notice_partitions import MESSAGE_PARTITION
 from veltrix.ports.notification.notices import Notice
-from veltrix.ports.notification.previews import Draft, Letter, MailPreview, Reader, Variable
+from veltrix.ports.notification.previews import Draft, Letter, MailPreview, Reader, ReplacedNotice, Variable
+from veltrix.ports.notification.settings import NoticeTemplate
 from veltrix.texts import DEFAULT, LANGUAGES, texts
 
 _REGISTRATION: Final = "reg_00000000000000000000000000000000"
@@ -202,6 +213,40 @@ class TemplatePreviews:
         )
         return template.write(personal)
 
+    def customized(
+        self, seats: Letter, notice: ReplacedNotice, templates: Sequence[NoticeTemplate]
+    ) -> Letter | None:
+        """A text that fails for this event counts as missing, as it does for the notice itself."""
+        event, order = notice.event, notice.registration
+        custom = CustomTextCache().best(templates, notice.kind, notice.locale, event.spec.title.default)
+        if custom is None:
+            return None
+        method = order.payment.method if order.payment else None
+        details = Details(
+            by_transfer=method is PaymentMethod.TRANSFER, by_online=method is PaymentMethod.ONLINE
+        )
+        locale, join_url = locale_of(event, notice.locale), join_url_for(event, order)
+        variant = Variant(
+            notice.kind, status_of(notice.kind), False, locale, order.changed_ms, details, join_url=join_url
+        )
+        try:
+            template = PreparedTemplate(self.texts, event, variant, self.sender, custom, seats.branding)
+        except TemplateFault:
+            return None
+        subject, text, html = custom.with_blanks(template.values)
+        plain = dict.fromkeys(KNOWN.personal, "")
+        plain |= {"name": clean(seats.name), "link": notice.link, "registration": order.id}
+        if order.pay_by_ms:
+            plain["deadline"] = format_instant(order.pay_by_ms, event.spec.time_zone, template.language)
+        escaped = {name: escape(value) for name, value in plain.items()}
+        return replace(
+            seats,
+            subject=subject,
+            text=filled(text, plain | {"seats": seats.text}),
+            html=filled(html, escaped | {"seats": seats.html}),
+            language=custom.draft.locale,
+        )
+
     def letter(self, letter: Letter, recipient: str, identity: str, created_ms: int) -> bytes:
         """A mail with this text."""
         checked = mailable_email(recipient)
@@ -212,7 +257,13 @@ class TemplatePreviews:
         headers += common_headers(letter.subject, letter.language)
         organizer, attendee = (sender.name, sender.address), (letter.name, checked)
         files = calendar_files(
-            letter.calendar, letter.language, organizer, attendee, sender.base_url, created_ms
+            letter.calendar,
+            letter.language,
+            organizer,
+            attendee,
+            sender.base_url,
+            created_ms,
+            in_one_file=letter.has_one_calendar_file,
         )
         attachments = [calendar_part(file) for file in files]
         return compose(headers, encoded(letter.text)[0], encoded(letter.html)[0], (), attachments)

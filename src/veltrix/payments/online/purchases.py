@@ -15,14 +15,13 @@ from msgspec import UNSET
 from veltrix.commands.booked_occurrences import (
     BookedOccurrence,
     BookingLookup,
-    without_cancelled_events,
 )
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.feature_interfaces import OnlineSales
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.domain import limits
 from veltrix.domain.commands import ClosePayment, Command, OpenPayment, RecordPayment
-from veltrix.domain.money.bookings import awaits_payment, is_incomplete
+from veltrix.domain.money.bookings import awaits_payment, is_held_until_paid, is_incomplete
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import MoneySource, OpenedPayment, Registration, RegistrationStatus
 from veltrix.jobs.system_commands import SystemCommands
@@ -75,9 +74,18 @@ class Purchases:
                 else []
             )
             return unpaid or [registration]
-        occurrences = await self.dates.occurrences_of(registration)
-        unpaid = [booked for booked, _ in occurrences if awaits_payment(booked)]
-        return await without_cancelled_events(self._event_cache, unpaid) or [registration]
+        return await self.held(await self.dates.occurrences_of(registration)) or [registration]
+
+    async def held(self, dates: Sequence[BookedOccurrence]) -> list[Registration]:
+        """The held registrations among these occurrences that can be paid online, also in place of a bank
+        transfer."""
+        return [
+            booked.registration
+            for booked in dates
+            if booked.is_active and is_held_until_paid(booked.registration)
+            if awaits_payment(booked.registration)
+            or await self._online_sales.accepts_real_payments(booked.event)
+        ]
 
     async def unpaid(self, own: Registration, dates: Sequence[BookedOccurrence]) -> list[Registration]:
         """The confirmed registrations among these occurrences that one payment covers: all with an amount

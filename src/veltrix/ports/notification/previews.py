@@ -12,8 +12,10 @@ from typing import Protocol
 
 from veltrix.domain.event import Event
 from veltrix.domain.event_validation import Fault
+from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.registration import Registration
 from veltrix.ports.branding import NO_BRANDING, Branding
+from veltrix.ports.notification.settings import NoticeTemplate
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,6 +82,19 @@ class Letter:
     """The URL for the unsubscribe button of mail programs."""
     sender: str = ""
     """The address that the mail comes from, if that is not the deployment's."""
+    has_one_calendar_file: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class ReplacedNotice:
+    """The notice about the first date of a booking, which one mail about all dates replaces. `event` has the
+    times of the tickets, and `locale` is the reader's."""
+
+    kind: NoticeKind
+    event: Event
+    registration: Registration
+    locale: str
+    link: str
 
 
 class Previews(Protocol):
@@ -141,6 +156,13 @@ class Previews(Protocol):
         branding: Branding = NO_BRANDING,
     ) -> bytes:
         """The same as a complete mail to `recipient`. Raises `ValueError` for an invalid e-mail address."""
+        ...
+
+    def customized(
+        self, seats: Letter, notice: ReplacedNotice, templates: Sequence[NoticeTemplate]
+    ) -> Letter | None:
+        """A letter in the organizer's words for this notice, with the text of `seats` in that variable. None
+        if no template fits the reader."""
         ...
 
     def letter(self, letter: Letter, recipient: str, identity: str, created_ms: int) -> bytes:

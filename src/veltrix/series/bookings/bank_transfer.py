@@ -1,5 +1,5 @@
 """The payment instructions that pages and mails show for one bank transfer covering all occurrences of a
-course."""
+booking."""
 
 from __future__ import annotations
 
@@ -36,12 +36,14 @@ def bank_transfer_view(
 ) -> BankTransferView | None:
     """None unless the buyer chose a bank transfer and an amount is due. Like the invoice, the instructions
     use the first registration's payment reference; an open invoice's due date takes precedence."""
-    first, spec = occurrences[0].registration, occurrences[0].event.spec
+    first, event = next((booked for booked in occurrences if booked.registration.payment), occurrences[0])
+    spec = event.spec
     account = None if spec.payment is None else spec.payment.transfer
     by_transfer = first.payment is not UNSET and first.payment.method is PaymentMethod.TRANSFER
     if account is None or not by_transfer or not due_minor:
         return None
-    due_ms = account.due_ms(first.decided_ms, spec.starts_ms())
+    holds_ms = (booked.registration.pay_by_ms for booked in occurrences if booked.is_active)
+    due_ms = min(filter(None, holds_ms), default=account.due_ms(first.decided_ms, spec.starts_ms()))
     deadline: Instant = due_ms
     day, in_time = local_day(due_ms, spec.time_zone), fmt.now_ms < due_ms
     invoice = open_invoice(first, order_of(first))

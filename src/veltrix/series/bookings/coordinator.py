@@ -10,7 +10,7 @@ decisions change its stage, never a timeout, so all processes come to the same r
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from copy import deepcopy
 from typing import Final, Protocol
 
@@ -18,15 +18,16 @@ from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import without_cancelled_events
 from veltrix.commands.event_cache import EventCache
+from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.commands.gateway import CommandGateway, DecidedCommand
 from veltrix.domain import limits
 from veltrix.domain.commands import Cancel, ConfirmHold, Envelope, ReleaseHold, ReturnMoney
 from veltrix.domain.credentials import Signer
 from veltrix.domain.identifiers import partition_of
-from veltrix.domain.money.bookings import awaits_payment
+from veltrix.domain.money.bookings import awaits_payment, is_held_until_paid, is_incomplete
 from veltrix.domain.notices import payment_request_ms
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.registration import Registration, RegistrationStatus
+from veltrix.domain.registration import PaymentMethod, Registration, RegistrationStatus, Source
 from veltrix.domain.rules.billing import wished_order
 from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.stalls import WorkKind
@@ -46,6 +47,8 @@ _ABANDONED_MS: Final = 60_000
 """If a booking gets no further hold for this long, its request is taken to be gone."""
 _DEADLINE_GRACE_MS: Final = 30_000
 """How long after the payment deadline a held booking is checked. A payment triggers the check immediately."""
+_TRANSFER_CHECK_MS: Final = 3_600_000
+"""How often a booking that waits for a bank transfer is checked for dates that were paid one by one."""
 
 _Command = ConfirmHold | ReleaseHold | Cancel | ReturnMoney
 
@@ -70,7 +73,9 @@ class BookingCoordinator:
         invoices: BookingInvoicer,
         mails: BookingMails,
         retries: Retries,
+        series_reader: SeriesReader,
     ) -> None:
+        self._series_reader = series_reader
         self._ports = ports
         self._event_cache = event_cache
         self._gateway = gateway
@@ -104,7 +109,8 @@ class BookingCoordinator:
         """After a restore, bring the record up to the ledger, which has these registration ids by event.
 
         If the record is lost, only a checkout, a payment or a confirmation shows that all holds were granted.
-        Otherwise they are released. One registration needs no record.
+        Otherwise they are released, unless a bank transfer may be on its way. One registration needs no
+        record.
         """
         now_ms, record = self._ports.clock.now_ms(), await self.records.get(organizer, booking_id)
         if record is not None and record.value.stage is BookingStage.TAKING:
@@ -118,6 +124,8 @@ class BookingCoordinator:
             loaded = {registration.id: registration for registration in await self._registrations(booking)}
             booking.dates.sort(key=lambda entry: not _is_invoiced(loaded[entry.registration]))
             booking.stage = _recovered_stage(loaded.values())
+            if booking.stage is BookingStage.RELEASING and await self._waits_for_transfer(loaded.values()):
+                booking.stage = BookingStage.HELD
             await self.records.add(self.records.new(organizer, booking_id, booking, now_ms, due_ms=now_ms))
 
     async def reload(self, record: Record[Booking]) -> Record[Booking]:
@@ -136,7 +144,7 @@ class BookingCoordinator:
         if notifies:  # before saving, so that a crash cannot lose the mail
             await self._mails.notify_booked(record.document.organizer, record.id, booking)
         changed = await self.records.change(record, booking, due_ms=due_ms)
-        if confirms:
+        if notifies:
             await self._invoices.issue_wished(booking.dates[0].registration)
         return changed or await self.reload(record)
 
@@ -146,7 +154,7 @@ class BookingCoordinator:
         if booking.stage is BookingStage.TAKING:
             return await self._check_holds(record, booking, now_ms)
         if booking.stage is BookingStage.HELD:
-            return await self._check_payment(booking, now_ms)
+            return await self._check_payment(record, booking, now_ms)
         if booking.stage is BookingStage.CONFIRMING:
             await self._confirm(record, booking)
         elif booking.stage is BookingStage.RELEASING:
@@ -189,13 +197,15 @@ class BookingCoordinator:
         )
         await self._load_decisions(booking)
 
-    async def _check_payment(self, booking: Booking, now_ms: int) -> int:
+    async def _check_payment(self, record: Record[Booking], booking: Booking, now_ms: int) -> int:
         """Confirm the booking once it is paid, or release it if a hold has expired. Occurrences that are
         cancelled or transferred are ignored, unless all are. The payment is requested by mail only after
         some minutes."""
         registrations = await self._registrations(booking)
         own = [registration for registration in registrations if not registration.is_passed_on]
         registrations = await without_cancelled_events(self._event_cache, own) or registrations
+        if await self._waits_for_transfer(registrations):
+            return await self._check_transfer(record, booking, registrations, now_ms)
         unpaid = [registration for registration in registrations if awaits_payment(registration)]
         if any(registration.status is RegistrationStatus.EXPIRED for registration in registrations):
             booking.stage = BookingStage.RELEASING
@@ -210,6 +220,39 @@ class BookingCoordinator:
             max([now_ms, *(registration.hold_deadline_ms or 0 for registration in unpaid)])
             + _DEADLINE_GRACE_MS
         )
+
+    async def _waits_for_transfer(self, registrations: Iterable[Registration]) -> bool:
+        """Whether the buyer chose a bank transfer, and the first date has not expired. A course, and a
+        booking that the organizer makes, are confirmed before their transfer arrives."""
+        for registration in registrations:
+            by_transfer = registration.payment and registration.payment.method is PaymentMethod.TRANSFER
+            if by_transfer and registration.source is Source.PUBLIC:
+                event = (await self._event_cache.find(registration.event)).event
+                if await self._series_reader.is_sold_individually(event):
+                    return registration.status is not RegistrationStatus.EXPIRED
+        return False
+
+    async def _check_transfer(
+        self, record: Record[Booking], booking: Booking, registrations: Sequence[Registration], now_ms: int
+    ) -> int:
+        """Wait until each date is paid or has expired. A bank transfer may cover only some dates, and these
+        stay valid: they may have taken place before the others expire."""
+        deadlines_ms, expired = [], []
+        for registration in registrations:
+            if is_held_until_paid(registration):
+                deadlines_ms.append(max(now_ms, registration.hold_deadline_ms or 0) + _DEADLINE_GRACE_MS)
+            elif registration.status is RegistrationStatus.EXPIRED:
+                expired.append(registration)
+            elif is_incomplete(registration) and not await self._submit(
+                record, registration, ConfirmHold(registration.id)
+            ):
+                return now_ms + _RETRY_MS
+        if deadlines_ms:
+            booking.payment_requested = True
+            return min(now_ms + _TRANSFER_CHECK_MS, *deadlines_ms)
+        await self._mails.notify_released(record.document.organizer, record.id, expired)
+        booking.stage = BookingStage.CONFIRMED
+        return 0
 
     async def _confirm(self, record: Record[Booking], booking: Booking) -> None:
         """Confirm all holds. If one has ended first, as during an outage, the booking is released."""

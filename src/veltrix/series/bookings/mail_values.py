@@ -45,6 +45,7 @@ class BookingHeldMail(DirectMail):
     deadline: str
     amount: str
     url: str
+    bank_transfer: BankTransferView | None = None
 
 
 @dataclass(frozen=True)
@@ -52,6 +53,7 @@ class BookingConfirmedMail(DirectMail):
     """`amount` is what is left to pay. `paid` is empty if nothing was."""
 
     kind = NoticeKind.BOOKING_CONFIRMED
+    has_one_calendar_file = True
     title: str
     card: EventCard
     first_day: str

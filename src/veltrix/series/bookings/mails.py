@@ -7,6 +7,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from functools import partial
+from itertools import starmap
 from typing import Final
 
 from msgspec import UNSET
@@ -21,19 +22,23 @@ from veltrix.commands.booked_occurrences import (
 from veltrix.commands.calendar_sequence import entry_identity, latest_sequence
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain.event import EventSpec
-from veltrix.domain.money.bookings import awaits_payment
+from veltrix.domain.mail.kinds import NoticeKind
+from veltrix.domain.money.bookings import is_held_until_paid
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.notices import was_paid
 from veltrix.domain.passes import cards_of
 from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
+from veltrix.domain.slots.schedule import party_schedule, scheduled_for
 from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.ical import calendar_periods
 from veltrix.formatting.mail_cards import EventCard, dates_card, event_deadline, event_time
+from veltrix.formatting.slot_labels import seat_label
 from veltrix.formatting.spot_labels import ticket_spots_label
 from veltrix.formatting.venues import join_url_for
 from veltrix.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import DirectMailer
-from veltrix.ports.notification.previews import CalendarEntry
+from veltrix.ports.notification.previews import CalendarEntry, ReplacedNotice
 from veltrix.ports.notification.withheld_mails import WithheldMails
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
@@ -96,15 +101,21 @@ class BookingMails:
             for registration in registrations
             if await is_same_person(self._vault, registrations[0], registration)
         ]
-        unpaid = [registration for registration in registrations if awaits_payment(registration)]
+        unpaid = [registration for registration in registrations if is_held_until_paid(registration)]
         if not registrations or (not unpaid and len(booking.dates) <= _SINGLE):
             return
         specs = [
             (await self._event_cache.find(registration.event)).event.spec for registration in registrations
         ]
         booked = sorted(zip(registrations, specs, strict=True), key=lambda pair: pair[1].starts_ms())
-        compose = self._payment_request_mail if unpaid else self._confirmation_mail
-        await self._send(organizer, booked, compose, f"{booking_id} {'held' if unpaid else 'dates'}")
+        if unpaid:
+            await self._send(
+                organizer, booked, self._payment_request_mail, f"{booking_id} held", NoticeKind.HELD
+            )
+        else:
+            await self._send(
+                organizer, booked, self._confirmation_mail, f"{booking_id} dates", NoticeKind.CONFIRMED
+            )
 
     async def notify_released(
         self, organizer: str, booking_id: str, registrations: Sequence[Registration]
@@ -167,6 +178,7 @@ class BookingMails:
         booked: BookedRegistrations,
         compose: Callable[[BookedRegistrations, Formatter], Awaitable[DirectMail]],
         once: str,
+        replaces: NoticeKind | None = None,
     ) -> None:
         """Send a mail to the booking's contact, unless they were erased, got a combined mail instead, or the
         address has bounced or is suppressed."""
@@ -190,6 +202,12 @@ class BookingMails:
         language = await self._mailer.language(person.locale, spec, organizer, first.event)
         fmt = Formatter(language, self._clock.now_ms(), read_later=True)
         mail = replace(await compose(booked, fmt), event=first.event)
+        if replaces:
+            event = replace(
+                (await self._event_cache.find(first.event)).event, spec=scheduled_for(first, spec)
+            )
+            notice = ReplacedNotice(replaces, event, first, person.locale, self._page_url(first))
+            mail = replace(mail, replaces=notice)
         await self._mailer.send(organizer, person.email, person.name, mail, once=once, order=order_of(first))
 
     async def _with_events(self, booked: BookedRegistrations) -> list[BookedOccurrence]:
@@ -211,9 +229,15 @@ class BookingMails:
         ):
             cached = await self._event_cache.latest(registration.event)
             sequence = await latest_sequence(self._queries, cached)
-            identity = entry_identity(registration.id, None, decrypted.person, sequence)
-            join_url = join_url_for(cached.event, registration)
-            entries.append(CalendarEntry(cached.event, *identity, status not in ACTIVE, join_url))
+            uid, sequence = entry_identity(registration.id, None, decrypted.person, sequence)
+            event, join_url = cached.event, join_url_for(cached.event, registration)
+            periods = calendar_periods(event.spec, uid, party_schedule(event.spec, registration))
+            entries += [
+                CalendarEntry(
+                    replace(event, spec=times), own_uid, sequence, is_off or status not in ACTIVE, join_url
+                )
+                for own_uid, times, is_off in periods
+            ]
         return entries
 
     async def _payment_mail(
@@ -253,14 +277,16 @@ class BookingMails:
         return BookingRefundDecidedMail(fmt.language, title, refund, url)
 
     async def _payment_request_mail(self, booked: BookedRegistrations, fmt: Formatter) -> DirectMail:
-        first, spec = booked[0]
+        (first, spec), occurrences = booked[0], await self._with_events(booked)
+        due_minor = total_amount_due(occurrences)
         deadlines_ms = [registration.hold_deadline_ms for registration, _ in booked]
         return BookingHeldMail(
             fmt.language,
             title=_titles(booked, fmt),
             card=_card(booked, fmt),
             deadline=event_deadline(min(filter(None, deadlines_ms), default=fmt.now_ms), spec, fmt),
-            amount=_amount(total_amount_due(await self._with_events(booked)), booked, fmt),
+            amount=_amount(due_minor, booked, fmt),
+            bank_transfer=bank_transfer_view(occurrences, due_minor, fmt),
             url=self._page_url(first),
         )
 
@@ -269,16 +295,15 @@ class BookingMails:
         (first, spec), occurrences = booked[0], await self._with_events(booked)
         due_minor, paid_minor = total_amount_due(occurrences), booking_statement(occurrences).paid_minor
         at_door = first.payment is not UNSET and first.payment.method is PaymentMethod.AT_DOOR
-        dates = [(spec, self._page_url(registration)) for registration, spec in booked]
-        spots = [
-            ticket_spots_label(spec, registration.spots().values(), fmt.language)
-            for registration, spec in booked
+        dates = [
+            (scheduled_for(registration, spec), self._page_url(registration)) for registration, spec in booked
         ]
+        details = [_spots_and_addons(registration, spec, fmt) for registration, spec in booked]
         return BookingConfirmedMail(
             fmt.language,
             title=_titles(booked, fmt),
-            card=dates_card(dates, fmt, spots),
-            first_day=fmt.day(spec.starts_ms(), spec.time_zone),
+            card=dates_card(dates, fmt, details),
+            first_day=fmt.day(dates[0][0].starts_ms(), spec.time_zone),
             amount=_amount(due_minor, booked, fmt),
             amount_label=("at_door" if at_door else "due") if due_minor else "",
             paid=_amount(paid_minor, booked, fmt) if paid_minor else "",
@@ -292,7 +317,7 @@ class BookingMails:
         links = [
             NewLink(
                 url=self._page_url(registration),
-                when=event_time(spec, fmt),
+                when=event_time(scheduled_for(registration, spec), fmt),
                 title=spec.title.best(fmt.language),
                 is_pass=bool(cards_of(spec, registration)),
             )
@@ -310,10 +335,17 @@ def _titles(booked: BookedRegistrations, fmt: Formatter) -> str:
     return ", ".join(dict.fromkeys(spec.title.best(fmt.language) for _, spec in booked))
 
 
-def _card(booked: BookedRegistrations, fmt: Formatter) -> EventCard:
-    return dates_card(
-        [(spec, "") for spec in sorted((spec for _, spec in booked), key=EventSpec.starts_ms)], fmt
+def _spots_and_addons(registration: Registration, spec: EventSpec, fmt: Formatter) -> str:
+    addons = (
+        seat_label(spec, seat.kind, fmt) for seat in registration.seats if seat.addon and seat.has_place
     )
+    spots = ticket_spots_label(spec, registration.spots().values(), fmt.language)
+    return " · ".join(filter(None, (spots, *dict.fromkeys(addons))))
+
+
+def _card(booked: BookedRegistrations, fmt: Formatter) -> EventCard:
+    specs = sorted(starmap(scheduled_for, booked), key=EventSpec.starts_ms)
+    return dates_card([(spec, "") for spec in specs], fmt)
 
 
 def _refund_summary(cancelled: Sequence[BookedOccurrence], fmt: Formatter) -> RefundSummary:

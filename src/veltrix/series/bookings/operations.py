@@ -22,9 +22,12 @@ from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, canoni
 from veltrix.domain import limits
 from veltrix.domain.commands import Envelope, Register
 from veltrix.domain.event import EventSpec
-from veltrix.domain.identifiers import command_id
+from veltrix.domain.identifiers import command_id, partition_of
+from veltrix.domain.money.transfer_calendar import offers_transfer
 from veltrix.domain.outcomes import UNPAID_REFUSALS, Refusal
 from veltrix.domain.registration import PaymentMethod, RegistrationStatus, Source
+from veltrix.domain.rules.changes import Fix
+from veltrix.events.seat_availability import SeatAvailability
 from veltrix.formatting.formats import format_local_datetime
 from veltrix.jobs.system_commands import FENCED
 from veltrix.ports.access import Scope
@@ -42,6 +45,7 @@ from veltrix.schemas.registration_requests import (
 )
 from veltrix.series.bookings.contention import SeatContention
 from veltrix.series.bookings.coordinator import BookingCoordinator
+from veltrix.texts import texts
 from veltrix.web.authentication import require_scope
 from veltrix.web.authorization import Audience
 from veltrix.web.headers import preferred_locale
@@ -66,17 +70,18 @@ class DateIn(msgspec.Struct, forbid_unknown_fields=True):
     answers: Answers = {}
     form_version: FormVersion | None = None
     access_code: Annotated[str, Meta(min_length=1, max_length=200)] | None = None
+    max_total_minor: Annotated[int, Meta(ge=0, le=limits.SHOWN_TOTAL_MAX_MINOR)] | UnsetType = UNSET
 
 
 class BookingBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Register for several events of one organizer, all or nothing. The booking is paid with one online
-    payment or at the door; a course can also be paid by bank transfer. With `invoice`, one invoice covers all
-    dates."""
+    """Register for several events of one organizer, all or nothing. One payment covers all dates, and so
+    does the invoice."""
 
     contact: Contact
     dates: Annotated[list[DateIn], Meta(min_length=1, max_length=limits.BOOKED_DATES_MAX)]
     payment: PaymentMethod | UnsetType = UNSET
     invoice: Buyer | UnsetType = UNSET
+    same_spots: bool | UnsetType = UNSET
 
 
 class DateOut(msgspec.Struct):
@@ -112,7 +117,9 @@ class BookingOperations:
         series_reader: SeriesReader,
         register: RegisterHandler,
         coordinator: BookingCoordinator,
+        availability: SeatAvailability,
     ) -> None:
+        self._availability = availability
         self._queries = ports.queries
         self._clock = ports.clock
         self._contention = SeatContention(ports.queries, coordinator.records, ports.log.identity.generation)
@@ -195,6 +202,10 @@ class BookingOperations:
                 return record is not None and record.value.stage not in _FAILED_STAGES
         return False
 
+    async def accepts_transfer(self, event_id: str) -> bool:
+        """Whether the rules in force let a date that is also sold alone share a bank transfer."""
+        return await self._submitter.gateway.has_rules(partition_of(event_id), Fix.BOOKING_BY_TRANSFER.since)
+
     async def _attempt(
         self, request: HttpRequest, identity: RequestIdentity, entries: list[CachedEvent], body: BookingBody
     ) -> Record[Booking]:
@@ -204,7 +215,7 @@ class BookingOperations:
         request_hash = entries[0].hashes.request(canonical_json(body))
         record = await coordinator.records.get(organizer, booking_id)
         if record is None:
-            await self._admit(request, entries)
+            await self._admit(request, entries, body)
         elif record.value.stage is not BookingStage.RELEASED:
             record = await coordinator.advance(record)
         if record is not None and not _awaits_request(record.value, request_hash):
@@ -215,6 +226,8 @@ class BookingOperations:
                 await self._build_envelope(request, identity, entry, body, envelopes, booking_id)
             )
         await self._set_refund_lead_times(entries, envelopes)
+        if body.same_spots:
+            await self._wish_for_same_spots(entries, envelopes, record)
         for entry, envelope in zip(entries, envelopes, strict=True):
             await self._submitter.gateway.require_rules_for(entry.partition, envelope.body)
         record = record or await coordinator.create(organizer, booking_id, request_hash, envelopes)
@@ -255,6 +268,28 @@ class BookingOperations:
             assert isinstance(envelope.body, Register)
             envelope.body.lead_ms = spec.starts_ms() - first_ms[spec.series.id]
 
+    async def _wish_for_same_spots(
+        self, entries: list[CachedEvent], envelopes: list[Envelope], begun: Record[Booking] | None
+    ) -> None:
+        """Give the dates without a wish the best seats that are free on all dates, if there are enough. A
+        booking that has `begun` continues with the seats that it holds."""
+        commands = [envelope.body for envelope in envelopes if isinstance(envelope.body, Register)]
+        occupancy = await self._availability.common_occupancy([entry.event for entry in entries])
+        pools = [
+            occupancy.hall.pool_of(entries[0].event.spec.category(key)) for key in commands[0].categories
+        ]
+        seated, held = list(filter(None, pools)), begun.value.registrations() if begun else []
+        if held and (registration := await self._queries.registration(held[0].registration)):
+            spots = iter(list(registration.spots().values()))
+        elif seated and occupancy.has_room_for(seated):
+            spots = iter(occupancy.choose(seated))
+        else:
+            return
+        wishes = tuple(pool and next(spots, None) for pool in pools)
+        for command in commands:
+            if not command.spots and len(command.categories) == len(wishes):
+                command.spots = wishes
+
     async def _refusal_faults(self, booking: Booking, language: str) -> list[FieldFault]:
         """One fault for each refused occurrence, with the reason."""
         faults = []
@@ -264,11 +299,7 @@ class BookingOperations:
                 refusal = Refusal.FULL if occurrence.event in booking.sold_out else ""
             if refusal and refusal != FENCED:
                 spec = (await self._event_cache.find(occurrence.event)).event.spec
-                when, why = (
-                    format_local_datetime(spec.starts_local, language),
-                    problem_text(refusal, language),
-                )
-                faults.append(FieldFault(f"/dates/{index}", "date_refused", {"date": when, "why": why.title}))
+                faults.append(_date_fault(index, spec, problem_text(refusal, language).title, language))
         return faults
 
     async def _load_events(self, request: HttpRequest, body: BookingBody) -> list[CachedEvent]:
@@ -293,12 +324,35 @@ class BookingOperations:
             raise invalid_body(*faults)
         return entries
 
-    async def _admit(self, request: HttpRequest, entries: list[CachedEvent]) -> None:
+    async def _admit(self, request: HttpRequest, entries: list[CachedEvent], body: BookingBody) -> None:
         """Raise `Problem` if a new booking of these events is not accepted now."""
         if request.key is None:
             await self._require_whole_course(entries)
+            if len(entries) > 1 and (faults := await self._separate_dates(entries, body, request.language)):
+                raise Problem("dates_refused", errors=faults)
         for entry in entries:
             self._submitter.gateway.admit(entry.partition, entry.event.id, newcomer=True)
+
+    async def _separate_dates(
+        self, entries: list[CachedEvent], body: BookingBody, language: str
+    ) -> list[FieldFault]:
+        """A fault for each event that decides later who gets a seat, or needs a bank transfer of its own."""
+        faults, accounts = [], list[tuple[str, str]]()
+        for index, (entry, occurrence) in enumerate(zip(entries, body.dates, strict=True)):
+            event, spec = entry.event, entry.event.spec
+            is_separate = event.has_pending_draw or spec.needs_approval_for(
+                [seat.category for seat in occurrence.seats]
+            )
+            transfer = spec.payment.transfer if spec.payment else None
+            by_transfer = _payment_method(spec, body.payment, self._clock.now_ms()) is PaymentMethod.TRANSFER
+            if transfer and by_transfer and await self._series_reader.is_sold_individually(event):
+                accounts.append((transfer.iban, spec.categories[0].currency))
+                is_separate = is_separate or accounts[-1] != accounts[0]
+            if is_separate:
+                faults.append(
+                    _date_fault(index, spec, texts(language, "pages")["several_separate"], language)
+                )
+        return faults
 
     async def _require_whole_course(self, entries: list[CachedEvent]) -> None:
         """Raise `Problem` if these events are only a part of a course."""
@@ -324,7 +378,7 @@ class BookingOperations:
         if occurrence.access_code is not None and request.key is None:
             self._typed_codes.find(request, entry, occurrence.access_code)
         spec, is_course = entry.event.spec, not await self._series_reader.is_sold_individually(entry.event)
-        method = _payment_method(spec, body.payment, is_course=is_course)
+        method = _payment_method(spec, body.payment, self._clock.now_ms())
         register_body = RegisterBody(
             body.contact,
             occurrence.seats,
@@ -351,6 +405,8 @@ class BookingOperations:
         )
         assert isinstance(envelope.body, Register)
         envelope.body.booking = booking_id
+        if occurrence.max_total_minor is not UNSET:
+            await self._register.limit_total(entry, envelope, occurrence.max_total_minor)
         await self._register.limit_unpaid(request, entry, envelope, body.contact.email)
         if is_course and method is PaymentMethod.TRANSFER and request.key is None:
             envelope.body.course = True
@@ -376,6 +432,11 @@ class BookingOperations:
         return BookingOut(record.id, record.value.stage, amount_minor, currency, occurrences)
 
 
+def _date_fault(index: int, spec: EventSpec, reason: str, language: str) -> FieldFault:
+    when = format_local_datetime(spec.starts_local, language)
+    return FieldFault(f"/dates/{index}", "date_refused", {"date": when, "why": reason})
+
+
 def _identity_of_attempt(identity: RequestIdentity, attempt: int) -> RequestIdentity:
     return identity if attempt == 1 else replace(identity, key=f"{identity.key}\n{attempt}")
 
@@ -397,15 +458,16 @@ def _retriable_event(booking: Booking) -> str:
 
 
 def _payment_method(
-    spec: EventSpec, chosen: PaymentMethod | UnsetType, *, is_course: bool
+    spec: EventSpec, chosen: PaymentMethod | UnsetType, now_ms: int
 ) -> PaymentMethod | UnsetType:
-    """The chosen payment method. The default is online if offered, otherwise at the door, or a bank transfer
-    for a course that offers nothing else. Unset for events without payment terms."""
+    """The chosen payment method. The default is online if offered, otherwise at the door, otherwise a bank
+    transfer. Unset for events without payment terms."""
     if spec.payment is None:
         return UNSET
     if chosen is not UNSET:
         return chosen
     if spec.payment.online is not None:
         return PaymentMethod.ONLINE
-    by_transfer = is_course and not spec.payment.at_door and spec.payment.transfer is not None
-    return PaymentMethod.TRANSFER if by_transfer else PaymentMethod.AT_DOOR
+    if spec.payment.at_door:
+        return PaymentMethod.AT_DOOR
+    return PaymentMethod.TRANSFER if offers_transfer(spec, now_ms) else UNSET

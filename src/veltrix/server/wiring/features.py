@@ -327,6 +327,7 @@ class BookingParts:
         mails: MailParts,
         registrations: RegistrationParts,
         passes: PassParts,
+        availability: SeatAvailability,
     ) -> None:
         self.coordinator = BookingCoordinator(
             base.ports,
@@ -337,6 +338,7 @@ class BookingParts:
             base.billing.reconciler,
             mails.bookings,
             base.stores.retries,
+            base.stores.series,
         )
         self.operations = BookingOperations(
             base.ports,
@@ -347,6 +349,7 @@ class BookingParts:
             base.stores.series,
             registrations.register,
             self.coordinator,
+            availability,
         )
         self.actions = BookingActions(
             base.ports.queries,
@@ -492,7 +495,6 @@ class Features:
         self.invoices = _invoices(base)
         self.registrations = RegistrationParts(base, self.invoices)
         self.seat_availability = SeatAvailability(base.ports.queries, base.ports.clock, base.event_cache)
-
         self.door_tickets = DoorTicketReader(
             base.ports.vault, base.signer, base.event_cache, base.stores.series, base.booked_occurrences
         )
@@ -506,7 +508,9 @@ class Features:
             base, self.jobs, self.mails, self.registrations, self.invoices, self.bank_refunds.files, alerts
         )
         self.passes = PassParts(base, self.registrations)
-        self.bookings = BookingParts(base, self.jobs.runner, self.mails, self.registrations, self.passes)
+        self.bookings = BookingParts(
+            base, self.jobs.runner, self.mails, self.registrations, self.passes, self.seat_availability
+        )
         self.answer_files = AnswerFiles(base)
         self.corrections = CorrectionOperations(
             base.ports.vault,

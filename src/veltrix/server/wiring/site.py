@@ -8,6 +8,7 @@ from veltrix.server.wiring.foundation import Foundation
 from veltrix.site.common.announcements import HolderAnnouncements
 from veltrix.site.common.pages import Pages
 from veltrix.site.common.transferred_tickets import TransferredTickets
+from veltrix.site.event.code_checks import CodeChecks
 from veltrix.site.event.draw_page import DrawPages
 from veltrix.site.event.embedding import EmbeddedPages
 from veltrix.site.event.event_list import PublicEventListPages
@@ -111,7 +112,7 @@ def site_handlers(base: Foundation, features: Features, pages: Pages) -> list[ob
     )
     return [
         pages,
-        *_event_pages(base, features, pages),
+        *_event_pages(base, features, pages, own_page),
         *_registration_pages(base, features, pages, own_page, friends),
         *_series_pages(base, features, pages, own_page, rebooking),
         *_ticket_pages(base, features, pages),
@@ -122,7 +123,9 @@ def _reservations(base: Foundation, features: Features) -> Reservations:
     return Reservations(base.ports, base.event_cache, base.signer, base.submitter, features.online_payments)
 
 
-def _event_pages(base: Foundation, features: Features, pages: Pages) -> list[object]:
+def _event_pages(
+    base: Foundation, features: Features, pages: Pages, own_page: RegistrationRenderer
+) -> list[object]:
     """The pages before registering."""
     registrations, ports = features.registrations, base.ports
     lists = PublicEventListPages(
@@ -139,23 +142,20 @@ def _event_pages(base: Foundation, features: Features, pages: Pages) -> list[obj
         ports.queries, ports.clock, base.stores.series, pages, lists, features.invoices.details,
         base.stores.payment_accounts,
     )  # fmt: skip
+    codes = CodeChecks(ports.clock, base.event_cache, base.typed_codes)
     events = EventPages(
-        base.ports,
-        base.settings,
-        base.links,
-        base.event_cache,
-        base.submitter.gateway,
-        base.typed_codes,
-        registrations.register,
-        pages,
-        lists,
-        views,
-        _reservations(base, features),
+        ports, base.settings, base.links, base.event_cache, base.submitter.gateway, codes,
+        registrations.register, pages, lists, views, _reservations(base, features),
         features.seat_availability,
-    )
+    )  # fmt: skip
+    bookings = BookingPages(
+        ports, base.settings, base.signer, base.event_cache, pages, own_page, lists.series,
+        features.bookings.operations, views, features.bookings.actions, codes, features.seat_availability,
+    )  # fmt: skip
     return [
         lists,
         events,
+        bookings,
         EmbeddedPages(pages, events),
         InvitationPages(pages, features.invitations.answers, events),
         DrawPages(ports.queries, pages, views, registrations.actions, base.settings),
@@ -259,9 +259,8 @@ def _series_pages(
     own_page: RegistrationRenderer,
     rebooking: RebookingPart,
 ) -> list[object]:
-    """Rebooking, bookings and passes."""
+    """Rebooking and passes."""
     actions, series = features.registrations.actions, features.series
-    occurrences = SeriesPages(base.ports.queries, base.ports.clock, base.links, pages, base.stores.series)
     return [
         RebookingPages(
             base.signer,
@@ -272,19 +271,6 @@ def _series_pages(
             own_page,
             series.rebooking,
             rebooking,
-        ),
-        BookingPages(
-            base.ports,
-            base.settings,
-            base.signer,
-            base.event_cache,
-            pages,
-            own_page,
-            occurrences,
-            features.bookings.operations,
-            features.invoices.details,
-            features.bookings.actions,
-            base.stores.payment_accounts,
         ),
         PassPages(
             base.ports.vault,

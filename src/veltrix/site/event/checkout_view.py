@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
 from itertools import starmap
 from typing import Any, Final, NamedTuple
@@ -16,6 +16,7 @@ from veltrix.domain.events.terms import QuantityDiscount
 from veltrix.domain.money.pricing import (
     AppliedCode,
     Quote,
+    QuoteLine,
     first_step,
     marginal_prices,
     price_steps,
@@ -51,7 +52,7 @@ from veltrix.site.common.ticket_types import (
 from veltrix.site.event.slot_selection import SlotSelection
 from veltrix.texts import texts
 
-DETAILS_FIELD: Final = re.compile(r"name|email|key|again|payment|invoice(\..+)?|q\..+|s[0-9]+\..+")
+_DETAILS_FIELD: Final = re.compile(r"name|email|key|again|payment|invoice(\..+)?|q\..+|s[0-9]+\..+")
 _CHOICE_FIELDS: Final = ("s0.category", "seats", "step")
 """A link with a number of seats, or straight to the details, means the first ticket."""
 _PAST: Final = (CategoryAvailability.FULL, CategoryAvailability.OVER)
@@ -77,7 +78,33 @@ class SummaryLine(NamedTuple):
     price_minor: int
     full_minor: int
     waits: bool
-    has_quantity_discount: bool = False
+    has_quantity_discount: bool
+
+    @classmethod
+    def of(cls, title: str, dates: Sequence[QuoteLine]) -> SummaryLine:
+        """One ticket or add-on, from its line for each date."""
+        price_minor, full_minor = (
+            sum(line.price_minor for line in dates),
+            sum(line.full_minor for line in dates),
+        )
+        return cls(
+            title,
+            1,
+            price_minor,
+            full_minor,
+            dates[0].waits,
+            any(line.has_quantity_discount for line in dates),
+        )
+
+    @staticmethod
+    def counted(lines: Iterable[SummaryLine]) -> list[SummaryLine]:
+        """Merge the lines that are equal."""
+        return [
+            line._replace(
+                quantity=count, price_minor=count * line.price_minor, full_minor=count * line.full_minor
+            )
+            for line, count in Counter(lines).items()
+        ]
 
 
 def quote_form(
@@ -109,6 +136,8 @@ def has_too_low_price(
 class Checkout:
     """A visitor's selection, at the price steps of now. `is_new_code`: the code was entered just now."""
 
+    has_several_dates = False
+
     def __init__(
         self,
         view: EventView,
@@ -119,25 +148,25 @@ class Checkout:
         *,
         is_new_code: bool = False,
     ) -> None:
-        self._view, self._page, self._spec = view, page_view, view.event.spec
-        self._applied, self._fmt = applied, fmt
+        self.view, self.page, self._spec = view, page_view, view.event.spec
+        self.applied, self._fmt = applied, fmt
         self._code = None if applied is None else applied.code
         self._free, self._text = free_by_pool(view), texts(fmt.language, "pages")
         self.values = dict(values)
         self._tickets = self._tickets_on_sale(is_new_code=is_new_code)
-        self._steps = seats_across_steps(self._spec, self._tickets, fmt.now_ms, self._free, self._code)
+        self.steps = seats_across_steps(self._spec, self._tickets, fmt.now_ms, self._free, self._code)
         addons = [addon for addon in page_view.addons if addon.offer in ON_SALE]
-        self._addons_fit = assign_addons(self.values, self._steps, addons)
-        self.slots = SlotSelection(view, self.values, self._steps, fmt)
-        self._quote = quote_form(view, self.values, self._steps, applied, fmt)
+        self._addons_fit = assign_addons(self.values, self.steps, addons)
+        self.slots = SlotSelection(view, self.values, self.steps, fmt)
+        self.quote = quote_form(view, self.values, self.steps, applied, fmt)
 
     def _tickets_on_sale(self, *, is_new_code: bool) -> list[str]:
         """The ticket on sale for each seat, whichever of its price steps the form had. A new seat defaults to
         the previous seat's ticket, and the first seat to the only ticket of the event or of the access code.
         A new code switches as many seats as it covers to its category."""
-        count = requested_seat_count(self.values, self._page.seats_most)
+        count = requested_seat_count(self.values, self.page.seats_most)
         coded = () if self._code is None else self._code.categories
-        on_sale = sorted((ticket.key for ticket in self._page.on_sale), key=lambda key: key not in coded)
+        on_sale = sorted((ticket.key for ticket in self.page.on_sale), key=lambda key: key not in coded)
         first = self.values.get("s0.category")
         if not on_sale or (first == "" and not is_new_code):
             return []
@@ -145,8 +174,8 @@ class Checkout:
         if len(candidates) > 1 and (first == "" or self.values.keys().isdisjoint(_CHOICE_FIELDS)):
             return []
         to_switch = 0
-        if is_new_code and self._applied is not None and on_sale[0] in coded:
-            to_switch = count if self._applied.left is None else self._applied.left
+        if is_new_code and self.applied is not None and on_sale[0] in coded:
+            to_switch = count if self.applied.left is None else self.applied.left
         chosen: list[str] = []
         for index in range(count):
             requested = self.values.get(f"s{index}.category", "")
@@ -154,7 +183,7 @@ class Checkout:
                 requested,
                 *(step.key for step in price_steps(self._spec, first_step(self._spec, requested))),
             ]
-            ticket = next(filter(None, map(self._page.ticket_of, steps)), "")
+            ticket = next(filter(None, map(self.page.ticket_of, steps)), "")
             if index < to_switch and ticket not in coded:
                 ticket = on_sale[0]
             chosen.append(ticket or (chosen[-1] if chosen else on_sale[0]))
@@ -163,7 +192,7 @@ class Checkout:
     @property
     def obstacle(self) -> str:
         """Why this selection cannot be ordered; empty if it can."""
-        most = self._page.seats_most
+        most = self.page.seats_most
         if not self._tickets:
             return str(self._text["no_ticket"])
         if "s0.category" in self.values and requested_seat_count(self.values, most + 1) > most:
@@ -172,7 +201,7 @@ class Checkout:
             return self.slots.entry_fault
         wanted = (
             addon
-            for addon in self._page.addons
+            for addon in self.page.addons
             if whole_number(self.values.get(QUANTITY_PREFIX + addon.key, ""))
         )
         groups = [addon.group for addon in wanted if addon.group]
@@ -180,8 +209,8 @@ class Checkout:
 
     @property
     def entry_groups(self) -> list[SlotGroup]:
-        tickets = [ticket.key for ticket in self._page.on_sale]
-        return SlotPicker(self._view, self._fmt).entry_groups(tickets, set(self.values.values()))
+        tickets = [ticket.key for ticket in self.page.on_sale]
+        return SlotPicker(self.view, self._fmt).entry_groups(tickets, set(self.values.values()))
 
     @property
     def addon_sections(self) -> dict[str | None, list[TicketRow]]:
@@ -194,7 +223,7 @@ class Checkout:
     @property
     def is_one_step(self) -> bool:
         """Whether there is nothing to choose or pay, so that the event page has the form."""
-        page = self._page
+        page = self.page
         if (
             page.closed
             or page.addons
@@ -207,15 +236,15 @@ class Checkout:
 
     @property
     def needs_code(self) -> bool:
-        is_locked = not self._page.on_sale and any(
-            ticket.offer is CategoryAvailability.LOCKED for ticket in self._page.tickets
+        is_locked = not self.page.on_sale and any(
+            ticket.offer is CategoryAvailability.LOCKED for ticket in self.page.tickets
         )
-        return self._applied is None and (self._page.needs_code or is_locked)
+        return self.applied is None and (self.page.needs_code or is_locked)
 
     @cached_property
     def ticket_rows(self) -> list[TicketRow]:
         """One row for each ticket. Its past and later price steps have none."""
-        tickets = [ticket for ticket in self._page.tickets if ticket.offer is not CategoryAvailability.NEXT]
+        tickets = [ticket for ticket in self.page.tickets if ticket.offer is not CategoryAvailability.NEXT]
         current = [
             ticket
             for ticket in tickets
@@ -229,16 +258,16 @@ class Checkout:
         counts = Counter(addon.key for seat in self.seats for addon in seat.addons)
         hidden = (CategoryAvailability.NEXT, CategoryAvailability.OVER)
         return [
-            self._row(addon, counts[addon.key]) for addon in self._page.addons if addon.offer not in hidden
+            self._row(addon, counts[addon.key]) for addon in self.page.addons if addon.offer not in hidden
         ]
 
     def _row(self, category: CategoryView, chosen: int) -> TicketRow:
         steps = [step.key for step in price_steps(self._spec, category.key, self._code)]
-        later = next((ticket for ticket in self._page.tickets if [ticket.key] == steps[1:2]), None)
-        note, most = category.note, self._page.seats_most
+        later = next((ticket for ticket in self.page.tickets if [ticket.key] == steps[1:2]), None)
+        note, most = category.note, self.page.seats_most
         if category.offer is CategoryAvailability.FREE and category.free > limits.FEW_TICKETS_LEFT:
             note = ""
-        if self._page.closed or category.offer not in ON_SALE:
+        if self.page.closed or category.offer not in ON_SALE:
             most = 0
         elif self._spec.waitlist is None:
             last_step = self._spec.category(next(reversed(category.steps), category.key))
@@ -257,7 +286,7 @@ class Checkout:
         seats = seats_across_steps(
             self._spec, [category.key] * count, self._fmt.now_ms, self._free, self._code
         )
-        prices = marginal_prices(self._spec, seats, self._applied, self._fmt.now_ms)
+        prices = marginal_prices(self._spec, seats, self.applied, self._fmt.now_ms)
         if category.addon_to is not None:  # one without a seat costs nothing yet
             prices[category.free :] = [0] * (count - category.free)
         while len(prices) > 1 and prices[-1] == prices[-2]:
@@ -282,9 +311,9 @@ class Checkout:
         """Whether the rows' prices add up to the total. They do not if rows compete for a code's uses or
         share a quantity discount, and a chosen price is asked for later."""
         rows = [row for row in (*self.ticket_rows, *self.addon_rows) if row.most]
-        uses_left = None if self._applied is None else self._applied.left
+        uses_left = None if self.applied is None else self.applied.left
         is_shared = sum(row.category.coded for row in rows) > 1
-        if uses_left is not None and uses_left < self._page.seats_most and is_shared:
+        if uses_left is not None and uses_left < self.page.seats_most and is_shared:
             return False
         if any(len(self._discounted_titles(discount)) > 1 for discount in self._spec.quantity_discounts):
             return False
@@ -293,32 +322,32 @@ class Checkout:
     @property
     def carried(self) -> dict[str, str]:
         """The details that a visitor typed before going back to the tickets."""
-        has_own_field = self._page.seats_most == 1 and not self._page.closed
+        has_own_field = self.page.seats_most == 1 and not self.page.closed
         return {
             name: text
             for name, text in self.values.items()
-            if DETAILS_FIELD.fullmatch(name) and not (name == "s0.category" and has_own_field)
+            if _DETAILS_FIELD.fullmatch(name) and not (name == "s0.category" and has_own_field)
         }
 
     @cached_property
     def offers_addons(self) -> bool:
         """Whether the details ask who gets which add-on."""
-        has_addons = any(line.category.addon_to is not None for line in self._quote.lines)
-        return len(self._steps) > 1 and (has_addons or "extras" in self.values)
+        has_addons = any(line.category.addon_to is not None for line in self.quote.lines)
+        return len(self.steps) > 1 and (has_addons or "extras" in self.values)
 
     @cached_property
     def seats(self) -> list[SeatForm]:
         seats = [
-            seat_form(self.values, index, step, self._page, offers_addons=self.offers_addons)
-            for index, step in enumerate(self._steps)
+            seat_form(self.values, index, step, self.page, offers_addons=self.offers_addons)
+            for index, step in enumerate(self.steps)
         ]
-        return list(starmap(self._with_slots, enumerate(seats))) if self._page.timed_addons else seats
+        return list(starmap(self._with_slots, enumerate(seats))) if self.page.timed_addons else seats
 
     def _with_slots(self, index: int, seat: SeatForm) -> SeatForm:
-        addons = [addon for addon in self._page.timed_addons if addon.fits(seat.category)]
+        addons = [addon for addon in self.page.timed_addons if addon.fits(seat.category)]
         chosen, groups = addon_slots(self.values, index, self._spec), []
         if self.values.get("redraw") != "total":  # the script takes only the summary from that page
-            picker = SlotPicker(self._view, self._fmt)
+            picker = SlotPicker(self.view, self._fmt)
             groups = picker.addon_groups(f"s{index}.t.", seat.category, addons, {slot.key for slot in chosen})
         return seat._replace(
             offered=(*seat.offered, *(addon.key for addon in addons)),
@@ -333,30 +362,24 @@ class Checkout:
         return {f"s{index}.drawn": " ".join(seat.chosen) for index, seat in enumerate(self.seats)}
 
     @cached_property
+    def titles(self) -> dict[str, str]:
+        """The categories that the summary names."""
+        timed = (addon for addon in self.page.timed_addons if addon.full_minor)
+        return {category.key: category.title for category in (*self.page.tickets, *self.page.addons, *timed)}
+
+    @cached_property
     def lines(self) -> list[SummaryLine]:
-        in_order = sorted(self._quote.lines, key=lambda line: line.category.addon_to is not None)
-        titles = {category.key: category.title for category in (*self._page.tickets, *self._page.addons)}
-        titles |= {addon.key: addon.title for addon in self._page.timed_addons if addon.full_minor}
-        counts = Counter(
-            (
-                titles[line.category.key],
-                line.price_minor,
-                line.full_minor,
-                line.waits,
-                line.has_quantity_discount,
-            )
+        in_order = sorted(self.quote.lines, key=lambda line: line.category.addon_to is not None)
+        return SummaryLine.counted(
+            SummaryLine.of(self.titles[line.category.key], [line])
             for line in in_order
-            if line.category.key in titles
+            if line.category.key in self.titles
         )
-        return [
-            SummaryLine(title, count, count * price_minor, count * full_minor, waits, is_discounted)
-            for (title, price_minor, full_minor, waits, is_discounted), count in counts.items()
-        ]
 
     @cached_property
     def price_errors(self) -> dict[str, str]:
         """By field, what is wrong with the prices that the buyer typed. With any, there is no total."""
-        prices, errors = chosen_prices(self.values, self._steps, self._spec, self._fmt.language), {}
+        prices, errors = chosen_prices(self.values, self.steps, self._spec, self._fmt.language), {}
         for index, (seat, price) in enumerate(zip(self.seats, prices, strict=True)):
             category = self._spec.category(seat.category)
             if not (
@@ -374,12 +397,12 @@ class Checkout:
 
     @property
     def total_minor(self) -> int:
-        return self._quote.total_minor
+        return self.quote.total_minor
 
     @cached_property
     def currency(self) -> str:
         """The currency of the total; empty if everything is free, or with several currencies."""
-        on_sale = [*self._page.orderable, *self._page.addons, *self._page.timed_addons]
+        on_sale = [*self.page.orderable, *self.page.addons, *self.page.timed_addons]
         currencies = {category.currency for category in on_sale if category.full_minor or category.choice}
         return currencies.pop() if len(currencies) == 1 else ""
 
@@ -393,36 +416,29 @@ class Checkout:
 
     @property
     def has_payment_step(self) -> bool:
-        pays_ahead = any(way.value != PaymentMethod.AT_DOOR for way in self._page.ways_to_pay)
+        pays_ahead = any(way.value != PaymentMethod.AT_DOOR for way in self.page.ways_to_pay)
         return pays_ahead and self.total_minor > 0 and not (self.waits or self.is_decided_later)
 
     @cached_property
     def applies(self) -> bool:
         """Whether the form makes an application, and no order yet."""
-        return self._spec.needs_approval_for(self._steps)
+        return self._spec.needs_approval_for(self.steps)
 
     @property
     def is_decided_later(self) -> bool:
         """By the organizer or a draw. Nobody chooses how to pay before that."""
-        return self.applies or self._page.enters
+        return self.applies or self.page.enters
 
     @cached_property
     def waits(self) -> bool:
         """Whether ordering now would join the waitlist."""
-        return self._page.waits or self.slots.waits or would_be_waitlisted(self._view, self._steps)
+        return self.page.waits or self.slots.waits or would_be_waitlisted(self.view, self.steps)
 
     @property
     def waits_for_several(self) -> bool:
         """Whether the tickets need several pools, so that another one may fill up meanwhile."""
         return (
-            len(
-                {
-                    pool
-                    for ticket in self._page.orderable
-                    if ticket.key in self._steps
-                    for pool in ticket.pools
-                }
-            )
+            len({pool for ticket in self.page.orderable if ticket.key in self.steps for pool in ticket.pools})
             > 1
         )
 
@@ -430,11 +446,11 @@ class Checkout:
     def seat_rules(self) -> dict[str, Any]:
         """What the form's script needs to tell from the free seats what an order would get. `stepPools` end a
         price step."""
-        orderable = self._page.orderable
+        orderable = self.page.orderable
         return {
             "pools": {ticket.key: ticket.pools for ticket in orderable},
             "stepPools": [pool for ticket in orderable for pool in ticket.steps.get(ticket.key, ())],
-            "waitlist": self._page.waitlist,
-            "strict": self._page.strict,
+            "waitlist": self.page.waitlist,
+            "strict": self.page.strict,
             "timed": bool(self._spec.slot_rows),  # only the server knows which slots are free
         }

@@ -14,18 +14,16 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Sequence
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 import msgspec
 from markupsafe import Markup
 
-from veltrix.commands.code_lookup import AccessCodeLookup
 from veltrix.commands.event_cache import PUBLIC, REGISTER, CachedEvent, EventCache
 from veltrix.commands.gateway import CommandGateway, DecidedCommand
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import RequestIdentity
 from veltrix.domain import limits
-from veltrix.domain.codes import times_used
 from veltrix.domain.commands import Actor, Envelope, Register
 from veltrix.domain.event import Event, EventSpec, EventStatus, QuestionScope
 from veltrix.domain.identifiers import EVENT, SERIES
@@ -34,12 +32,11 @@ from veltrix.domain.money.pricing import (
     Quote,
 )
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.registration import PaymentMethod, Source
+from veltrix.domain.registration import Source
 from veltrix.events.seat_availability import SeatAvailability
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.schedules import describe_days
 from veltrix.kit.seat_maps import SeatMap
-from veltrix.payments.online.accounts import NOT_SET_UP
 from veltrix.ports.queries import EventView
 from veltrix.ports.registration import Ports
 from veltrix.registrations.register import RegisterHandler
@@ -49,7 +46,6 @@ from veltrix.site.common.draw_view import awaits_draw
 from veltrix.site.common.event_summary import event_venue, programme, remote_times
 from veltrix.site.common.event_view import (
     EventPageView,
-    cancellation_policy_text,
     describe_changes,
     event_view,
     terms_fingerprint,
@@ -58,7 +54,6 @@ from veltrix.site.common.forms import (
     QUANTITY_PREFIX,
     apply_quantities,
     copy_first_seat,
-    faults_by_field,
     is_decided,
     lacks_fields,
     register_body_from_form,
@@ -80,7 +75,9 @@ from veltrix.site.common.ticket_types import (
     CategoryAvailability,
     would_be_waitlisted,
 )
+from veltrix.site.event.checkout_rendering import SLOTS_NOTICE, Feedback, offered_page, render_checkout
 from veltrix.site.event.checkout_view import Checkout, has_too_low_price, quote_form
+from veltrix.site.event.code_checks import CODE_MAX_CHARS, NO_CODE, AccessCodeCheck, CodeChecks
 from veltrix.site.event.countdown import countdown_of
 from veltrix.site.event.event_list import PublicEventListPages
 from veltrix.site.event.event_views import EventViews
@@ -89,7 +86,6 @@ from veltrix.site.event.recent_registrations import RecentRegistrationCookie
 from veltrix.site.event.reservations import (
     KEY_ATTEMPTS_MAX,
     Reservations,
-    code_uses_of,
     has_code,
     has_ended_unpaid,
     is_reservation,
@@ -98,43 +94,26 @@ from veltrix.site.event.reservations import (
 )
 from veltrix.site.event.shown_state import counted_seats, edition, shown_state
 from veltrix.site.event.slot_selection import SlotSelection
-from veltrix.site.event.spot_selection import checkout_map, keep_reserved_spots, spot_wishes
-from veltrix.texts import texts
+from veltrix.site.event.spot_selection import checkout_map, keep_reserved_spots
 from veltrix.web.authorization import Audience
 from veltrix.web.headers import is_strong_key
 from veltrix.web.links import Links
 from veltrix.web.multipart import is_multipart
 from veltrix.web.operations import Operation, html_page
-from veltrix.web.problem_codes import STATUS, problem_text
+from veltrix.web.problem_codes import STATUS
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, HttpResponse, Invitee, json_response
 from veltrix.web.url_repair import lenient_query
 
-_CODE_MAX_CHARS: Final = 200
 _DETAILS: Final = "details"
 _TICKETS: Final = "tickets"
 _SELECTION_FIELDS: Final = ("step", "seats", "s0.category", "code", "new_code", "payment", "replaces")
 """With the quantities, what a URL may say."""
 _PERSONAL_FIELDS: Final = frozenset({"code", "new_code", "replaces"})
 """A page whose URL has one of these is never cached."""
-_ATTENDEE_FIELD: Final = re.compile(r"s[0-9]+\.(attendee|email)")
 _PREVIEW_NOTICE: Final = "preview"
 """The `notice` of a page that previews a draft."""
 _PRICE_NOTICE: Final = "price_now"
-_SLOTS_NOTICE: Final = "check_slots"
-
-
-class AccessCodeCheck(NamedTuple):
-    """The result of checking the entered access code: the usable code, or a problem code in `fault`. `stops`:
-    the form must not be submitted with this code. `is_new`: it was entered just now."""
-
-    applied: AppliedCode | None = None
-    fault: str = ""
-    stops: bool = False
-    is_new: bool = False
-
-
-NO_CODE: Final = AccessCodeCheck()
 
 
 class EventPages:
@@ -145,7 +124,7 @@ class EventPages:
         links: Links,
         event_cache: EventCache,
         gateway: CommandGateway,
-        typed_codes: AccessCodeLookup,
+        codes: CodeChecks,
         intake: RegisterHandler,
         pages: Pages,
         lists: PublicEventListPages,
@@ -158,7 +137,7 @@ class EventPages:
         self._links = links
         self._event_cache = event_cache
         self._gateway = gateway
-        self._typed_codes = typed_codes
+        self._codes = codes
         self._lists = lists
         self._register_handler = intake
         self._pages = pages
@@ -197,7 +176,7 @@ class EventPages:
         values.pop("replaces", None)
         apply_quantities(values, view.event.spec)
         keep_reserved_spots(values, view.event.spec, request.last_order)
-        code = await self._check_access_code(request, view, values)
+        code = await self._codes.check(request, view, values)
         return self._render(request, view, values, code=code, step=step)
 
     async def _view(self, request: HttpRequest, values: dict[str, str], *, recent: bool = False) -> EventView:
@@ -215,7 +194,7 @@ class EventPages:
         query = lenient_query(request.scope)
         proof = {"key": key, "replaces": query.get("replaces", "")}
         event = (await self._view(request, proof, recent=True)).event
-        notice = self._reservations.notice(request.last_order, event, query.get("code", "")[:_CODE_MAX_CHARS])
+        notice = self._reservations.notice(request.last_order, event, query.get("code", "")[:CODE_MAX_CHARS])
         if notice is None:
             return HttpResponse(204, b"")
         path = f"/e/{event.organizer}/{event.spec.slug}"
@@ -262,7 +241,7 @@ class EventPages:
         if request.few_dates == 0:
             return self._render(request, view, values, status=409)
         added = apply_quantities(values, view.event.spec)
-        code = await self._check_access_code(request, view, values)
+        code = await self._codes.check(request, view, values)
         if RERENDER_FIELD in values or code.is_new:
             redraw = values.get(RERENDER_FIELD, "")
             copy_first_seat(values, redraw, view.event.spec.categories)
@@ -304,7 +283,7 @@ class EventPages:
         current = quote_form(view, values, tickets, code.applied, fmt)
         slots = SlotSelection(view, values, tickets, fmt)
         if slots.entry_fault or slots.faults:
-            notice = _SLOTS_NOTICE
+            notice = SLOTS_NOTICE
         elif _has_other_steps(current, tickets) or (current.total_minor > shown_minor and not code.fault):
             notice = _PRICE_NOTICE
         elif values.get("gets") == "seat" and (
@@ -319,7 +298,7 @@ class EventPages:
             if is_decided(problem):
                 values["key"] = next_idempotency_key(values["key"])
                 view = await self._view(request, values)  # free seats may have changed
-                code = await self._check_access_code(request, view, values)
+                code = await self._codes.check(request, view, values)
                 latest = quote_form(view, values, tickets, code.applied, self._pages.formatter(request))
                 is_dearer = problem.code == Refusal.PRICE_REFUSED and latest.total_minor > shown_minor
                 if problem.code != "key_reused" and (is_dearer or _has_other_steps(latest, tickets)):
@@ -380,35 +359,6 @@ class EventPages:
             sources=sources,
             query=repr((sorted(selection.items()), forces_light_theme(request))),
         )
-
-    async def _check_access_code(
-        self, request: HttpRequest, view: EventView, values: dict[str, str]
-    ) -> AccessCodeCheck:
-        """Check the access code in the form; one that was just entered replaces it. Wrong codes are
-        counted."""
-        entered = values.pop("new_code", "").strip()
-        if entered:
-            values["code"] = entered
-        check = await self._look_up_code(request, view, values.get("code", "").strip()[:_CODE_MAX_CHARS])
-        return check._replace(is_new=bool(entered) or values.get(RERENDER_FIELD) == "code")
-
-    async def _look_up_code(self, request: HttpRequest, view: EventView, text: str) -> AccessCodeCheck:
-        spec = view.event.spec
-        if not text or not (spec.access_codes or spec.code_batches):
-            return AccessCodeCheck()
-        entry = await self._event_cache.find(view.event.id)
-        try:
-            code = self._typed_codes.find(request, entry, text)
-        except Problem as problem:
-            return AccessCodeCheck(fault=problem.code, stops=True)
-        if code is None or (code.valid is not None and not code.valid.contains(self._ports.clock.now_ms())):
-            return AccessCodeCheck(fault=Refusal.ACCESS_CODE_INVALID.value, stops=code is None)
-        used = times_used(view.code_uses, code.hash) - code_uses_of(request.last_order, code.hash)
-        uses_left = None if code.uses is None else code.uses - max(0, used)
-        if uses_left is not None and uses_left <= 0:
-            # Do not block the form: it may be a resubmission of the one that used the code up.
-            return AccessCodeCheck(fault=Refusal.ACCESS_CODE_USED_UP.value)
-        return AccessCodeCheck(AppliedCode(code, uses_left))
 
     def _would_be_waitlisted(
         self, request: HttpRequest, view: EventView, code: AccessCodeCheck, tickets: Sequence[str]
@@ -552,12 +502,7 @@ class EventPages:
         ordered. `everybody`: render for the cache, without a key."""
         event, fmt = self._pages.translated(request, view.event), self._pages.formatter(request)
         values = _with_invitee(values, request.invitee)
-        may_wait = event.spec.waitlist is not None and view.waiting < event.spec.waitlist.size
-        page_view = event_view(
-            event, fmt.language, fmt.now_ms, view.pools, view.waiting, code.applied, may_wait=may_wait
-        )
-        page_view = _adjust_view(request, page_view, values, fmt.language, event.spec, fmt.now_ms)
-        errors, earlier = _field_errors(problem, code, fmt.language), _earlier_registration_time(values)
+        page_view = offered_page(request, event, view, values, code.applied, fmt)
         checkout = Checkout(view, page_view, values, code.applied, fmt, is_new_code=code.is_new)
         obstacle = checkout.obstacle if step == _DETAILS and not (page_view.closed or code.is_new) else ""
         has_form = checkout.is_one_step and not _shows_seats_only(request)
@@ -568,40 +513,27 @@ class EventPages:
         countdown = None
         if not (notice == _PREVIEW_NOTICE or request.course or event.spec.invited_only):
             countdown = countdown_of(page_view, event.spec, fmt, has_form=has_form or is_details)
-        may_refresh = request.method != "POST" and not errors  # asking again must not repeat an attempt
-        response = self._pages.page(
+        may_refresh = request.method != "POST" and not code.fault  # asking again must not repeat an attempt
+        return render_checkout(
+            self._pages,
             request,
             "details.html" if is_details else "event.html",
-            event=page_view,
-            checkout=checkout,
+            checkout,
+            Feedback(status, notice, obstacle, problem, code.fault),
+            everybody=everybody,
             seat_map=seat_map,
-            wishes=spot_wishes(values, event.spec, fmt.language),
             has_form=has_form or is_details,
             **self._event_context(request, event, page_view, is_preview=notice == _PREVIEW_NOTICE),
             terms=terms_fingerprint(view.event.spec),
             locale=self._pages.mail_locale(request, view.event),
-            key="" if everybody else self._idempotency_key(values),
             countdown=countdown,
             reservation=self._reservations.notice(request.last_order, event, values.get("code", "")),
             shows=shown_state(view, fmt.now_ms, counted, with_seats=not is_details) if may_refresh else None,
             counted=counted,
             offers_change=is_details,
             waiting=0 if page_view.enters else view.waiting,
-            is_posted=request.method == "POST",
-            applied=code.applied,
-            values=checkout.values,
-            errors=checkout.price_errors | errors,
             changes=self._changed_terms(request, values, view.event),
-            notice=texts(fmt.language, "pages")[notice] if notice else obstacle,
-            shows_slot_faults=notice == _SLOTS_NOTICE,
-            is_ordered=notice == "sent_before",
-            waits=checkout.waits or notice == "waits_now",
-            earlier=fmt.time(int(earlier), event.spec.time_zone) if earlier else "",
-            again=earlier or values.get("again", ""),
-            problem=None if problem is None else problem.body(fmt.language, request.trace_id),
         )
-        response.status = status if problem is None else problem.status
-        return response if everybody else _kept_by_browser(response)
 
     def _event_context(
         self, request: HttpRequest, event: Event, page_view: EventPageView, *, is_preview: bool
@@ -621,9 +553,6 @@ class EventPages:
             "is_preview": is_preview,
             "seats_only": _shows_seats_only(request),
             "reserves": event.spec.payment is not None and event.spec.payment.online is not None,
-            "caution": ""
-            if page_view.closed or (request.caution == NOT_SET_UP and page_view.ways_to_pay)
-            else request.caution,
             "few_dates": request.few_dates,
             "of_course": request.course is not None,
             "others": request.series_path,
@@ -637,13 +566,8 @@ class EventPages:
             "remote": remote_times(event.spec, self._pages.formatter(request)),
             "programme": programme(event.spec, self._pages.formatter(request)),
             "head": event_head(event, page_view, language, branding, self._links),
-            "invoices": request.invoices,
             "cover": Markup(cover_svg(event.id, branding.colour)),  # noqa: S704 - contains no user input
         }
-
-    def _idempotency_key(self, values: dict[str, str]) -> str:
-        key = values.get("key", "")
-        return key if is_strong_key(key) else self._pages.new_idempotency_key()
 
     def _changed_terms(self, request: HttpRequest, values: dict[str, str], event: Event) -> list[str]:
         """One sentence for each change of the event since the form was shown."""
@@ -676,51 +600,6 @@ def _shown_total_minor(
     if applied is not None and applied.left is not None:
         applied = applied._replace(left=max(applied.left, whole_number(values.get("code_left", "")) or 0))
     return quote_form(view, values, tickets, applied, fmt).total_minor
-
-
-def _adjust_view(
-    request: HttpRequest,
-    page_view: EventPageView,
-    values: dict[str, str],
-    language: str,
-    spec: EventSpec,
-    now_ms: int,
-) -> EventPageView:
-    """Adjust the view for courses, passes, the payment methods that really work, and names already
-    entered."""
-    if request.course is not None:
-        closed = page_view.closed or texts(language, "pages")["several_whole_only"]
-        cancellation_policy = cancellation_policy_text(spec, language, now_ms, request.course)
-        full = texts(language, "pages")["offer_full"]  # a course has no waitlist
-        tickets = [
-            ticket._replace(note=full)
-            if ticket.offer is CategoryAvailability.WAITLIST and ticket.note
-            else ticket
-            for ticket in page_view.tickets
-        ]
-        page_view = page_view._replace(closed=closed, returning=cancellation_policy, tickets=tickets)
-    if spec.invited_only and (page_view.full or page_view.opens or not page_view.closed):
-        closed = texts(language, "pages")["invitation"]["only"]
-        page_view = page_view._replace(closed=closed, full=False, opens="", opens_in_ms=0)
-    if request.few_dates == 0:
-        page_view = page_view._replace(closed=texts(language, "pages")["card_no_more"])
-    if request.caution == NOT_SET_UP:
-        options = [option for option in page_view.ways_to_pay if option.value != PaymentMethod.ONLINE]
-        page_view = page_view._replace(ways_to_pay=options)
-    if spec.payment is not None and not (page_view.ways_to_pay or page_view.closed):
-        reason = request.caution or ("transfers_ended" if spec.payment.transfer else "")
-        if reason and not any(not category.price_minor or category.choice for category in page_view.on_sale):
-            page_view = page_view._replace(closed=texts(language, "pages")[reason])
-    if any(_ATTENDEE_FIELD.fullmatch(name) and text for name, text in values.items()):
-        page_view = page_view._replace(names=True)  # typed before the organizer stopped asking
-    return page_view
-
-
-def _kept_by_browser(response: HttpResponse) -> HttpResponse:
-    """So that the back button shows the form as it was submitted."""
-    response.private = False
-    response.headers.append((b"cache-control", b"private, no-cache"))
-    return response
 
 
 def _with_invitee(values: dict[str, str], invitee: Invitee | None) -> dict[str, str]:
@@ -771,21 +650,6 @@ def _new_seats_need_input(values: dict[str, str], added: Sequence[int], spec: Ev
     return asks_names or any(
         question.required for category in categories for question in seat_questions(spec.form, (category,))
     )
-
-
-def _field_errors(problem: Problem | None, code: AccessCodeCheck, language: str) -> dict[str, str]:
-    """The error messages by form field, including that of the access code."""
-    errors = faults_by_field(problem, language)
-    if code.fault:
-        errors["new_code"] = problem_text(code.fault, language).title
-    return errors
-
-
-def _earlier_registration_time(values: dict[str, str]) -> str:
-    """The timestamp of the registration that the duplicate warning mentions; empty for no warning."""
-    if RERENDER_FIELD in values and re.fullmatch("[0-9]{1,15}", values.get("again", "")):
-        return values["again"]  # repeat the duplicate warning after a change of language
-    return values.get("registered", "")
 
 
 def _choices(query: dict[str, str]) -> dict[str, str]:

@@ -70,14 +70,14 @@ class EventViews:
         first = await self._series_reader.first_of_course(view.event)
         course = None if first is None else Course.beginning_with(first.spec)
         self._remember(event_address(request), view, course)
-        return await self._prepare(request, view, course)
+        return await self.prepare(request, view, course)
 
     async def recent(self, request: HttpRequest) -> EventView:
         """Like `view`, but from memory: of all who ask within a second, at most one reads the ledger."""
         address = event_address(request)
         known = self._recent.get(address)
         if known is not None and self._clock.monotonic_s() < known.until_s:
-            return await self._prepare(request, known.view, known.course)
+            return await self.prepare(request, known.view, known.course)
         if known is not None:
             self._remember(address, known.view, known.course)
         try:
@@ -93,7 +93,7 @@ class EventViews:
         if len(self._recent) > limits.PAGES_CACHED:
             self._recent.popitem(last=False)
 
-    async def _prepare(self, request: HttpRequest, view: EventView, course: Course | None) -> EventView:
+    async def prepare(self, request: HttpRequest, view: EventView, course: Course | None) -> EventView:
         request.use_event_languages(view.event.spec)
         await self._pages.load_branding(request, view.event.organizer, view.event.id)
         details = await self._details.offered(view.event.organizer)

@@ -17,10 +17,9 @@ from typing import Any, Final, NamedTuple
 from markupsafe import Markup
 
 from veltrix.domain import limits
-from veltrix.domain.codes import locked_categories
 from veltrix.domain.event import Event, EventSpec, EventStatus, Text
 from veltrix.domain.identifiers import SERIES
-from veltrix.domain.money.pricing import Quote, TicketChoice, first_step, quote
+from veltrix.domain.money.pricing import AppliedCode, TicketChoice, first_step, quote
 from veltrix.domain.money.transfer_calendar import offers_transfer
 from veltrix.formatting.formats import local_day
 from veltrix.formatting.formatter import Formatter
@@ -44,7 +43,7 @@ from veltrix.site.common.event_summary import RemoteTimes, remote_times
 from veltrix.site.common.event_view import EventPageView, event_view
 from veltrix.site.common.page_cache import RenderedPage
 from veltrix.site.common.pages import Pages
-from veltrix.site.common.ticket_types import free_by_pool
+from veltrix.site.common.ticket_types import CategoryView, free_by_pool
 from veltrix.site.event.page_metadata import EventHead, series_head
 from veltrix.texts import texts
 from veltrix.web.links import Links
@@ -153,7 +152,7 @@ class SeriesPages:
             venue=common_value([row.venue for row in next_rows]),
             next=next_rows[:_NEXT_LISTED_MAX] if next_free else [],
             first=next((row for row in next_rows if row.free), None),
-            several=len(next_free) > 1 and allows_booking(candidates[0].event.spec, now_ms, whole=False),
+            several=len(next_free) > 1,
             whole=course_state,
             over=not next_free and await self._is_over(series),
             course=self._course_view(request, course) if course else None,
@@ -322,7 +321,7 @@ class SeriesPages:
             return ""
         now_ms = self._clock.now_ms()
         if course:
-            return "free" if allows_booking(course[0].event.spec, now_ms, whole=True) else "ask"
+            return "free" if allows_booking(course[0].event.spec, now_ms) else "ask"
         upcoming = upcoming_occurrences(series, now_ms)
         upcoming_numbers = {occurrence.number for occurrence in upcoming}
         for occurrence in series.dates:
@@ -373,12 +372,12 @@ class SeriesPages:
         event = event_view(
             self._pages.translated(request, occurrences[0].event), language, now_ms, occurrences[0].pools
         )
-        prices = booking_prices(event, occurrences, language, now_ms)
+        without_code, fmt = [(view, None) for view in occurrences], self._pages.formatter(request)
         rows = [self._occurrence_view(request, occurrence, "free") for occurrence in occurrences]
         return CourseView(
             rows,
             len({(row.time, row.venue) for row in rows}) > 1,
-            [(ticket.title, prices[ticket.key]) for ticket in event.on_sale],
+            [(ticket.title, course_price(ticket, without_code, fmt)) for ticket in event.on_sale],
         )
 
     async def _next_occurrences(
@@ -493,40 +492,24 @@ def _calendar_days(month: date) -> list[int]:
     return [0] * first_weekday + list(range(1, days + 1))
 
 
-def quote_occurrence(occurrence: EventView, tickets: Sequence[TicketChoice], now_ms: int) -> Quote:
-    """What these tickets cost at one occurrence, which has prices and price steps of its own."""
-    spec = occurrence.event.spec
-    from_first = [ticket._replace(category=first_step(spec, ticket.category)) for ticket in tickets]
-    return quote(spec, from_first, now_ms, free_by_pool(occurrence))
+def course_price(
+    category: CategoryView, occurrences: Sequence[tuple[EventView, AppliedCode | None]], fmt: Formatter
+) -> str:
+    """The price of one ticket or add-on for all these occurrences, each with its own price steps and code."""
+    total_minor = 0
+    for view, applied in occurrences:
+        choice = TicketChoice(first_step(view.event.spec, category.key))
+        total_minor += quote(view.event.spec, [choice], fmt.now_ms, free_by_pool(view), applied).total_minor
+    return fmt.money(total_minor, category.currency) if total_minor else category.price
 
 
-def booking_prices(
-    event: EventPageView, occurrences: Sequence[EventView], language: str, now_ms: int
-) -> dict[str, str]:
-    """The formatted total price of one of each ticket for all these occurrences."""
-    sums = {
-        ticket.key: sum(
-            quote_occurrence(occurrence, [TicketChoice(ticket.key)], now_ms).total_minor
-            for occurrence in occurrences
-        )
-        for ticket in event.on_sale
-    }
-    return {
-        ticket.key: Formatter(language, now_ms).money(sums[ticket.key], ticket.currency)
-        if sums[ticket.key] and len(occurrences) > 1
-        else ticket.price
-        for ticket in event.on_sale
-    }
-
-
-def allows_booking(spec: EventSpec, now_ms: int, *, whole: bool) -> bool:
-    """Whether several occurrences can be booked at once: no access code is required, and paid tickets can be
-    paid online or at the door. A `whole` course can also be paid by bank transfer, while there is time for
-    that."""
+def allows_booking(spec: EventSpec, now_ms: int) -> bool:
+    """Whether the tickets are free, or can still be paid in some way."""
     terms, has_price = spec.payment, any(category.price_minor for category in spec.categories)
-    needs_addons = any(category.valid_days == () for category in spec.categories)  # bookings have none
-    if "" in locked_categories(spec) or (needs_addons and not whole):
-        return False
-    if not has_price or terms is None or terms.at_door or terms.online is not None:
-        return True
-    return whole and offers_transfer(spec, now_ms)
+    return (
+        not has_price
+        or terms is None
+        or terms.at_door
+        or terms.online is not None
+        or offers_transfer(spec, now_ms)
+    )

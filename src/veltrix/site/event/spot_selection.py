@@ -61,7 +61,7 @@ def checkout_map(
     for field, category, pool in _seated_tickets(spec, occupancy.hall, values):
         titles[field] = category.title.best(language)
         pools.append(pool)
-    if not pools or any(occupancy.free_in(pool) < pools.count(pool) for pool in pools):
+    if not pools or not occupancy.has_room_for(pools):
         return None
     spots = occupancy.choose(pools, [values.get(field) for field in titles])
     tickets = list(map(MapTicket, titles, titles.values(), spots))

@@ -17,9 +17,10 @@ from veltrix.commands.booked_occurrences import (
 from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
-from veltrix.domain.money.bookings import awaits_payment, is_incomplete
+from veltrix.domain.money.bookings import is_incomplete
 from veltrix.domain.money.refunds import may_return_moved
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
+from veltrix.domain.slots.schedule import scheduled_for
 from veltrix.domain.statement import holder_statement
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.spot_labels import ticket_spots_label
@@ -106,7 +107,7 @@ def _expired_occurrences(
         for occurrence in occurrences
         if occurrence.registration.status is current.status is RegistrationStatus.EXPIRED
     ]
-    return [format_start(occurrence.event, fmt) for occurrence in expired if len(expired) > 1]
+    return [_ticket_start(occurrence, fmt) for occurrence in expired if len(expired) > 1]
 
 
 class BookingPart:
@@ -152,9 +153,7 @@ class BookingPart:
         )
         if is_course and active[0] not in cancellable:  # the course has begun
             cancellable, refund = [], ""
-        cancellable_times = [
-            format_start(occurrence.event, self._fmt(language)) for occurrence in cancellable
-        ]
+        cancellable_times = [_ticket_start(occurrence, self._fmt(language)) for occurrence in cancellable]
         current, terms = BookedOccurrence(registration, subject.entry.event), ""
         if is_course and current.is_active:
             this, first = (
@@ -210,7 +209,7 @@ class BookingPart:
         link = self._signer.link(occurrence.registration.id, occurrence.registration.holder)
         spots = occurrence.registration.spots().values() if occurrence.is_active else ()
         return OccurrenceLink(
-            format_start(occurrence.event, self._fmt(language)),
+            _ticket_start(occurrence, self._fmt(language)),
             link,
             occurrence.is_event_cancelled,
             ticket_spots_label(occurrence.event.spec, spots, language),
@@ -247,15 +246,11 @@ class BookingPart:
         """The button's label: the amount and number of occurrences that one online payment covers. Empty
         if nothing can be paid online."""
         occurrences, transferred = order.held, dict[str, int]()
-        payable = [
-            occurrence
-            for occurrence in occurrences
-            if occurrence.is_active and awaits_payment(occurrence.registration)
-        ]
-        if not is_incomplete(payer):
-            unpaid = await self._purchases.unpaid(payer, occurrences)
-            payable = [occurrence for occurrence in occurrences if occurrence.registration in unpaid]
-            transferred = order.transferred_due()
+        if is_incomplete(payer):
+            unpaid = await self._purchases.held(occurrences)
+        else:
+            unpaid, transferred = await self._purchases.unpaid(payer, occurrences), order.transferred_due()
+        payable = [occurrence for occurrence in occurrences if occurrence.registration in unpaid]
         if not payable:
             return ""
         others = [occurrence for occurrence in order.transferred if occurrence.registration.id in transferred]
@@ -269,6 +264,12 @@ class BookingPart:
 
 def format_start(event: Event, fmt: Formatter) -> str:
     return fmt.when(event.spec.starts_ms(), event.spec.time_zone)
+
+
+def _ticket_start(occurrence: BookedOccurrence, fmt: Formatter) -> str:
+    """The start of an occurrence for its tickets, which may have an entry time."""
+    spec = scheduled_for(occurrence.registration, occurrence.event.spec)
+    return fmt.when(spec.starts_ms(), spec.time_zone)
 
 
 def _bank_transfer(order: OrderOccurrences, fmt: Formatter) -> BankTransferView | None:

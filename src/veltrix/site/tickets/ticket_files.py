@@ -8,12 +8,11 @@ from typing import Any, Final
 from veltrix.commands.calendar_sequence import entry_identity, latest_sequence
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
-from veltrix.domain.slots.schedule import as_scheduled, slots_span
+from veltrix.domain.slots.schedule import as_scheduled
 from veltrix.formatting.formats import format_event_time
 from veltrix.formatting.ical import (
     build_calendar_entry,
-    calendar_days,
-    calendar_slots,
+    calendar_periods,
     new_calendar,
     utc_datetime,
 )
@@ -77,9 +76,7 @@ class TicketDownloads:
         latest = await latest_sequence(self._queries, subject.entry)
         uid, sequence = entry_identity(subject.registration.id, subject.seat, tickets.person, latest)
         calendar = new_calendar("PUBLISH")
-        schedule = tickets.schedule
-        days = [] if slots_span(schedule) else calendar_days(as_scheduled(spec, schedule), uid)
-        for day_uid, day, cancelled in (*days, *calendar_slots(spec, uid, schedule)):
+        for day_uid, day, cancelled in calendar_periods(spec, uid, tickets.schedule):
             entry = build_calendar_entry(
                 sanitize_multiline(day.title.best(language)),
                 sanitize_multiline(day.venue.best(language)) if day.venue else None,

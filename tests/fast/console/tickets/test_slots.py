@@ -166,9 +166,8 @@ async def test_a_museum_sells_entry_times_on_all_its_dates():
         path = f"/e/acme/{series}/dates"
         page = (await house.public.get(f"{path}?all=1&n.std=1")).text
         assert 'value="entry/4"' in page
-        await house.public.post(
-            path, data=form_of(page) | {"name": "Cy", "email": "cy@example.org", "slot": "entry/4"}
-        )
+        page = (await house.public.get(f"{path}?all=1&n.std=1&slot=entry/4")).text
+        await house.public.post(path, data=form_of(page) | {"name": "Cy", "email": "cy@example.org"})
         slots = (await house.public.get(f"/v1/events/{last['event']}/slots")).json()["items"]
         assert [slot["taken"] for slot in slots[:4]] == [0, 0, 2, 1]
         house.clock.now_ms = lambda: instant_ms("2031-10-04T20:10", "Europe/Berlin")

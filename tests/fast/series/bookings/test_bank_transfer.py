@@ -46,7 +46,7 @@ async def test_what_an_invoice_lacks_is_said_only_at_its_fields():
         form |= {f"d.{each}": "1" for each in events} | {"invoice.vat_id": "DE1"}
         page = (await house.public.post(f"/e/acme/{series}/dates", data=form)).text
         assert re.search(r'id="invoice\.\w+-error">\w', page)
-        assert re.search(r"<p>\s*Please check the marked fields.\s*</p>", page)
+        assert re.search(r"</b> Please check the marked fields.\s*</p>", page)
 
 
 async def test_a_banks_file_pays_for_all_dates_once():
@@ -197,9 +197,9 @@ async def test_the_organizer_reminds_of_the_whole_sum_and_records_it():
         assert [(each["source"], each["amount_minor"]) for each in last["money"]] == [("transfer", 2500)]
 
 
-async def test_dates_that_are_sold_alone_are_not_booked_together_by_transfer():
+async def test_under_rules_12_dates_that_are_sold_alone_share_no_transfer():
     """They would be confirmed without their money, and single ones are not."""
-    async with a_house() as house:
+    async with a_house(rules_version=12) as house:
         refused = await book(house, booking(await open_dates(house, [3, 3], **PRICED), payment="transfer"))
         assert refused.json()["type"].endswith("dates_refused")
 

@@ -339,11 +339,11 @@ async def test_people_choose_how_to_pay_for_a_course():
 
 
 async def test_nobody_has_a_transferred_course_before_it_is_paid():
-    """One payment for several dates is made online or at the door."""
+    """Its dates are held, unlike those that are paid at the door."""
     async with a_house() as house:
         events = await open_dates(house, [3, 3], **(BY_TRANSFER | {"categories": EVENT["categories"]}))
+        await house.adopted()
         made = await book(house, booking(events, payment="transfer"))
-        assert made.status_code == 409, made.text
-        assert [await free_seats(house, event) for event in events] == [3, 3]
+        assert [date["status"] for date in made.json()["dates"]] == ["held", "held"]
         at_the_door = await book(house, booking(events, "Bo"))
         assert at_the_door.json()["state"] == "confirmed"

@@ -98,12 +98,16 @@ class Site:
         finally:
             self.loop.run_until_complete(stack.aclose())
 
+    def fetch(self, method: str, path: str, **options: Any) -> httpx.Response:
+        """A response that is not recorded."""
+        return self.loop.run_until_complete(self._client.request(method, path, **options))
+
     def send(
         self, method: str, path: str, *, remark: str = "", settle: bool = True, **options: Any
     ) -> httpx.Response:
         """Record a request's response. After a change, also wait for its webhooks and mails."""
         self.loop.skip(0.01)
-        response = self.loop.run_until_complete(self._client.request(method, path, **options))
+        response = self.fetch(method, path, **options)
         headers = {name: response.headers[name] for name in HEADERS if name in response.headers}
         observation = {"status": response.status_code, "headers": headers, "body": _content(response)}
         if settle and method != "GET":

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from tests.support.released.behaviour import manual, operations, seeded, shop, venues
+from tests.support.released.behaviour import bookings, manual, operations, seeded, shop, venues
 from tests.support.released.behaviour.site import Site
 
 Part = Callable[[Site], None]
@@ -117,6 +117,7 @@ def stories(api_manual: Path, seeds: list[int]) -> dict[str, list[Part]]:
         "commands": [commands],
         "corrected invoice": [transfer_invoiced_ticket, correct_invoice],
         "cancelled event": [cancel_event, shop.read_everything],
+        "bookings": [bookings.begin_bookings, bookings.finish_bookings],
         "seats": [venues.sell_seats, venues.change_seats],
         "slots": [venues.book_slots, venues.change_slots],
         "uploads": [venues.upload_files, venues.erase_files],

@@ -1,0 +1,145 @@
+"""Renders a step of the checkout, for one date or for several."""
+
+from __future__ import annotations
+
+import re
+from typing import Any, Final, NamedTuple
+
+from veltrix.domain.event import Event
+from veltrix.domain.money.pricing import (
+    AppliedCode,
+)
+from veltrix.domain.registration import PaymentMethod
+from veltrix.formatting.formatter import Formatter
+from veltrix.payments.online.accounts import NOT_SET_UP
+from veltrix.ports.queries import EventView
+from veltrix.site.common.event_view import (
+    EventPageView,
+    cancellation_policy_text,
+    event_view,
+)
+from veltrix.site.common.forms import (
+    faults_by_field,
+    whole_number,
+)
+from veltrix.site.common.pages import (
+    RERENDER_FIELD,
+    Pages,
+)
+from veltrix.site.common.ticket_types import (
+    CategoryAvailability,
+)
+from veltrix.site.event.checkout_view import Checkout
+from veltrix.site.event.spot_selection import spot_wishes
+from veltrix.texts import texts
+from veltrix.web.headers import is_strong_key
+from veltrix.web.problem_codes import problem_text
+from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpRequest, HttpResponse
+
+SLOTS_NOTICE: Final = "check_slots"
+_ATTENDEE_FIELD: Final = re.compile(r"s[0-9]+\.(attendee|email)")
+_ONE_DATE_ONLY: Final = dict.fromkeys(
+    ("countdown", "reservation", "changes", "schedule", "few_dates", "is_preview", "seats_only", "waiting")
+)
+"""The template variables that are empty for several dates."""
+
+
+class Feedback(NamedTuple):
+    """Why a step is shown again. `notice` names a text of the pages, and goes before the sentence
+    `obstacle`. `code_fault` is the problem code of the entered access code."""
+
+    status: int = 200
+    notice: str = ""
+    obstacle: str = ""
+    problem: Problem | None = None
+    code_fault: str = ""
+
+
+def render_checkout(
+    pages: Pages, request: HttpRequest, template: str, checkout: Checkout, feedback: Feedback, *,
+    everybody: bool = False, **variables: Any,
+) -> HttpResponse:  # fmt: skip
+    """`everybody`: render for the cache, without a key."""
+    fmt, values, page_view, spec = (
+        pages.formatter(request),
+        checkout.values,
+        checkout.page,
+        checkout.view.event.spec,
+    )
+    notice, problem, earlier = feedback.notice, feedback.problem, _earlier_registration_time(values)
+    errors, key = faults_by_field(problem, fmt.language), values.get("key", "")
+    if feedback.code_fault:
+        errors["new_code"] = problem_text(feedback.code_fault, fmt.language).title
+    has_other_methods = request.caution == NOT_SET_UP and page_view.ways_to_pay
+    response = pages.page(
+        request,
+        template,
+        **_ONE_DATE_ONLY | variables,
+        event=page_view,
+        checkout=checkout,
+        wishes=spot_wishes(values, spec, fmt.language),
+        key="" if everybody else key if is_strong_key(key) else pages.new_idempotency_key(),
+        caution="" if page_view.closed or has_other_methods else request.caution,
+        invoices=request.invoices,
+        is_posted=request.method == "POST",
+        applied=checkout.applied,
+        values=values,
+        errors=checkout.price_errors | errors,
+        notice=texts(fmt.language, "pages")[notice] if notice else feedback.obstacle,
+        shows_slot_faults=notice == SLOTS_NOTICE,
+        is_ordered=notice == "sent_before",
+        waits=checkout.waits or notice == "waits_now",
+        earlier=fmt.time(int(earlier), spec.time_zone) if earlier else "",
+        again=earlier or values.get("again", ""),
+        problem=None if problem is None else problem.body(fmt.language, request.trace_id),
+    )
+    response.status = feedback.status if problem is None else problem.status
+    if not everybody:  # so that the back button shows the form as it was submitted
+        response.private = False
+        response.headers.append((b"cache-control", b"private, no-cache"))
+    return response
+
+
+def offered_page(
+    request: HttpRequest, translated: Event, view: EventView, values: dict[str, str],
+    applied: AppliedCode | None, fmt: Formatter,
+) -> EventPageView:  # fmt: skip
+    """What the event offers this visitor, adjusted for courses, passes, the payment methods that really
+    work, and names already entered."""
+    spec, language, now_ms = translated.spec, fmt.language, fmt.now_ms
+    may_wait = spec.waitlist is not None and view.waiting < spec.waitlist.size
+    page_view = event_view(translated, language, now_ms, view.pools, view.waiting, applied, may_wait=may_wait)
+    if request.course is not None:
+        closed = page_view.closed or texts(language, "pages")["several_whole_only"]
+        cancellation_policy = cancellation_policy_text(spec, language, now_ms, request.course)
+        full = texts(language, "pages")["offer_full"]  # a course has no waitlist
+        tickets = [
+            ticket._replace(note=full)
+            if ticket.offer is CategoryAvailability.WAITLIST and ticket.note
+            else ticket
+            for ticket in page_view.tickets
+        ]
+        page_view = page_view._replace(closed=closed, returning=cancellation_policy, tickets=tickets)
+    if spec.invited_only and (page_view.full or page_view.opens or not page_view.closed):
+        closed = texts(language, "pages")["invitation"]["only"]
+        page_view = page_view._replace(closed=closed, full=False, opens="", opens_in_ms=0)
+    if request.few_dates == 0:
+        page_view = page_view._replace(closed=texts(language, "pages")["card_no_more"])
+    if request.caution == NOT_SET_UP:
+        options = [option for option in page_view.ways_to_pay if option.value != PaymentMethod.ONLINE]
+        page_view = page_view._replace(ways_to_pay=options)
+    if spec.payment is not None and not (page_view.ways_to_pay or page_view.closed):
+        reason = request.caution or ("transfers_ended" if spec.payment.transfer else "")
+        if reason and not any(not category.price_minor or category.choice for category in page_view.on_sale):
+            page_view = page_view._replace(closed=texts(language, "pages")[reason])
+    if any(_ATTENDEE_FIELD.fullmatch(name) and text for name, text in values.items()):
+        page_view = page_view._replace(names=True)  # typed before the organizer stopped asking
+    return page_view
+
+
+def _earlier_registration_time(values: dict[str, str]) -> str:
+    """The timestamp of the registration that the duplicate warning mentions; empty for no warning."""
+    if RERENDER_FIELD in values and re.fullmatch("[0-9]{1,15}", values.get("again", "")):
+        return values["again"]  # repeat the duplicate warning after a change of language
+    return str(whole_number(values.get("registered", "")) or "")

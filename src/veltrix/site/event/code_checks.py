@@ -1,0 +1,72 @@
+"""Checks the access code that a visitor has entered in the checkout."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from veltrix.commands.code_lookup import AccessCodeLookup
+from veltrix.commands.event_cache import EventCache
+from veltrix.domain.codes import times_used
+from veltrix.domain.money.pricing import (
+    AppliedCode,
+)
+from veltrix.domain.outcomes import Refusal
+from veltrix.ports.queries import EventView
+from veltrix.ports.system import Clock
+from veltrix.site.common.pages import (
+    RERENDER_FIELD,
+)
+from veltrix.site.event.reservations import (
+    code_uses_of,
+)
+from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpRequest
+
+CODE_MAX_CHARS: Final = 200
+
+
+class AccessCodeCheck(NamedTuple):
+    """The result of checking the entered access code: the usable code, or a problem code in `fault`. `stops`:
+    the form must not be submitted with this code. `is_new`: it was entered just now."""
+
+    applied: AppliedCode | None = None
+    fault: str = ""
+    stops: bool = False
+    is_new: bool = False
+
+
+NO_CODE: Final = AccessCodeCheck()
+
+
+class CodeChecks:
+    def __init__(self, clock: Clock, event_cache: EventCache, typed_codes: AccessCodeLookup) -> None:
+        self._clock = clock
+        self._event_cache = event_cache
+        self._typed_codes = typed_codes
+
+    async def check(self, request: HttpRequest, view: EventView, values: dict[str, str]) -> AccessCodeCheck:
+        """Check the access code in the form; one that was just entered replaces it. Wrong codes are
+        counted."""
+        entered = values.pop("new_code", "").strip()
+        if entered:
+            values["code"] = entered
+        check = await self._look_up(request, view, values.get("code", "").strip()[:CODE_MAX_CHARS])
+        return check._replace(is_new=bool(entered) or values.get(RERENDER_FIELD) == "code")
+
+    async def _look_up(self, request: HttpRequest, view: EventView, text: str) -> AccessCodeCheck:
+        spec = view.event.spec
+        if not text or not (spec.access_codes or spec.code_batches):
+            return AccessCodeCheck()
+        entry = await self._event_cache.find(view.event.id)
+        try:
+            code = self._typed_codes.find(request, entry, text)
+        except Problem as problem:
+            return AccessCodeCheck(fault=problem.code, stops=True)
+        if code is None or (code.valid is not None and not code.valid.contains(self._clock.now_ms())):
+            return AccessCodeCheck(fault=Refusal.ACCESS_CODE_INVALID.value, stops=code is None)
+        used = times_used(view.code_uses, code.hash) - code_uses_of(request.last_order, code.hash)
+        uses_left = None if code.uses is None else code.uses - max(0, used)
+        if uses_left is not None and uses_left <= 0:
+            # Do not block the form: it may be a resubmission of the one that used the code up.
+            return AccessCodeCheck(fault=Refusal.ACCESS_CODE_USED_UP.value)
+        return AccessCodeCheck(AppliedCode(code, uses_left))

@@ -1,0 +1,348 @@
+"""The checkout of several dates: one order form, which each date prices like its own checkout.
+
+Beside the fields of `site.common.forms`, the form says what it showed for each date. `d.EVENT` selects the
+date, and has its terms and the price step of each ticket. `total.EVENT` is its price. `without.EVENT` names
+the fields that do not apply to it, such as a code that is used up. The request follows from the form alone,
+so sending the form again repeats the booking, even if that has taken the last seat.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+from functools import cached_property, reduce
+from operator import and_, or_
+from typing import Final, NamedTuple
+
+from msgspec import UNSET
+
+from veltrix.domain import limits
+from veltrix.domain.event import Event, EventSpec
+from veltrix.domain.money.pricing import AppliedCode, QuoteLine, first_step, price_steps
+from veltrix.domain.outcomes import Refusal
+from veltrix.domain.slots.timetable import find_slot
+from veltrix.formatting.formatter import Formatter
+from veltrix.ports.queries import EventView
+from veltrix.series.bookings.operations import BookingBody, DateIn
+from veltrix.series.occupancy import free_seats_for, occupancy_of
+from veltrix.site.common.event_view import EventPageView
+from veltrix.site.common.forms import (
+    QUANTITY_PREFIX,
+    addon_field,
+    price_field,
+    register_body_from_form,
+    whole_number,
+)
+from veltrix.site.common.question_view import QuestionView
+from veltrix.site.common.ticket_types import ON_SALE, CategoryView, free_by_pool
+from veltrix.site.event.checkout_view import Checkout, SummaryLine, TicketRow
+from veltrix.site.event.series_page import common_value, course_price
+from veltrix.site.series.booking_section import format_start
+from veltrix.texts import texts
+from veltrix.web.problem_codes import problem_text
+
+DATE_PREFIX: Final = "d."
+_STEP_MARK: Final = "|"
+_ADDON_FIELD: Final = re.compile(r"s[0-9]+\.[ag]\..+")
+
+
+class DateOffer(NamedTuple):
+    """A date as its own page offers it to this visitor."""
+
+    view: EventView
+    page: EventPageView
+    applied: AppliedCode | None
+    is_chosen: bool
+
+
+class DateRow(NamedTuple):
+    """A date in a list. `notes` say what sets it apart from the other dates."""
+
+    field: str
+    when: str
+    notes: str
+    free: int
+    is_chosen: bool
+
+
+def combined_view(offers: Sequence[DateOffer], now_ms: int) -> EventView:
+    """The event that stands for all dates in the form. It offers the tickets and add-ons that any date has
+    left, and the times that all chosen dates have left. A booking cannot join a waitlist."""
+    chosen = [offer for offer in offers if offer.is_chosen]
+    first = min(
+        chosen or offers,
+        key=lambda offer: (bool(offer.page.closed), offer.view.event.spec.starts_ms() <= now_ms),
+    ).view
+    free = reduce(or_, (Counter(free_by_pool(offer.view)) for offer in offers))
+    taken = (Counter(offer.view.slots_taken) for offer in chosen or offers)
+    return replace(
+        first,
+        event=replace(first.event, spec=replace(first.event.spec, waitlist=None)),
+        pools=tuple(replace(pool, free=free[pool.key]) for pool in first.pools),
+        slots_taken=reduce(or_ if chosen else and_, taken),
+    )
+
+
+class Basket(Checkout):
+    """A visitor's selection for each of the chosen `dates`. `view` is their `combined_view`."""
+
+    has_several_dates = True
+
+    def __init__(
+        self, view: EventView, page_view: EventPageView, values: Mapping[str, str],
+        applied: AppliedCode | None, fmt: Formatter, offers: Sequence[DateOffer], *,
+        is_new_code: bool, is_course: bool,
+    ) -> None:  # fmt: skip
+        chosen = [offer for offer in offers if offer.is_chosen]
+        page_view = _with_terms_of(page_view, [offer.page for offer in chosen])
+        super().__init__(view, page_view, values, applied, fmt, is_new_code=is_new_code)
+        self._offers, self.is_course = offers, is_course
+        self.dates = [self._checkout_of(offer) for offer in chosen]
+        available = [date.steps for date in self.dates if self._has_tickets(date)]
+        # The form asks the questions and the price of the latest step that a ticket gets on any date.
+        self.steps = [
+            min(steps, key=lambda key: len(price_steps(self._spec, key)))
+            for steps in zip(self.steps, *available, strict=True)
+        ]
+        self.slots.faults += [
+            self._dated(date, fault)
+            for date in self.dates
+            for fault in date.slots.faults
+            if not self.slots.faults
+        ]
+
+    def _checkout_of(self, offer: DateOffer) -> Checkout:
+        addons = {addon.key for addon in offer.page.addons if addon.offer in ON_SALE}
+        values = {
+            name: value
+            for name, value in self.values.items()
+            if not name.startswith(QUANTITY_PREFIX) and (value in addons or not _ADDON_FIELD.fullmatch(name))
+        }
+        values = _with_tickets(values, self.steps, offer.view.event.spec)
+        return Checkout(offer.view, offer.page, values, offer.applied, self._fmt)
+
+    def _has_tickets(self, date: Checkout) -> bool:
+        """Whether the date sells the chosen tickets, at whichever price step."""
+        wanted, offered = (
+            [first_step(self._spec, key, self._code) for key in steps] for steps in (self.steps, date.steps)
+        )
+        return wanted == offered
+
+    @property
+    def obstacle(self) -> str:
+        if not self.dates:
+            return str(self._text["several_none"])
+        return super().obstacle or " ".join(filter(None, map(self._obstacle_of, self.dates)))
+
+    def _obstacle_of(self, date: Checkout) -> str:
+        for key, count in Counter(
+            price_steps(self._spec, step, self._code)[-1].key for step in self.steps
+        ).items():
+            free = min(free_seats_for(date.view, key), all_free := occupancy_of(date.view).free)
+            if free < count or all_free < len(self.steps):
+                return str(
+                    self._text["several_room"].format(
+                        date=format_start(date.view.event, self._fmt), free=free
+                    )
+                )
+        refusals = {
+            Refusal.ACCESS_CODE_REQUIRED: date.needs_code,
+            Refusal.CATEGORY_NOT_ON_SALE: not self._has_tickets(date),
+            Refusal.FULL: date.waits,
+        }
+        titles = (
+            f"{problem_text(code, self._fmt.language).title}."
+            for code, applies in refusals.items()
+            if applies
+        )
+        reason = date.page.closed or date.page.opens or next(titles, date.slots.entry_fault)
+        return reason and self._dated(date, reason)
+
+    def _dated(self, date: Checkout, text: str) -> str:
+        colon = texts(self._fmt.language, "formats")["colon"]
+        return f"{format_start(date.view.event, self._fmt)}{colon} {text}"
+
+    @property
+    def is_as_shown(self) -> bool:
+        """Whether the submitted form showed the present questions, times, price steps and total."""
+        for date in self.dates:
+            terms, *steps = self.values.get(DATE_PREFIX + date.page.id, "").split(_STEP_MARK)
+            if terms not in ("1", _terms(date.view.event.spec)) or steps not in ([], date.steps):
+                return False
+        if self.is_course and len(chosen_events(self.values)) != len(self.dates):
+            return False
+        shown_minor = whole_number(self.values.get("total", ""))
+        has_same_form = self.values.get("form_version") in (None, str(self.page.form_version))
+        return has_same_form and (shown_minor is None or self.total_minor <= shown_minor)
+
+    @property
+    def drawn(self) -> dict[str, str]:
+        fields = super().drawn
+        for date in self.dates:
+            fields[DATE_PREFIX + date.page.id] = _STEP_MARK.join((_terms(date.view.event.spec), *date.steps))
+            fields[f"total.{date.page.id}"] = str(date.total_minor)
+            if missing := self._missing_on(date):
+                fields[f"without.{date.page.id}"] = " ".join(missing)
+        if len(self.page.ways_to_pay) == 1:  # a date alone may default to another method
+            fields["payment"] = self.page.ways_to_pay[0].value
+        return fields | {"same_spots": "1"} if self._spec.hall else fields
+
+    def _missing_on(self, date: Checkout) -> dict[str, str]:
+        """The field and the name of each chosen add-on that the date lacks, and likewise of the code."""
+        quoted = {(line.ticket, line.category.key) for line in date.quote.lines}
+        missing = {
+            addon_field(index, addon.key, addon.group): addon.title
+            for index, seat in enumerate(self.seats)
+            for addon in seat.addons
+            if (index, addon.key) not in quoted
+        }
+        return missing | {"code": self.values["code"]} if self.applied and not date.applied else missing
+
+    @property
+    def total_minor(self) -> int:
+        return sum(date.total_minor for date in self.dates)
+
+    @cached_property
+    def currency(self) -> str:
+        return next((date.currency for date in self.dates if date.currency), "")
+
+    @cached_property
+    def lines(self) -> list[SummaryLine]:
+        """Each attendee's ticket and add-on counts once, with its price for all dates."""
+        groups = defaultdict[tuple[str, int, bool], list[QuoteLine]](list)
+        titles = {key: title for date in reversed(self.dates) for key, title in date.titles.items()}
+        for line in (line for date in self.dates for line in date.quote.lines if line.category.key in titles):
+            groups[
+                "" if line.category.addon_to is None else line.category.key, line.ticket, line.waits
+            ].append(line)
+        return SummaryLine.counted(
+            SummaryLine.of(
+                self._text["several_line"].format(
+                    title=" / ".join(dict.fromkeys(titles[line.category.key] for line in lines)),
+                    count=len(lines),
+                ),
+                lines,
+            )
+            for _, lines in sorted(groups.items())
+        )
+
+    def _row(self, category: CategoryView, chosen: int) -> TicketRow:
+        """Each date says itself how many seats it has left. A course has one price for all dates."""
+        row = super()._row(category, chosen)
+        if self.is_course:
+            price = course_price(category, [(date.view, date.applied) for date in self.dates], self._fmt)
+            price += " " + self._text["several_price"].format(count=len(self.dates))
+            row = row._replace(category=category._replace(price=price, before=""), later_price="")
+        return row._replace(note="") if row.most else row
+
+    @property
+    def offered_rows(self) -> list[DateRow]:
+        """All dates, each with the ticket prices that differ from those in the form."""
+        usual, rows = {ticket.key: ticket.price for ticket in self.page.on_sale}, []
+        for view, page, _, is_chosen in self._offers:
+            prices = [
+                f"{ticket.title} {ticket.price}" if len(usual) > 1 else ticket.price
+                for ticket in page.on_sale
+                if ticket.price != usual.get(ticket.key)
+            ]
+            closed = "" if self.page.closed else page.closed or page.opens
+            rows.append(self._date_row(view, page, [closed] if closed else prices, is_chosen))
+        return rows
+
+    @property
+    def chosen_rows(self) -> list[DateRow]:
+        """The chosen dates, each with its total if that is not the usual one, and with what it lacks."""
+        (usual_minor, _), rows = Counter(date.total_minor for date in self.dates).most_common()[0], []
+        for date in self.dates:
+            waiting = (line.title for line in date.lines if line.waits)
+            missing = ", ".join(dict.fromkeys((*waiting, *self._missing_on(date).values())))
+            notes = (
+                "" if date.total_minor == usual_minor else self._fmt.price(date.total_minor, self.currency),
+                missing and self._text["several_without"].format(names=missing),
+                "" if self.page.returning else date.page.returning,
+            )
+            row, spec = self._date_row(date.view, date.page, notes, True), date.view.event.spec
+            if entry := find_slot(spec, next(iter(date.slots.fields.values()), None)):
+                row = row._replace(when=self._fmt.when(entry.starts_ms, spec.time_zone))
+            rows.append(row)
+        return rows
+
+    def _date_row(
+        self, view: EventView, page: EventPageView, notes: Iterable[str], is_chosen: bool
+    ) -> DateRow:
+        text = " · ".join(filter(None, ("" if page.title == self.page.title else page.title, *notes)))
+        return DateRow(
+            DATE_PREFIX + page.id,
+            format_start(view.event, self._fmt),
+            text,
+            occupancy_of(view).free,
+            is_chosen,
+        )
+
+
+def chosen_events(values: Mapping[str, str]) -> list[str]:
+    events = [name.removeprefix(DATE_PREFIX) for name in values if name.startswith(DATE_PREFIX)]
+    return events[: limits.BOOKED_DATES_MAX]
+
+
+def booking_body(
+    values: Mapping[str, str], events: Sequence[Event], language: str, locale: str
+) -> BookingBody:
+    """The API request for a form, and for the events that it has chosen. Raises `Problem` invalid_body."""
+    dates, bodies = [], []
+    for event in events:
+        omitted = set(values.get(f"without.{event.id}", "").split())
+        steps = values[DATE_PREFIX + event.id].split(_STEP_MARK, limits.SEATS_PER_REGISTRATION_MAX)[1:]
+        fields = _with_tickets({name: values[name] for name in values.keys() - omitted}, steps, event.spec)
+        body = register_body_from_form(fields, event.spec, language, locale)
+        bodies.append(body)
+        shown_minor = whole_number(values.get(f"total.{event.id}", ""))
+        dates.append(
+            DateIn(
+                event.id,
+                body.seats,
+                body.answers,
+                None,
+                body.access_code,
+                UNSET if shown_minor is None else shown_minor,
+            )
+        )
+    first, same_spots = bodies[0], "same_spots" in values or UNSET
+    return BookingBody(first.contact, dates, first.payment or UNSET, first.invoice or UNSET, same_spots)
+
+
+def _with_tickets(values: Mapping[str, str], tickets: Sequence[str], spec: EventSpec) -> dict[str, str]:
+    """The form with these tickets. A price that the buyer has chosen applies to each step that allows one."""
+    fields = dict(values)
+    for index, key in enumerate(tickets):
+        steps = price_steps(spec, first_step(spec, key))
+        prices = (fields.pop(price_field(index, step.key), "") for step in steps)
+        price = next(filter(None, prices), "")
+        fields |= {price_field(index, step.key): price for step in steps if step.minimum_minor is not None}
+        fields[f"s{index}.category"] = key
+    return fields
+
+
+def _with_terms_of(page_view: EventPageView, dates: Sequence[EventPageView]) -> EventPageView:
+    """The page with the questions of any of these dates, and with the terms that all of them share."""
+    methods = [{way.value for way in date.ways_to_pay} for date in dates if date.ways_to_pay]
+    ways = next((date.ways_to_pay for date in dates if date.ways_to_pay), [])
+    return page_view._replace(
+        questions=_distinct(date.questions for date in dates),
+        seat_questions=_distinct(date.seat_questions for date in dates),
+        names=any(date.names for date in dates),
+        ways_to_pay=[way for way in ways if all(way.value in offered for offered in methods)],
+        returning=common_value([date.returning for date in dates]),
+    )
+
+
+def _distinct(forms: Iterable[list[QuestionView]]) -> list[QuestionView]:
+    return list({question.key: question for questions in forms for question in questions}.values())
+
+
+def _terms(spec: EventSpec) -> str:
+    """The start and the prices of a date, which the form sends back to detect changes."""
+    prices = [f"{category.key}={category.price_minor}" for category in spec.categories if not category.hidden]
+    return " ".join((spec.starts_local, *prices))

@@ -1,0 +1,232 @@
+"""The checkout offers and charges the same for several dates as for each date alone."""
+
+from random import Random
+
+import pytest
+
+from tests.support.house import a_house, person
+from tests.support.series.subscriptions import (
+    MASSAGE,
+    MAT,
+    MEMBER,
+    STANDARD,
+    YOGA,
+    details_page,
+    last_orders,
+    slot_row,
+    submit,
+    three_dates,
+)
+from tests.support.site.order_page import words_on
+from tests.support.site.outline import Outline
+from tests.support.spots import THEATRE, party
+from veltrix.series.bookings.operations import BookingOperations
+
+pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+
+
+def random_sale(random):
+    """The settings of a series, a selection of its tickets, and the buyer's further input."""
+    early = STANDARD | {"key": "early", "pools": ["main", "early"], "price": {"amount_minor": 1333}}
+    donor = STANDARD | {"key": "donor", "minimum_minor": 500}
+    sizes = {"main": 24, "spa": 27, "early": random.randint(1, 3), "mats": random.randint(1, 3)}
+    settings = {
+        "pools": [{"key": key, "capacity": size} for key, size in sizes.items()],
+        "categories": [early, STANDARD | {"after": "early"}, donor, MAT],
+        "access_codes": [MEMBER | {"uses": random.randint(1, 3)}],
+        "programme": [],
+        "waitlist": random.choice([None, {"size": 5}]),
+    }
+    count, typed = random.randint(1, 3), {}
+    selection = {"n.early": count, "n.mat": random.randint(0, count), "code": random.choice(["", "MEMBER"])}
+    if random.getrandbits(1):
+        settings["quantity_discounts"] = [{"min_tickets": 2, "percent": random.choice([15, 60])}]
+    if random.getrandbits(1):
+        settings |= THEATRE
+    if random.getrandbits(1):
+        settings["programme"].append(slot_row("entry", "donor"))
+        selection |= {"n.donor": 1, "slot": "entry/2"}
+        typed[f"s{count}.price.donor"] = random.choice(["7", "31.50"])
+    if random.getrandbits(1):
+        settings["categories"].append(MASSAGE)
+        settings["programme"].append(slot_row("massage", "massage"))
+        typed["s0.t.massage.3"] = "massage/3"
+    if random.getrandbits(1):
+        questions = [
+            {"key": scope, "kind": "text", "label": scope, "scope": scope}
+            for scope in ("registration", "seat")
+        ]
+        settings["form"] = {"questions": questions}
+        typed |= {"q.registration": "By bike", "s0.q.seat": "Beginner"}
+    return settings, selection, typed
+
+
+async def sell_some(house, events, random):
+    """Other buyers use up early tickets, mats and the code, differently on each date but one."""
+    for event in random.sample(events, len(events) - 1):
+        for number in range(random.randint(0, 3)):
+            seat = {"category": random.choice(["early", "std"]), "addons": random.choice([[], ["mat"]])}
+            await house.register(
+                event,
+                person(f"Guest{number}", payment="at_door", access_code=random.choice([None, "MEMBER"]))
+                | {"seats": [seat]},
+            )
+
+
+async def buy(house, path, selection, typed):
+    """Go through both steps. Returns the visible fields of the pages, and the total that was shown."""
+    first_page, page = (await house.public.get(path)).text, await details_page(house, path, selection)
+    if 'id="new_code-error"' in page:  # the code is used up on this date
+        page = await details_page(house, path, selection | {"code": ""})
+    page = (await submit(house, path, page, typed | {"redraw": "en"})).text
+    ordered = await submit(house, path, page)
+    assert ordered.status_code == 303, words_on(ordered.text)
+    fields = {name for name in Outline(first_page + page).fields if not name.startswith("d.")}
+    fields |= {"seat map"} if 'value="spots"' in page else set()
+    return {name.replace("n.std", "n.early") for name in fields}, int(Outline(page).hidden["total"])
+
+
+async def bought(house, events):
+    return [
+        (
+            order["payment"]["total_minor"],
+            order["answers"],
+            [
+                [seat.get(name) for name in ("category", "price", "slot", "answers")]
+                for seat in order["seats"]
+                if seat["category"] != "mat"
+            ],
+        )
+        for order in await last_orders(house, events)
+    ]
+
+
+@pytest.mark.parametrize(
+    "seed", [*range(10), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(10, 100))]
+)
+async def test_dates_have_the_same_fields_and_prices_together_as_one_by_one(seed):
+    """Two equal series are sold in both ways. Each charges the total that it showed."""
+    settings, selection, typed = random_sale(Random(seed))
+    async with a_house() as house:
+        path, together = await three_dates(house, slug="together", **settings)
+        _, alone = await three_dates(house, slug="alone", **settings)
+        for events in together, alone:
+            await sell_some(house, events, Random(seed))
+        fields, total_minor = await buy(house, path, selection, typed)
+        singles = [await buy(house, f"/e/{event}", selection, typed) for event in alone]
+        assert fields == set().union(*(own_fields for own_fields, _ in singles))
+        orders = await bought(house, together)
+        assert orders == await bought(house, alone)
+        assert total_minor == sum(minor for _, minor in singles) == sum(order[0] for order in orders)
+
+
+@pytest.mark.parametrize("waitlist", [None, {"size": 5}])
+async def test_the_summary_names_a_date_without_the_code_and_the_extra(waitlist):
+    """Sending the form again leads to the same order, although that has used both up."""
+    async with a_house() as house:
+        path, events = await three_dates(house, **YOGA, waitlist=waitlist)
+        await house.register(
+            events[1],
+            person("Bo", access_code="MEMBER") | {"seats": [{"category": "std", "addons": ["mat"]}]},
+        )
+        page = await details_page(house, path, {"n.std": 1, "n.mat": 1, "code": "MEMBER"})
+        assert "19:00 · €20 · without Rental mat, MEMBER" in words_on(page)
+        assert "1 × Rental mat, 2 dates €6.00 €3.00" in words_on(page)
+        assert "Total €43.00" in words_on(page)
+        first, second = [await submit(house, path, page) for _ in range(2)]
+        assert first.headers["location"] == second.headers["location"]
+        assert [order[0] for order in await bought(house, events)] == [1150, 2000, 1150]
+
+
+async def test_dates_that_need_a_code_are_booked_once_it_is_entered():
+    """A wrong code keeps the chosen dates."""
+    async with a_house() as house:
+        path, events = await three_dates(house, access_codes=[{"code": "MEMBER"}])
+        page = await details_page(house, path, {"n.std": 1, "new_code": "WRONG"})
+        assert 'id="new_code-error"' in page
+        page = (await house.public.get(path, params=Outline(page).values | {"new_code": "MEMBER"})).text
+        page = (await house.public.get(path, params=Outline(page).values | {"step": "details"})).text
+        assert (await submit(house, path, page)).status_code == 303
+        assert [order["status"] for order in await last_orders(house, events)] == ["confirmed"] * 3
+
+
+async def test_a_price_that_rises_after_the_page_checked_it_books_nothing(monkeypatch):
+    """Only the decider can notice that."""
+    async with a_house() as house:
+        path, events = await three_dates(house, **YOGA)
+        page, create_booking = await details_page(house, path, {"n.std": 1}), BookingOperations.create_booking
+
+        async def after_a_new_price(*arguments):
+            categories = [STANDARD | {"price": {"amount_minor": 2100}}, MAT]
+            await house.organizer.patch(f"/v1/events/{events[2]}", json={"categories": categories})
+            return await create_booking(*arguments)
+
+        monkeypatch.setattr(BookingOperations, "create_booking", after_a_new_price)
+        refused = await submit(house, path, page)
+        assert (refused.status_code, "Total €61.00" in words_on(refused.text)) == (409, True)
+        assert [(await house.ledger.event(event)).pools[0].taken for event in events] == [0] * 3
+        assert (await submit(house, path, refused.text)).status_code == 303
+
+
+@pytest.mark.parametrize("opens_map", [False, True])
+async def test_a_subscriber_gets_the_same_seat_on_every_date(opens_map):
+    """Row A is taken on one date, and row B on another."""
+    async with a_house() as house:
+        path, events = await three_dates(house, **THEATRE)
+        for event, row in zip(events[1:], "AB", strict=True):
+            await house.register(event, party("Bo", *(f"{row}/{seat}" for seat in range(1, 9))))
+        page, wish = await details_page(house, path, {"n.std": 1}), {}
+        if opens_map:
+            page, wish = (
+                (await submit(house, path, page, {"redraw": "spots"})).text,
+                {"s0.spot": "Stalls/C/8"},
+            )
+            assert [f'value="Stalls/{row}/8"' in page for row in "ABC"] == [False, False, True]
+        assert (await submit(house, path, page, wish)).status_code == 303
+        spots = [order["seats"][0]["spot"] for order in await last_orders(house, events)]
+        assert spots == [wish.get("s0.spot", "Stalls/C/4")] * 3
+
+
+async def test_a_ticket_that_one_date_lacks_is_not_replaced_by_another():
+    """The selection names that date."""
+    async with a_house() as house:
+        box = STANDARD | {"key": "box", "pools": ["mats"]}
+        path, events = await three_dates(house, **YOGA | {"categories": [STANDARD, box]})
+        await house.register(events[0], person("Bo", category="box"))
+        page = await details_page(house, path, {"n.box": 1})
+        assert ("19:00: only 0 left." in words_on(page), 'name="email"' in page) == (True, False)
+
+
+async def test_a_question_of_only_one_date_is_asked_for_that_date():
+    """The booking could otherwise never be sent."""
+    async with a_house() as house:
+        path, events = await three_dates(house)
+        form = {
+            "version": 2,
+            "questions": [{"key": "meal", "kind": "text", "label": "Meal", "required": True}],
+        }
+        assert (await house.organizer.patch(f"/v1/events/{events[2]}", json={"form": form})).is_success
+        page = await details_page(house, path, {"n.std": 1})
+        assert 'id="q.meal-error"' in (await submit(house, path, page)).text
+        assert (await submit(house, path, page, {"q.meal": "Soup"})).status_code == 303
+        assert [order["answers"] for order in await last_orders(house, events)] == [{}, {}, {"meal": "Soup"}]
+
+
+async def test_under_pinned_rules_no_bank_transfer_is_offered():
+    """Those rules would refuse it."""
+    async with a_house(rules_version=12) as house:
+        path, _ = await three_dates(house)
+        page = await details_page(house, path, {"n.std": 1})
+        assert 'value="transfer"' not in page
+        assert (await submit(house, path, page)).status_code == 303
+
+
+@pytest.mark.parametrize("nonsense", ["", "x|y|z", "-1", "9" * 30])
+async def test_nonsense_in_any_field_causes_no_server_error(nonsense):
+    """Hidden fields come from the browser too."""
+    async with a_house() as house:
+        path, _ = await three_dates(house, **YOGA | THEATRE | {"access_codes": [MEMBER]})
+        page = await details_page(house, path, {"n.std": 1, "code": "MEMBER"})
+        for number, name in enumerate([*Outline(page).hidden, "d.unknown", "ticket", "registered"]):
+            fields = {"key": f"{Outline(page).hidden['key']}{number}", "again": "yes", name: nonsense}
+            assert (await submit(house, path, page, fields)).status_code < 500, name

@@ -1,0 +1,51 @@
+"""A series with everything that a checkout can offer, and a buyer of several of its dates."""
+
+from tests.support.series.courses import ADA
+from tests.support.series.priced_dates import PRICED, TIMES
+from tests.support.series.series import a_series, dates
+from tests.support.site.outline import Outline
+
+STANDARD = {"key": "std", "title": "Class", "pools": ["main"], "price": {"amount_minor": 2000}}
+MAT = {"key": "mat", "title": "Rental mat", "pools": ["mats"], "addon_to": [], "price": {"amount_minor": 300}}
+MASSAGE = MAT | {"key": "massage", "title": "Massage", "pools": ["spa"], "price": {"amount_minor": 900}}
+MEMBER = {"code": "MEMBER", "discount": {"percent": 50}}
+YOGA = {
+    "title": "Yoga",
+    "pools": [
+        {"key": "main", "capacity": 24},
+        {"key": "mats", "capacity": 1},
+        {"key": "spa", "capacity": 27},
+    ],
+    "categories": [STANDARD, MAT],
+    "access_codes": [MEMBER | {"uses": 1}],
+}
+
+
+def slot_row(key, category, capacity=9):
+    """A programme item with slots at 19:00, 19:20 and 19:40."""
+    slots = {"key": key, "minutes": 20, "count": 3, "capacity": capacity, "categories": [category]}
+    return {"time": "19:00", "title": key.title(), "slots": slots}
+
+
+async def three_dates(house, **changes):
+    """The path of a new series' checkout, and its events."""
+    await house.adopted()
+    event = await house.open_event(**TIMES | PRICED | changes)
+    series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=3")
+    return f"/e/acme/{series}/dates", [date["event"] for date in await dates(house, series)]
+
+
+async def details_page(house, path, selection):
+    """The page after choosing this, for all dates of a series or for one event."""
+    return (await house.public.get(path, params={"all": "1", "step": "details"} | selection)).text
+
+
+async def submit(house, path, page, fields=None):
+    """The response to Ada's form on this page."""
+    return await house.public.post(path, data=Outline(page).values | ADA | (fields or {}))
+
+
+async def last_orders(house, events):
+    """The latest registration of each event."""
+    paths = (f"/v1/events/{event}/registrations" for event in events)
+    return [(await house.organizer.get(path)).json()["items"][-1] for path in paths]
