@@ -12,13 +12,19 @@ from dataclasses import replace
 from typing import Final
 
 from veltrix.domain.event import AccessCode, EventSpec
+from veltrix.domain.registration import Registration
 
+MOVED: Final = "~"
+"""Precedes the name of a code that came along from another date. The use counts there, and not here."""
 _BITS: Final = 48
 _INVITATIONS: Final = "#invited"  # no batch has such a key
 
 
 def find_code(spec: EventSpec, name: str) -> AccessCode | None:
     """The code with this name, if the event has it."""
+    if name.startswith(MOVED):
+        code = find_code(spec, name.lstrip(MOVED))
+        return code and replace(code, hash=name, uses=None)
     key, slash, number = name.partition("/")
     if not slash:
         return spec.access_code(name)
@@ -40,6 +46,12 @@ def locked_categories(spec: EventSpec) -> frozenset[str]:
         if code.locks:
             locked.update(code.categories or ("",))
     return frozenset(locked)
+
+
+def codes_of_rebooked(registration: Registration) -> list[str]:
+    """The uses that a registration keeps after its tickets have moved to another date."""
+    codes = [seat.code for seat in registration.seats if seat.rebooked]
+    return [code for code in (*codes, registration.access_code) if code] if codes else []
 
 
 def times_used(uses: Mapping[str, int], name: str) -> int:

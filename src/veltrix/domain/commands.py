@@ -25,6 +25,7 @@ from veltrix.domain.command_groups.money import ReturnMoney as ReturnMoney
 from veltrix.domain.command_groups.money import ReversePayment as ReversePayment
 from veltrix.domain.command_groups.money import SettleAccount as SettleAccount
 from veltrix.domain.event import EventSpec
+from veltrix.domain.orders.payment import MovedDiscount, MovedTerms
 from veltrix.domain.registration import (
     Arranged,
     Arrangement,
@@ -470,7 +471,7 @@ class JoinOccurrence:
     """Take over what `LeaveOccurrence` handed over. `seats` correspond to that command's, one by one.
 
     `confirm`: the hold is confirmed even if it is not paid, as the old registration was. `arranged` has the
-    arrangements of the old seats, if any had one.
+    arrangements of the old seats, if any had one, and `discounts` an entry for each of them.
     """
 
     registration: str
@@ -479,6 +480,8 @@ class JoinOccurrence:
     handover: Handover
     confirm: bool
     arranged: tuple[Arranged | None, ...] | UnsetType = UNSET
+    discounts: tuple[MovedDiscount, ...] | UnsetType = UNSET
+    terms: MovedTerms | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)

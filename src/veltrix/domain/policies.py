@@ -30,11 +30,19 @@ class SalesChannel(StrEnum):
     """An order has waited for a free seat, or for a draw."""
     RESERVATION = auto()
     """An application is approved, or an expired order is paid."""
+    PASS = auto()
+    """The holder of a pass books a visit."""
+    REBOOKING = auto()
+    """An order moves here from another date. Its series has checked the organizer's policy for changes."""
 
 
 class Policy(StrEnum):
     """A condition of the checkout that another channel may override."""
 
+    OPEN_SALE = auto()
+    """The organizer has not stopped the sale."""
+    TICKET_LIMITS = auto()
+    """The most tickets for an order, and for a person."""
     EVENT_WINDOW = auto()
     CATEGORY_WINDOW = auto()
     WITHDRAWAL = auto()
@@ -74,6 +82,8 @@ OVERRIDES: Final[dict[SalesChannel, frozenset[Policy]]] = {
     SalesChannel.ORGANIZER: _CONDITIONS_OF_SALE | {Policy.BEGUN_SLOT, Policy.PAST_PERIOD},
     SalesChannel.WAITLIST: _CONDITIONS_OF_SALE,
     SalesChannel.RESERVATION: _CONDITIONS_OF_SALE | {Policy.BEGUN_SLOT, Policy.LATE_JOINER_PRICE},
+    SalesChannel.PASS: frozenset({Policy.CATEGORY_WINDOW, Policy.ACCESS_CODE}),
+    SalesChannel.REBOOKING: _CONDITIONS_OF_SALE | {Policy.OPEN_SALE, Policy.TICKET_LIMITS},
 }
 
 

@@ -205,6 +205,8 @@ class Seat:
     """The price for all days when the ticket was ordered, if late joiners pay less."""
     late_join: LateJoin | UnsetType = UNSET
     """Replaces the order's time and days of purchase in this ticket's price."""
+    rebooked: bool | UnsetType = UNSET
+    """The ticket has moved to another date, and its access code stays used at this one."""
 
     @property
     def kind(self) -> str:

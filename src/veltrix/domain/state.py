@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.codes import count_invitation, count_use, locked_categories
+from veltrix.domain.codes import codes_of_rebooked, count_invitation, count_use, locked_categories
 from veltrix.domain.commands import (
     AddTicket,
     Approve,
@@ -422,6 +422,8 @@ def _count(event: EventState, registration: Registration, sign: int) -> None:
     if registration.invitation is not UNSET and registration.uses_invitation:
         count_invitation(event.code_uses, registration.invitation, sign)
     if status not in ACTIVE:
+        for name in codes_of_rebooked(registration):
+            count_use(event.code_uses, name, sign)
         return
     if registration.origin is not UNSET and (unpaid := event.count_unpaid(registration, sign)):
         event.counters.unpaid_tickets += unpaid

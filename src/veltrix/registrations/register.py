@@ -80,13 +80,13 @@ def validate_registration(
     *,
     incomplete: bool = False,
     named: bool = False,
-    walk_in: bool = False,
+    moved: bool = False,
 ) -> tuple[str, int, tuple[str, ...]]:
     """Validate a registration; return the canonical e-mail address, the form version and the category of each
     seat. Raises `Problem`.
 
     `incomplete`: required questions may be unanswered. `named`: each ticket needs a named attendee.
-    `walk_in`: the box office asked for neither an address nor answers.
+    `moved`: another date has accepted the order, so no answer or address can refuse it.
     """
     email, faults = check_register(body, private_domains)
     version = form.version if body.form_version is None else body.form_version
@@ -101,9 +101,7 @@ def validate_registration(
         faults += check_answers(form, body.answers, [seat.answers or {} for seat in body.seats], chosen)
     if answered:
         faults += check_limits(form, starts_local, body.answers, (seat.answers or {} for seat in body.seats))
-    if walk_in:
-        faults = [fault for fault in faults if fault.field != "/contact/email"]
-    if incomplete or walk_in:
+    if incomplete:
         faults = [fault for fault in faults if fault.code not in (*UNANSWERED, NOT_ASKED)]
     elif faults:
         later = tuple(f"/seats/{index}/" for index, seat in enumerate(body.seats) if seat.answers_later)
@@ -112,7 +110,7 @@ def validate_registration(
         ]
     if named:
         faults = [*faults, *_missing_attendee_faults(body)]
-    if faults:
+    if faults and not moved:
         raise Problem("invalid_body", errors=faults)
     return email, version, tuple(categories)
 
@@ -362,8 +360,8 @@ class RegisterHandler:
         )
         canonical_body, code = canonical_json(body), body.access_code
         body = body if is_clean_json(canonical_body) else sanitize_body(body)
-        walk_in = instead_of is not None and not body.contact.email
-        form, email, form_version, categories = self._validate(event, body, source, incomplete, walk_in)
+        moved = instead_of is not None
+        form, email, form_version, categories = self._validate(event, body, source, incomplete, moved)
         command_id = command_id or self._submitter.command_id(request, cached_event)
         if form.questions and form.file_keys:
             body = await self._files.attach(event, command_id, body)
@@ -374,7 +372,7 @@ class RegisterHandler:
         record_permissions(person, form, form_version)
         guests = await self._split_off_guests(cached_event, body, person, email, (command_id, form_version))
         register = Register(
-            hashes.person(command_id if walk_in else email),
+            hashes.person(email or command_id),  # a sale of the box office may have no address
             encrypt_person(person, key, nonce, event.id, command_id, key_id, form_version),
             categories,
             form_version,
@@ -395,7 +393,7 @@ class RegisterHandler:
         return envelope
 
     def _validate(
-        self, event: Event, body: RegisterBody, source: Source, incomplete: bool, walk_in: bool
+        self, event: Event, body: RegisterBody, source: Source, incomplete: bool, moved: bool
     ) -> tuple[Form, str, int, tuple[str, ...]]:
         """Return the form that applies to `source`, and the results of `validate_registration` for it."""
         # Organizers and imported lists may use choices that are no longer offered.
@@ -410,7 +408,7 @@ class RegisterHandler:
             self._settings.current.private_domains,
             incomplete=incomplete,
             named=needs_names,
-            walk_in=walk_in,
+            moved=moved,
         )
         return form, email, form_version, categories
 

@@ -3,15 +3,17 @@ place."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final, NamedTuple
 
 from veltrix.domain import limits
 from veltrix.domain.event import EventStatus
+from veltrix.domain.money.pricing import all_steps, steps_with_room
 from veltrix.domain.seating import counted_pools
 from veltrix.ports.queries import EventView
 from veltrix.series.records import Series
 
-_PUBLISHED: Final = frozenset({EventStatus.OPEN, EventStatus.CLOSED})
+PUBLISHED: Final = frozenset({EventStatus.OPEN, EventStatus.CLOSED})
 
 
 class Occupancy(NamedTuple):
@@ -29,18 +31,22 @@ def occupancy_of(view: EventView) -> Occupancy:
     return Occupancy(*(sum(getattr(pool, name) for pool in pools) for name in Occupancy._fields))
 
 
+def categories_at(view: EventView, tickets: Iterable[str]) -> tuple[str, ...]:
+    """The price steps that the tickets of a pass, or of another date, would get now."""
+    return steps_with_room(view.event.spec, tickets, {pool.key: pool.free for pool in view.pools})
+
+
 def free_seats_for(view: EventView, ticket: str) -> int:
-    """The number of free seats in a ticket category; 0 if the category does not exist."""
-    category = view.event.spec.category(ticket)
-    free = {pool.key: pool.free for pool in view.pools}
-    return 0 if category is None else min((free.get(key, 0) for key in category.pools), default=0)
+    """The number of free seats in the price step of a ticket that has most; 0 for an unknown ticket."""
+    free, steps = {pool.key: pool.free for pool in view.pools}, all_steps(view.event.spec, ticket)
+    return max((min(free.get(key, 0) for key in step.pools) for step in steps), default=0)
 
 
 def is_underbooked(series: Series, view: EventView, now_ms: int) -> bool:
     """Whether an upcoming occurrence is within the series' warning period and has fewer attendees than the
     minimum."""
     warn, spec = series.warn, view.event.spec
-    if warn is None or view.event.status not in _PUBLISHED or spec.starts_ms() <= now_ms:
+    if warn is None or view.event.status not in PUBLISHED or spec.starts_ms() <= now_ms:
         return False
     late = now_ms >= spec.starts_ms() - warn.days * limits.DAY_MS
     return late and occupancy_of(view).taken < warn.people

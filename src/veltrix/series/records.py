@@ -86,6 +86,10 @@ class PassSaleSettings(msgspec.Struct):
     tickets: dict[str, dict[str, Any]]
     last: str
     on_sale: bool
+    locked: list[str] = []
+    """The tickets that need a code."""
+    codes: dict[str, list[dict[str, Any]]] = {}
+    """The `access_codes` and `code_batches` that unlock any of them, with those tickets as categories."""
 
 
 class Series(msgspec.Struct):

@@ -246,6 +246,30 @@ def seats_across_steps(
     return seats
 
 
+def steps_with_room(spec: EventSpec, tickets: Iterable[str], free: Mapping[str, int]) -> tuple[str, ...]:
+    """The category of each ticket whose price is settled, by a pass or at another date: any of its price
+    steps with a `free` seat, on sale or not. Without one, the ticket keeps its category."""
+    left, seats = Counter(free), []
+    for key in tickets:
+        step = next(
+            (step for step in all_steps(spec, key) if all(left[pool] > 0 for pool in step.pools)), None
+        )
+        left.subtract(step.pools if step else ())
+        seats.append(step.key if step else key)
+    return tuple(seats)
+
+
+def all_steps(spec: EventSpec, key: str) -> list[Category]:
+    """A category, its later price steps, and then its earlier ones. Only a restricted category leads to
+    other restricted ones."""
+    own = spec.category(key)
+    code = AccessCode("") if own and (own.hidden or key in locked_categories(spec)) else None
+    later = price_steps(spec, key, code)
+    return later + [
+        step for step in price_steps(spec, first_step(spec, key, code), code) if step not in later
+    ]
+
+
 def is_past_step(spec: EventSpec, category: Category, now_ms: int, free: Mapping[str, int]) -> bool:
     """Whether a later price has replaced this one, even if public sale has ended for both."""
     steps = price_steps(spec, category.key)

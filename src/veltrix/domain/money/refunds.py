@@ -80,10 +80,13 @@ def promised_to(spec: EventSpec, registration: Registration) -> tuple[PromisedRe
     own = UNSET if registration.payment is UNSET else registration.payment.promised
     if own is UNSET:  # the organizer decides, unless everything comes back for everybody
         return tuple(step for step in _promised_now_to(spec, registration) if step.percent == _ALL)
+    return best_steps((*own, *_promised_now_to(spec, registration)))
+
+
+def best_steps(steps: Sequence[PromisedRefund]) -> tuple[PromisedRefund, ...]:
+    """The steps that no other one makes redundant, the earliest deadline first."""
     best: list[PromisedRefund] = []
-    for step in sorted(
-        {*own, *_promised_now_to(spec, registration)}, key=lambda step: (-step.until_ms, -step.percent)
-    ):
+    for step in sorted(steps, key=lambda step: (-step.until_ms, -step.percent)):
         if not best or step.percent > best[-1].percent:
             best.append(step)
     return tuple(reversed(best))

@@ -92,6 +92,24 @@ class PromisedRefund:
 
 
 @dataclass(frozen=True, slots=True)
+class MovedTerms:
+    """The fields of an order's `Payment` that go along to another date."""
+
+    promised: tuple[PromisedRefund, ...] | UnsetType = UNSET
+    lead_ms: int | UnsetType = UNSET
+    discounts: tuple[QuantityDiscount, ...] | UnsetType = UNSET
+
+
+@dataclass(frozen=True, slots=True)
+class MovedDiscount:
+    """The fields of a `Seat` that explain its price, and go along to another date."""
+
+    code: str | UnsetType = UNSET
+    group_price: GroupPrice | UnsetType = UNSET
+    refunded_minor: int | UnsetType = UNSET
+
+
+@dataclass(frozen=True, slots=True)
 class OpenedPayment:
     """An online payment that somebody may still complete, and its amount. With `closing_until_ms`, the hold's
     time is over: its places stay held only until the provider has closed it, and at most until then.

@@ -158,7 +158,11 @@ def party_refusal(context: Context, body: Register) -> Decided | None:
             off_sale = key
     if off_sale is not None:
         return refused(Refusal.CATEGORY_NOT_ON_SALE, f"category {off_sale!r} is not on sale now")
-    most = spec.seats_per_registration
+    most = (
+        spec.seats_per_registration
+        if context.enforces(Policy.TICKET_LIMITS)
+        else limits.SEATS_PER_REGISTRATION_MAX
+    )
     if body.invitation is not UNSET:
         most = min(most, 1 + body.invitation.companions)
     if not 1 <= len(body.categories) <= most:
@@ -279,7 +283,7 @@ def person_limit_refusal(
 ) -> Decided | None:
     """Why the person cannot get so many more tickets, if their `replaced` registrations end."""
     spec = context.event.event.spec
-    if not spec.limits_people:
+    if not (spec.limits_people and context.enforces(Policy.TICKET_LIMITS)):
         return None
     holdings = context.event.person(person)
     if spec.one_per_email and holdings.registrations > len(replaced):

@@ -25,6 +25,7 @@ from veltrix.domain.commands import (
     CreateEvent,
     ErasePerson,
     FixRound,
+    JoinOccurrence,
     Move,
     RecordDispute,
     RecordPayment,
@@ -65,6 +66,7 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
         "device": 12,
     },
     Category: {"valid_days": 12, "withdrawn": 13},
+    JoinOccurrence: {"discounts": 13, "terms": 13},
     ChooseAddOn: {"slot": 12},
     Move: {"slot": 12, "together": 12},
     ProgrammeItem: {"slots": 12},
@@ -100,6 +102,8 @@ class Fix(Enum):
     DOOR_KEEPS_FEES = DOOR_RETURN_RULES, "refund terms at the box office"
     REVERSAL_ONLY_CREDITS = 13, "undone sales without an invoice for nothing"
     BOOKING_BY_TRANSFER = 13, "one bank transfer for several dates"
+    TICKETS_MOVE_WHOLE = 13, "changes of date that keep codes, discounts and refund terms"
+    ANY_PRICE_STEP = 13, "passes and changes of date at any price step"
 
     def __init__(self, since: int, summary: str) -> None:
         self.since = since

@@ -37,9 +37,14 @@ class Context:
     @property
     def channel(self) -> SalesChannel:
         """The way in which this command asks for new seats."""
+        body = self.envelope.body
+        if isinstance(body, Register) and (body.visit or body.order) and self.has(Fix.ANY_PRICE_STEP):
+            if body.visit and self.by_registrant:
+                return SalesChannel.PASS
+            if body.order and not self.by_registrant:
+                return SalesChannel.REBOOKING
         if self.by_registrant:
             return SalesChannel.CHECKOUT
-        body = self.envelope.body
         if isinstance(body, Register) and body.device is not UNSET and self.has(Fix.ONE_ADMISSION):
             return SalesChannel.BOX_OFFICE
         return SalesChannel.ORGANIZER

@@ -21,6 +21,7 @@ from veltrix.domain.money.allocation import bookkeeper_of, rates_of, settle
 from veltrix.domain.money.bookkeeper import Bookkeeper, Claim, Position
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.registration import SEATED, Registration, RegistrationStatus, Seat
+from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import find_active_registration, find_for_payment, next_version, payment_of
 from veltrix.domain.rules.settlement import granted_addon, settle_payment
@@ -43,6 +44,10 @@ def leave_occurrence(context: Context, body: LeaveOccurrence) -> Decided:
         return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be rebooked")
     event, after = context.event.event, next_version(context, registration)
     hand_over_seats(event, after, body.to, body.seats)
+    if context.has(Fix.TICKETS_MOVE_WHOLE):
+        after.seats = tuple(
+            replace(seat, rebooked=True) if seat.active and not seat.addon else seat for seat in after.seats
+        )
     is_cancelled = after.status is RegistrationStatus.CANCELLED
     kind = FactKind.REGISTRATION_CANCELLED if is_cancelled else FactKind.REGISTRATION_PAYMENT_RECORDED
     return accepted(context.fact(kind, after, reason=DATE_CHANGED))
@@ -108,7 +113,7 @@ def _undo_decision(books: Bookkeeper, seat: Seat) -> None:
 
 
 def join_occurrence(context: Context, body: JoinOccurrence) -> Decided:
-    """Give the seats their former prices and money, whatever has become of the registration meanwhile.
+    """Give the seats their former prices, terms and money, whatever has become of the registration.
 
     That ends the job's hold: the registration is confirmed, or is held like any other until it is paid.
     """
@@ -119,21 +124,16 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> Decided:
     if not _is_consistent(body, registration):
         return refused(Refusal.UNKNOWN_SEAT, "the handover is not for these seats")
     event, after = context.event.event, next_version(context, registration)
-    prices_minor = dict(zip(body.seats, handover.prices_minor, strict=True))
-    arranged = dict(zip(body.seats, body.arranged or (), strict=False))
-    after.seats = tuple(
-        replace(
-            seat,
-            price_minor=prices_minor.get(seat.number, seat.price_minor),
-            arranged=arranged.get(seat.number) or seat.arranged,
-        )
-        for seat in after.seats
-    )
+    after.seats = tuple(_joined_seat(seat, body) for seat in after.seats)
     books = bookkeeper_of(after)
     books.take_over(handover, body.seats)
     after.account = books.account()
     if handover.funds:
         after.payment = payment_of(after)
+    if after.payment and (terms := body.terms):
+        after.payment = replace(
+            after.payment, promised=terms.promised, lead_ms=terms.lead_ms, discounts=terms.discounts
+        )
     kind, reason = FactKind.REGISTRATION_PAYMENT_RECORDED, None
     is_held = after.status is RegistrationStatus.HELD
     if event.status is EventStatus.CANCELLED:
@@ -153,13 +153,26 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> Decided:
     return accepted(context.fact(kind, after, reason=reason))
 
 
+def _joined_seat(seat: Seat, body: JoinOccurrence) -> Seat:
+    if seat.number not in body.seats:
+        return seat
+    index = body.seats.index(seat.number)
+    seat = replace(seat, price_minor=body.handover.prices_minor[index])
+    if body.arranged and index < len(body.arranged):
+        seat.arranged = body.arranged[index] or seat.arranged
+    if body.discounts:
+        moved = body.discounts[index]
+        seat.code, seat.group_price, seat.refunded_minor = moved.code, moved.group_price, moved.refunded_minor
+    return seat
+
+
 def _is_consistent(body: JoinOccurrence, registration: Registration) -> bool:
     handover, count = body.handover, len(body.seats)
     payments = {payment.id for payment in handover.payments}
     return (
         handover.to == registration.id
         and bool(handover.buyers)
-        and count == len(handover.prices_minor) == len(set(body.seats))
+        and count == len(handover.prices_minor) == len(set(body.seats)) == len(body.discounts or body.seats)
         and set(body.seats) <= {seat.number for seat in registration.seats}
         and all(1 <= charge.seat <= count and charge.amount_minor > 0 for charge in handover.charges)
         and all(1 <= funds.seat <= count and funds.payment in payments for funds in handover.funds)

@@ -24,6 +24,7 @@ from veltrix.domain.money.pricing import (
     price_lines,
     price_with,
     seats_across_steps,
+    steps_with_room,
 )
 from veltrix.domain.money.refunds import promised_now
 from veltrix.domain.outcomes import Decided, Refusal
@@ -90,6 +91,9 @@ def register(context: Context, body: Register) -> Decided:
 
 def _register(context: Context, body: Register, replaced: Sequence[Registration]) -> Decided:
     """Seat or waitlist all tickets together. Add-ons are decided one by one, and never delay a ticket."""
+    if (body.visit or body.order) and context.has(Fix.ANY_PRICE_STEP):
+        steps = steps_with_room(context.event.event.spec, body.categories, context.event.free_seats())
+        body = body if steps == body.categories else replace(body, categories=steps, prices=UNSET)
     slot_refusal = None
     if context.event.has_slots or body.slots is not UNSET:
         timed = with_chosen_slots(context, body)
@@ -147,10 +151,8 @@ def _appointment_refusal(context: Context, registration: Registration) -> Decide
 
 
 def _is_added_while_closed(context: Context, body: Register) -> bool:
-    return (
-        body.while_closed is True
-        and not context.by_registrant
-        and context.event.event.status is EventStatus.CLOSED
+    return context.event.event.status is EventStatus.CLOSED and (
+        (body.while_closed is True and not context.by_registrant) or not context.enforces(Policy.OPEN_SALE)
     )
 
 

@@ -74,7 +74,7 @@ def _wrong_addons(spec: EventSpec, after: Registration) -> Iterator[str]:
 
 
 def _missing_codes(spec: EventSpec, after: Registration) -> Iterator[str]:
-    if not spec.codes_by_category:
+    if not spec.codes_by_category or after.visit:  # a visit's code was needed to buy the pass
         return
     locked = {key for code in spec.access_codes if code.locks for key in code.categories}
     locked.update(each.key for each in spec.categories if each.needs_code)

@@ -8,7 +8,7 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import CorrectCard, Withdraw
@@ -24,8 +24,10 @@ from veltrix.domain.passes import (
     withdrawal_ends_ms,
 )
 from veltrix.domain.registration import Registration, RegistrationStatus
+from veltrix.domain.spots.hall import hall_of
 from veltrix.jobs.system_commands import FENCED
 from veltrix.ports.access import Scope
+from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 from veltrix.records.store import Record
@@ -34,7 +36,7 @@ from veltrix.schemas.access_codes import Instant
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import parse_instant
 from veltrix.schemas.registration_responses import Changed, format_timestamp
-from veltrix.series.passes.visits import ROUTE, Visit, VisitStage
+from veltrix.series.passes.visits import ROUTE, Visit, VisitIn, VisitStage
 from veltrix.series.passes.visits import PassVisits as Visits
 from veltrix.web.authorization import Audience
 from veltrix.web.links import Links
@@ -44,12 +46,6 @@ from veltrix.web.requests import HttpRequest, JsonResponse
 
 BEGIN_EARLY_QUESTION: Final = "begin"
 """The key of the question whether the buyer wants to use the pass before the withdrawal period ends."""
-
-
-class VisitIn(msgspec.Struct, forbid_unknown_fields=True):
-    """Book this date of the pass's series."""
-
-    event: Annotated[str, Meta(max_length=64, examples=["evt_0123456789abcdef0123456789abcdef"])]
 
 
 class VisitOut(msgspec.Struct):
@@ -95,7 +91,7 @@ class PassOperations:
         vault: Vault,
         clock: Clock,
         links: Links,
-        event_cache: EventCache,
+        queries: Queries,
         submitter: CommandSubmitter,
         registrations: RegistrationOperations,
         visits: Visits,
@@ -103,7 +99,7 @@ class PassOperations:
         self._vault = vault
         self._clock = clock
         self._links = links
-        self._event_cache = event_cache
+        self._queries = queries
         self._submitter = submitter
         self._registrations = registrations
         self.visits = visits
@@ -151,6 +147,9 @@ class PassOperations:
             Refusal.ACCESS_CODE_REQUIRED,
             Refusal.UNKNOWN_CATEGORY,
             Refusal.CATEGORY_NOT_ON_SALE,
+            Refusal.SLOT_NOT_OFFERED,
+            Refusal.ADDON_NOT_ALLOWED,
+            Refusal.PAYMENT_REFUSED,
             Refusal.ALREADY_REGISTERED,
             Refusal.SEATS_PER_PERSON,
             Refusal.FULL,
@@ -158,27 +157,24 @@ class PassOperations:
     )
     async def use(self, request: HttpRequest, body: VisitIn, subject: RegistrationAccess) -> VisitOut:
         identity = self._submitter.request(request, ROUTE, subject.link)
-        return await self._visit_out(
-            await self.book_visit(subject, identity, body.event), subject.registration
-        )
+        return await self._visit_out(await self.book_visit(subject, identity, body), subject.registration)
+
+    async def occurrence_for(self, subject: RegistrationAccess, event: str) -> EventView:
+        """A date of the pass's series. Raises `Problem`."""
+        _require_pass(subject)
+        view = await self._queries.event(event) if is_id(EVENT, event) else None
+        own, other = subject.entry.event.spec.series, view and view.event.spec.series
+        if not (view and own and other and own.id == other.id) or event == subject.registration.event:
+            raise Problem(Refusal.UNKNOWN_EVENT.value)
+        return view
 
     async def book_visit(
-        self, subject: RegistrationAccess, request: RequestIdentity, event: str
+        self, subject: RegistrationAccess, request: RequestIdentity, choice: VisitIn
     ) -> Record[Visit]:
         """Book an occurrence for the holder of a pass. Raises `Problem`."""
-        visit_pass, sale = subject.registration, subject.entry
-        _require_pass(subject)
-        series = sale.event.spec.series
-        occurrence = await self._event_cache.find(event) if is_id(EVENT, event) else None
-        occurrence_series = None if occurrence is None else occurrence.event.spec.series
-        if (
-            occurrence is None
-            or series is None
-            or occurrence_series is None
-            or occurrence_series.id != series.id
-            or event == visit_pass.event
-        ):
-            raise Problem(Refusal.UNKNOWN_EVENT.value)
+        visit_pass, occurrence = subject.registration, await self.occurrence_for(subject, choice.event)
+        if choice.spot and not ((hall := hall_of(occurrence.event.spec)) and choice.spot in hall.spots):
+            raise invalid_body(FieldFault("/spot", "no_spot"))
         (decrypted,) = await decrypt_registrations(self._vault, [visit_pass])
         if decrypted.person is None:
             raise Problem("person_erased")
@@ -187,7 +183,7 @@ class PassOperations:
         )
         if subject.link is not None and occurrence.event.spec.starts_ms() < begins_ms:
             raise Problem("card_too_early")
-        visit = await self.visits.use(request, visit_pass, occurrence)
+        visit = await self.visits.use(request, visit_pass, choice)
         if visit.value.refusal == FENCED:  # a repetition begins again
             raise Problem("unavailable").retry_after(1)
         if visit.value.stage is VisitStage.RETURNED and visit.value.refusal:

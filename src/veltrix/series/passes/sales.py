@@ -221,11 +221,13 @@ class PassSaleOperations:
             await self._sync.sync_if_changed(await self._store.update(organizer, params.series, change))
             return None
         languages = await self._sync.languages(organizer, sale.spec.languages)
-        category = _pass_category(series, params, f"visits-{params.visits}-{context.id[-6:]}", languages)
+        settings = series.card_model or await self._sync.current_settings(organizer, series)
+        category = _pass_category(
+            series, settings, params, f"visits-{params.visits}-{context.id[-6:]}", languages
+        )
         if sale.spec.category(category["key"]) is None:
             path = f"/v1/events/{sale.id}"
-            categories = (await self._requests.send(context, "GET", path))["categories"]
-            body = {"categories": [*categories, category]}
+            body = await self._sync.build_patch(sale, settings, settings, category)
             await self._requests.send(context, "PATCH", path, body, key="add", series=OfSeries(params.series))
         return None
 
@@ -265,13 +267,14 @@ class PassSaleOperations:
         self, series: Series, settings: PassSaleSettings, params: PassOfferParams, languages: Sequence[str]
     ) -> dict[str, Any]:
         now = f"{series_local_now(series, self._clock.now_ms()):{LOCAL_TIME_FORMAT}}"
-        return pass_sale_fields(settings, now) | {
+        categories = [_pass_category(series, settings, params, f"visits-{params.visits}", languages)]
+        return pass_sale_fields(settings, now, categories) | {
             "slug": series.template["slug"],
             "description": pass_text("about", languages),
             "time_zone": series.zone,
             "starts_at": now,
             "pools": [{"key": _POOL, "capacity": _PASSES_MAX}],
-            "categories": [_pass_category(series, params, f"visits-{params.visits}", languages)],
+            "categories": categories,
             "seats_per_registration": 1,
             "passing_on": False,
             "returning": False,
@@ -280,7 +283,7 @@ class PassSaleOperations:
 
 
 def _pass_category(
-    series: Series, params: PassOfferParams, key: str, languages: Sequence[str]
+    series: Series, settings: PassSaleSettings, params: PassOfferParams, key: str, languages: Sequence[str]
 ) -> dict[str, Any]:
     return {
         "key": key,
@@ -290,5 +293,6 @@ def _pass_category(
         "tax_percent": params.tax_percent,
         "tax_parts": params.tax_parts,
         "pools": [_POOL],
+        "needs_code": params.ticket in settings.locked,
         "card": {"visits": params.visits, "months": params.months, "ticket": params.ticket},
     }

@@ -1,5 +1,5 @@
 """Keeps the event that sells a series' passes (tickets for several visits) in sync with the occurrences: the
-same VAT, payment methods and questions, and on sale while they are.
+same VAT, payment methods, questions and required codes, and on sale while they are.
 
 The series stores the settings of the last sync. A field that differs from them was edited by the organizer,
 and is left alone.
@@ -16,7 +16,8 @@ from typing import Any, Final
 import msgspec
 
 from veltrix.commands.event_cache import EventCache
-from veltrix.domain.event import Event, EventStatus, OfSeries, QuestionKind, Text, Told
+from veltrix.domain.event import Event, OfSeries, QuestionKind, Text, Told
+from veltrix.events.copies import copy_request_body
 from veltrix.formatting.formats import written_languages
 from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner, NoProgress
@@ -25,8 +26,9 @@ from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore
 from veltrix.records.store import Record
 from veltrix.schemas.event_parsing import parse_event_spec
-from veltrix.schemas.events import EventIn, editable_fields
+from veltrix.schemas.events import EventIn, editable_fields, event_out
 from veltrix.schemas.recurrence import LOCAL_TIME_FORMAT, is_finite
+from veltrix.series.occupancy import PUBLISHED
 from veltrix.series.occurrence_generator import active_occurrences, series_api_key, template_title
 from veltrix.series.passes.labels import pass_sale_title, pass_text, series_title_in
 from veltrix.series.passes.operations import BEGIN_EARLY_QUESTION
@@ -35,7 +37,9 @@ from veltrix.web.problems import Problem
 
 _ENDLESS_SALE_DURATION: Final = timedelta(days=5 * 365)
 """How long the passes of a series without an end stay on sale."""
-_PUBLISHED: Final = (EventStatus.OPEN, EventStatus.CLOSED)
+_CODE_LISTS: Final = ("access_codes", "code_batches")
+_CODE_FIELDS: Final = ("code", "uses", "key", "count", "label")
+"""A discount and a period of validity are meant for one date, so a pass inherits neither."""
 _TAX_FIELDS: Final = ("price", "tax_percent", "tax_parts")
 
 
@@ -82,8 +86,10 @@ class PassSaleSync:
         source, on_sale = series.template, series.open and (is_endless or bool(occurrences))
         for occurrence in () if series.open else occurrences:
             view = await self._queries.event(occurrence.event) if occurrence.event else None
-            if view is not None and view.event.status in _PUBLISHED:
-                source, on_sale = editable_fields(view.event), True
+            if view is not None and view.event.status in PUBLISHED:
+                hashes = (await self._event_cache.find(view.event.id)).hashes
+                shown = msgspec.to_builtins(event_out(view.event, "", full=True, hashes=hashes))
+                source, on_sale = copy_request_body(shown), True
                 break
         last = "" if is_endless else max((occurrence.starts for occurrence in series.dates), default="")
         tickets = {
@@ -93,6 +99,7 @@ class PassSaleSync:
         }
         languages = await self.languages(organizer, source.get("languages"))
         settings = PassSaleSettings(_inherited_fields(source, languages), tickets, last, on_sale)
+        _inherit_codes(settings, source)
         # Round trip, to compare with the stored one.
         return msgspec.json.decode(msgspec.json.encode(settings), type=PassSaleSettings)
 
@@ -119,7 +126,7 @@ class PassSaleSync:
         old_settings, new_settings = series.card_model, await self.current_settings(context.organizer, series)
         view = await self._queries.event(series.card)
         if view is not None and old_settings is not None:
-            patch = await self._build_patch(view.event, old_settings, new_settings)
+            patch = await self.build_patch(view.event, old_settings, new_settings)
             path, of_series = f"/v1/events/{series.card}", OfSeries(series_id, Told.CHANGE)
             for name, value in patch.items():  # separately, so that a refused field does not block the others
                 await self._send_ignoring_refusal(
@@ -138,15 +145,22 @@ class PassSaleSync:
         await self.sync_if_changed(await self._store.update(context.organizer, series_id, change))
         return None
 
-    async def _build_patch(
-        self, sale: Event, old_settings: PassSaleSettings, new_settings: PassSaleSettings
+    async def build_patch(
+        self,
+        sale: Event,
+        old_settings: PassSaleSettings,
+        new_settings: PassSaleSettings,
+        *added: dict[str, Any],
     ) -> dict[str, Any]:
-        """The changed fields, except those that the organizer has edited since the last sync."""
+        """The fields that change with the settings and with `added` kinds of passes, except those that the
+        organizer has edited since the last sync."""
         current, starts = editable_fields(sale), sale.spec.starts_local
-        old_fields, new_fields = (
-            pass_sale_fields(old_settings, starts),
-            pass_sale_fields(new_settings, starts),
-        )
+        categories = [
+            *(_synced(category, old_settings, new_settings) for category in current["categories"]),
+            *added,
+        ]
+        old_fields = pass_sale_fields(old_settings, starts, current["categories"])
+        new_fields = pass_sale_fields(new_settings, starts, categories)
         body = msgspec.convert(
             current | old_fields | {"form": current["form"] | old_fields["form"]}, EventIn, strict=False
         )
@@ -159,9 +173,6 @@ class PassSaleSync:
         }
         if "form" in patch:
             patch["form"] = patch["form"] | {"version": current["form"]["version"] + 1}
-        categories = [
-            _with_current_tax(category, old_settings, new_settings) for category in current["categories"]
-        ]
         return patch if categories == list(current["categories"]) else patch | {"categories": categories}
 
     async def _send_ignoring_refusal(
@@ -175,10 +186,23 @@ class PassSaleSync:
                 raise
 
 
-def pass_sale_fields(settings: PassSaleSettings, starts_local: str) -> dict[str, Any]:
-    """The inherited fields of an event that sells passes from `starts_local` on, with its end."""
+def pass_sale_fields(
+    settings: PassSaleSettings, starts_local: str, categories: Sequence[Mapping[str, Any]]
+) -> dict[str, Any]:
+    """The inherited fields of an event that sells these categories from `starts_local` on, with its end."""
+    tickets = {category["key"]: category["card"]["ticket"] for category in categories if category["card"]}
+    codes = {
+        name: [
+            code | {"categories": passes}
+            for code in settings.codes.get(name, ())
+            if (passes := [key for key, ticket in tickets.items() if ticket in code["categories"]])
+        ]
+        for name in _CODE_LISTS
+    }
     default_end = f"{datetime.fromisoformat(starts_local) + _ENDLESS_SALE_DURATION:{LOCAL_TIME_FORMAT}}"
-    return settings.fields | {"ends_at": settings.last if settings.last > starts_local else default_end}
+    return (
+        settings.fields | codes | {"ends_at": settings.last if settings.last > starts_local else default_end}
+    )
 
 
 def pass_tax(ticket: Mapping[str, Any], price_minor: int) -> dict[str, Any]:
@@ -216,6 +240,18 @@ def _inherited_fields(occurrence: Mapping[str, Any], languages: Sequence[str]) -
     }
 
 
+def _inherit_codes(settings: PassSaleSettings, occurrence: Mapping[str, Any]) -> None:
+    """A visit needs no code, so the pass needs the code of its ticket."""
+    codes = [(name, code) for name in _CODE_LISTS for code in occurrence.get(name, ())]
+    locked = {category["key"] for category in occurrence["categories"] if category.get("needs_code")}
+    locked.update(key for _, code in codes if code["locks"] for key in code["categories"] or settings.tickets)
+    settings.locked = sorted(locked)
+    for name, code in codes:
+        if unlocked := locked.intersection(code["categories"] or (locked if code["locks"] else ())):
+            inherited = {field: code[field] for field in _CODE_FIELDS if field in code}
+            settings.codes.setdefault(name, []).append(inherited | {"categories": sorted(unlocked)})
+
+
 def _without_wording(settings: PassSaleSettings) -> PassSaleSettings:
     """The settings without our own texts, so that a release with other words changes no event."""
     fields = settings.fields
@@ -226,11 +262,13 @@ def _without_wording(settings: PassSaleSettings) -> PassSaleSettings:
     return msgspec.structs.replace(settings, fields=fields | {"title": titles, "form": questions})
 
 
-def _with_current_tax(
+def _synced(
     category: dict[str, Any], old_settings: PassSaleSettings, new_settings: PassSaleSettings
 ) -> dict[str, Any]:
-    """A pass category with its ticket's current VAT, unless the organizer gave it other rates."""
+    """A pass category with its ticket's need for a code, and its VAT unless the organizer set other rates."""
     ticket = (category["card"] or {}).get("ticket", "")
+    if (is_locked := ticket in new_settings.locked) != (ticket in old_settings.locked):
+        category = category | {"needs_code": is_locked}
     old_ticket, new_ticket = old_settings.tickets.get(ticket), new_settings.tickets.get(ticket)
     if (
         old_ticket is None

@@ -12,15 +12,15 @@ from collections.abc import Mapping
 from copy import deepcopy
 from dataclasses import replace
 from enum import StrEnum
-from functools import partial
-from typing import Final
+from typing import Annotated, Final
 
 import msgspec
-from msgspec import UNSET
+from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.commands.booked_occurrences import is_same_person
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
+from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Cancel, Envelope, Register, ReturnVisit, UseCard
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import EventSpec, EventStatus
@@ -29,8 +29,14 @@ from veltrix.domain.identifiers import REGISTRATION, command_id, received_id
 from veltrix.domain.money.orders import transferred_registration_ids
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.domain.passes import cards_of, has_visit, is_late, pass_ids, state_of
-from veltrix.domain.registration import ACTIVE, CardVisit, Registration, RegistrationStatus, Source
-from veltrix.encoding.encryption import Answer
+from veltrix.domain.registration import (
+    ACTIVE,
+    CardVisit,
+    PaymentMethod,
+    Registration,
+    RegistrationStatus,
+    Source,
+)
 from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.stalls import WorkKind
 from veltrix.jobs.system_commands import FENCED, SystemCommands
@@ -44,7 +50,15 @@ from veltrix.records.store import Record, RecordStore
 from veltrix.registrations.register import RegisterHandler
 from veltrix.registrations.transfers import follow_transfers
 from veltrix.schemas.personal_data import decrypt_registrations
-from veltrix.schemas.registration_requests import Contact, RegisterBody, SeatIn
+from veltrix.schemas.registration_requests import (
+    Contact,
+    Key,
+    RegisterBody,
+    SeatIn,
+    SpotKey,
+    TimedAddOnIn,
+    escape_pointer,
+)
 from veltrix.web.problems import Problem
 
 _log = get_logger("registration")
@@ -67,6 +81,20 @@ class VisitStage(StrEnum):
     RETURNED = "returned"
 
 
+class VisitIn(msgspec.Struct, forbid_unknown_fields=True):
+    """Book this date of the pass's series. The other fields are those of a registration and its seat. Without
+    them, the visit gets the earliest entry time and the best seat. The pass does not pay for add-ons."""
+
+    event: Annotated[str, Meta(max_length=64, examples=["evt_0123456789abcdef0123456789abcdef"])]
+    slot: Key | UnsetType = UNSET
+    spot: SpotKey | UnsetType = UNSET
+    addons: Annotated[list[Key], Meta(max_length=limits.ADDONS_PER_TICKET_MAX)] | UnsetType = UNSET
+    timed_addons: (
+        Annotated[list[TimedAddOnIn], Meta(max_length=limits.TIMED_ADDONS_PER_TICKET_MAX)] | UnsetType
+    ) = UNSET
+    payment: PaymentMethod | UnsetType = UNSET
+
+
 class Visit(msgspec.Struct):
     """A visit to the occurrence `date`. `card` is the registration that holds the pass, and `sale` the event
     that sold it.
@@ -86,6 +114,7 @@ class Visit(msgspec.Struct):
     stage: VisitStage = VisitStage.TAKING
     actor: Actor = Actor.REGISTRANT
     holder: int = 1
+    choice: VisitIn | UnsetType = UNSET
 
 
 class VisitStore:
@@ -169,11 +198,10 @@ class PassVisits:
         concerned."""
         self._work = DueWork(WorkKind.VISIT, self.records, self.advance, retries)
 
-    async def use(
-        self, request: RequestIdentity, visit_pass: Registration, occurrence: CachedEvent
-    ) -> Record[Visit]:
+    async def use(self, request: RequestIdentity, visit_pass: Registration, choice: VisitIn) -> Record[Visit]:
         """Book an occurrence for the holder of a pass. A repeated request goes on where the first one
         stopped, or begins again if its visit was given up without a refusal. Raises `Problem`."""
+        occurrence = await self._event_cache.find(choice.event)
         organizer, event = occurrence.event.organizer, occurrence.event
         while True:
             identity = command_id(
@@ -185,18 +213,23 @@ class PassVisits:
                 break
             request = replace(request, key=request.key + "\n")
         if record is None:
-            record = await self._create(request, visit_id, visit_pass, occurrence)
+            record = await self._create(request, visit_id, visit_pass, occurrence, choice)
         return await self.advance(record) if record.value.stage is VisitStage.TAKING else record
 
     async def _create(
-        self, request: RequestIdentity, visit_id: str, visit_pass: Registration, occurrence: CachedEvent
+        self,
+        request: RequestIdentity,
+        visit_id: str,
+        visit_pass: Registration,
+        occurrence: CachedEvent,
+        choice: VisitIn,
     ) -> Record[Visit]:
         """Store a visit, unless it exists. Raises `Problem` if its seat could not be requested."""
         event, now_ms = occurrence.event, self._clock.now_ms()
         seat_request = replace(request, route=ROUTE, key=f"{visit_pass.id}/{request.key}")
         command = self._submitter.command_id(seat_request, occurrence)
         visit = Visit(visit_pass.id, visit_pass.event, event.id, event.spec.starts_ms(), command)
-        visit.actor, visit.holder = request.actor, visit_pass.holder
+        visit.actor, visit.holder, visit.choice = request.actor, visit_pass.holder, choice
         envelope = await self._build_envelope(visit_id, visit, visit_pass, occurrence)
         await self._submitter.gateway.require_rules_for(occurrence.partition, envelope.body)
         record = self.records.new(
@@ -462,28 +495,48 @@ class PassVisits:
         (decrypted,) = await decrypt_registrations(self._vault, [visit_pass])
         if (person := decrypted.person) is None:
             raise Problem("person_erased")
-        ticket = passes[0].ticket
-        question_keys = {question.key for question in occurrence.event.spec.form.questions}
-        answers: dict[str, Answer] = {
-            key: answer for key, answer in person.answers.items() if key in question_keys
-        }
-        seat_answers = (person.seat_answers[0] if person.seat_answers else None) or {}
+        choice = visit.choice or VisitIn(visit.date)
         seat = SeatIn(
-            ticket, answers={key: answer for key, answer in seat_answers.items() if key in question_keys}
+            passes[0].ticket,
+            answers=person.seat_answers[0] if person.seat_answers else None,
+            addons=choice.addons,
+            slot=choice.slot,
+            timed_addons=choice.timed_addons,
+            spot=choice.spot,
         )
-        body = RegisterBody(Contact(person.name, person.email, person.locale or None), [seat], answers)
+        body = RegisterBody(Contact(person.name, person.email, person.locale or None), [seat], person.answers)
+        body.payment = choice.payment
         request = RequestIdentity(ROUTE, "", visit_id, generated_key=False, actor=visit.actor)
         source = Source.ORGANIZER if visit.actor is Actor.ORGANIZER else Source.PUBLIC
-        build = partial(self._register.build_envelope, incomplete=True, command_id=visit.command)
-        try:
-            envelope = await build(request, occurrence, body, source, person.locale)
-        except Problem:  # the questions have changed
-            body = RegisterBody(body.contact, [SeatIn(ticket)])
-            envelope = await build(request, occurrence, body, source, person.locale)
+        envelope = None
+        while envelope is None:
+            try:
+                envelope = await self._register.build_envelope(
+                    request,
+                    occurrence,
+                    body,
+                    source,
+                    person.locale,
+                    incomplete=True,
+                    command_id=visit.command,
+                )
+            except Problem as problem:
+                if not _drop_refused_answers(body, problem):
+                    raise
         assert isinstance(envelope.body, Register)
         envelope.body.visit = CardVisit(visit_id, visit_pass.id)
         envelope.fingerprint = occurrence.hashes.request(visit_id.encode())
         return envelope
+
+
+def _drop_refused_answers(body: RegisterBody, problem: Problem) -> bool:
+    """Remove the answers that the date's form does not accept. Returns whether there were any."""
+    refused, has_dropped = {fault.field for fault in problem.errors}, False
+    for pointer, answers in ("", body.answers), ("/seats/0", body.seats[0].answers or {}):
+        for key in [key for key in answers if f"{pointer}/answers/{escape_pointer(key)}" in refused]:
+            del answers[key]
+            has_dropped = True
+    return has_dropped
 
 
 def _successor_id(ticket: Registration) -> str | None:

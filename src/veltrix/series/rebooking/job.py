@@ -1,7 +1,7 @@
 """The job that rebooks a registration, so that a crash leaves nobody with both occurrences or neither.
 
-It holds seats at the new occurrence, leaves the old one, and joins the new one with the prices and the money
-that were handed over (`domain/rules/rebooking.py`). Until it has left, it can fail and change nothing. After
+It holds seats at the new occurrence, leaves the old one, and joins the new one with the prices, discounts,
+refund terms and money (`domain/rules/rebooking.py`). Until it has left, it can fail and change nothing. After
 that it never gives up, because the money is in transit.
 """
 
@@ -14,9 +14,11 @@ from typing import NoReturn
 import msgspec
 from msgspec import UNSET
 
-from veltrix.commands.event_cache import EventCache
+from veltrix.commands.code_lookup import resolve_code_name
+from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.gateway import CommandGateway, DecidedCommand
 from veltrix.domain import limits
+from veltrix.domain.codes import MOVED, find_code
 from veltrix.domain.commands import (
     Actor,
     Command,
@@ -27,13 +29,17 @@ from veltrix.domain.commands import (
 )
 from veltrix.domain.event import EventStatus
 from veltrix.domain.identifiers import command_id
+from veltrix.domain.money.moved_terms import moved_terms
 from veltrix.domain.money.orders import order_of
+from veltrix.domain.money.pricing import all_steps
+from veltrix.domain.orders.payment import MovedDiscount
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.domain.registration import (
     SEATED,
     Registration,
     Seat,
 )
+from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.lookup import addon_seats
 from veltrix.jobs.runner import Abandoned, JobContext, JobKind, Postponed
 from veltrix.jobs.system_commands import SystemCommands
@@ -158,11 +164,16 @@ class RebookingJob:
     async def _plan_departure(self, context: _Context, old: Registration, new: Registration) -> Departure:
         """Raises `Problem` if the new registration does not have what the old one has now."""
         old_seats, new_seats = _seats_by_ticket(old), _seats_by_ticket(new)
+        target = (await self._event_cache.latest(new.event)).event
         if (
             new.status not in SEATED
-            or (await self._event_cache.latest(new.event)).event.status is EventStatus.CANCELLED
+            or target.status is EventStatus.CANCELLED
             or not all(seat.has_place for seat in new_seats)
-            or [seat.category for seat in old_seats] != [seat.category for seat in new_seats]
+            or len(old_seats) != len(new_seats)
+            or any(
+                target.spec.category(new_seat.category) not in all_steps(target.spec, old_seat.category)
+                for old_seat, new_seat in zip(old_seats, new_seats, strict=True)
+            )
         ):
             await self._abort(context, new)
         event = (await self._event_cache.latest(old.event)).event
@@ -206,6 +217,13 @@ class RebookingJob:
             new.id, new.person, departure.new_seats, old.account.rebooked, departure.confirm,
             arranged if any(arranged) else UNSET,
         )  # fmt: skip
+        source, target = await self._event_cache.latest(old.event), await self._event_cache.latest(new.event)
+        if await self._gateway.has_rules(target.partition, Fix.TICKETS_MOVE_WHOLE.since):
+            command = replace(
+                command,
+                discounts=tuple(_moved_discount(seat, source, target) for seat in _seats_by_ticket(old)),
+                terms=moved_terms(source.event, old, target.event.spec, new) if old.payment else UNSET,
+            )
         decision = await self._submit(context, new, command, f"join-{progress.refused_joins}")
         if decision.outcome is Outcome.ACCEPTED:
             return None
@@ -236,6 +254,14 @@ class RebookingJob:
 
 def has_joined(old: Registration, new: Registration) -> bool:
     return new.account is not UNSET and new.account.origin == old.id
+
+
+def _moved_discount(seat: Seat, source: CachedEvent, target: CachedEvent) -> MovedDiscount:
+    """The same code has another hash at each date."""
+    name = seat.code
+    if name and (code := find_code(source.event.spec, name)) and code.encrypted:
+        name = resolve_code_name(target, source.hashes.decrypt_code(code.encrypted))
+    return MovedDiscount(name and MOVED + name.lstrip(MOVED), seat.group_price, seat.refunded_minor)
 
 
 def _seats_by_ticket(registration: Registration) -> list[Seat]:

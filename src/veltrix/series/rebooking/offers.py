@@ -10,15 +10,15 @@ from veltrix.commands.booked_occurrences import is_same_person
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
-from veltrix.domain.event import Event, EventSpec, EventStatus
+from veltrix.domain.event import Category, Event, EventSpec, EventStatus
 from veltrix.domain.money.bookings import is_incomplete
-from veltrix.domain.money.pricing import sells_at
 from veltrix.domain.money.refunds import may_return_moved
 from veltrix.domain.money.unpaid import unpaid_tickets
 from veltrix.domain.registration import (
     ACTIVE,
     Registration,
 )
+from veltrix.domain.rules.changes import Fix
 from veltrix.domain.slots.timetable import Slot, event_slots, find_slot
 from veltrix.formatting.email_addresses import canonical_email
 from veltrix.jobs.runner import Job, JobKind, JobRunner, JobStatus
@@ -26,7 +26,7 @@ from veltrix.ports.queries import EventView, Filter, Queries
 from veltrix.ports.registration import Ports
 from veltrix.records.store import Record
 from veltrix.schemas.personal_data import decrypt_registrations
-from veltrix.series.occupancy import occupancy_of
+from veltrix.series.occupancy import PUBLISHED, categories_at, occupancy_of
 from veltrix.series.occurrence_generator import series_api_key, upcoming_occurrences
 from veltrix.series.rebooking.job import RebookingJob, RebookingParams, has_joined
 from veltrix.series.rebooking.rebooking_legacy import LegacyParams, LegacyRebookingJob
@@ -110,10 +110,10 @@ class Rebookings:
         return series if _may_rebook(series, registration, event, now_ms, by_staff=by_staff) else None
 
     async def alternatives(
-        self, registration: Registration, event: Event, *, by_staff: bool = False
+        self, registration: Registration, event: Event, *, by_staff: bool = False, to: str | None = None
     ) -> list[EventView] | None:
         """The next occurrences with room for the registration, at any entry time; None if it cannot be
-        rebooked at all."""
+        rebooked at all. With `to`, only that occurrence is considered, however far ahead it is."""
         now_ms = self._ports.clock.now_ms()
         series = await self.series_if_allowed(registration, event, by_staff=by_staff)
         if series is None or registration.is_practice or registration.visit is not UNSET:
@@ -122,6 +122,7 @@ class Rebookings:
             return None
         (decrypted,) = await decrypt_registrations(self._ports.vault, [registration])
         email = "" if decrypted.person is None else canonical_email(decrypted.person.email) or ""
+        may_repeat = by_staff and not series.only_together
         views, entries = (
             list[EventView](),
             ["", *(slot.key for slot in entry_times(event.spec, registration))],
@@ -129,15 +130,15 @@ class Rebookings:
         for occurrence in [
             occurrence
             for occurrence in upcoming_occurrences(series, now_ms)
-            if occurrence.event and occurrence.event != event.id
+            if occurrence.event and occurrence.event != event.id and to in (None, occurrence.event)
         ][:_CANDIDATES_MAX]:
             view = await self._ports.queries.event(occurrence.event)
             if (
                 view is not None
                 and any(_can_take(view, registration, now_ms, entry) for entry in entries)
-                and await self._has_prices(view.event, event, registration)
+                and await self._policy_allows(view, event, registration, by_staff=by_staff)
                 and await self._rules_can_move(registration, occurrence.event)
-                and not await self._is_registered(occurrence.event, email)
+                and (may_repeat or not await self._is_registered(occurrence.event, email))
             ):
                 views.append(view)
             if len(views) == _OFFERS_MAX:
@@ -161,23 +162,33 @@ class Rebookings:
     async def _has_journal(self, event: str) -> bool:
         return await self._gateway.has_journal((await self._event_cache.find(event)).partition)
 
-    async def _has_prices(self, target: Event, event: Event, registration: Registration) -> bool:
-        """Whether an occurrence sells the seats for what they cost, or for what their own occurrence asks, so
-        that a discount goes along. Without a journal, only a chosen price can keep one."""
-        for seat in registration.active_seats():
-            category, own = target.spec.category(seat.category), event.spec.category(seat.category)
+    async def _policy_allows(
+        self, view: EventView, event: Event, registration: Registration, *, by_staff: bool
+    ) -> bool:
+        """Buyers move neither to a higher regular price, nor ahead of the sale, nor to a date whose sale was
+        stopped. Staff may, as far as the rules version can."""
+        spec, seats, now_ms = view.event.spec, registration.active_seats(), self._ports.clock.now_ms()
+        keeps_prices = await self._has_journal(event.id) and await self._has_journal(view.event.id)
+        has_any_step = keeps_prices and await self._gateway.has_rules(
+            view.partition, Fix.ANY_PRICE_STEP.since
+        )
+        if view.event.status is not EventStatus.OPEN and not (by_staff and has_any_step):
+            return False
+        for seat, key in zip(seats, categories_at(view, (seat.category for seat in seats)), strict=True):
+            category, own = spec.category(key), event.spec.category(key)
             assert category is not None, "the occurrence can take the seat"
-            if sells_at(category, seat.price_minor + min(seat.covered_minor, category.price_minor)):
-                continue
-            if own is None or not sells_at(
-                category, own.price_minor if own.minimum_minor is None else own.minimum_minor
+            if key != seat.category and not has_any_step:
+                return False
+            if (
+                not keeps_prices
+                and category.minimum_minor is None
+                and category.price_minor != seat.price_minor
             ):
                 return False
-            if category.minimum_minor is None and not (
-                await self._has_journal(event.id) and await self._has_journal(target.id)
-            ):
+            allowed_minor = max(seat.price_minor + seat.covered_minor, _regular_minor(own) if own else 0)
+            if not by_staff and _regular_minor(category) > allowed_minor:
                 return False
-        return True
+        return by_staff or min((window.opens_ms or 0 for window in spec.windows), default=0) <= now_ms
 
     async def _is_registered(self, event: str, email: str) -> bool:
         """Whether this address already has an active registration for the event."""
@@ -200,11 +211,10 @@ class Rebookings:
         """Rebook a registration to the event `to`, and return the new registration. A repeated request gets
         the result of the first. `slot` is another entry time for its timed tickets. Raises `Problem`."""
         job = await self._earlier_job(registration, event, to)
-        if job is None and to in [
-            view.event.id
-            for view in await self.alternatives(registration, event, by_staff=not by_link) or ()
-            if _can_take(view, registration, self._ports.clock.now_ms(), slot)
-        ]:
+        if job is None and any(
+            _can_take(view, registration, self._ports.clock.now_ms(), slot)
+            for view in await self.alternatives(registration, event, by_staff=not by_link, to=to) or ()
+        ):
             if by_link:
                 await self._mail_limit.check_rebooking(event.organizer, registration, to)
             if not await self._refund_files.reserve_open_files(event, registration):
@@ -291,6 +301,10 @@ class Rebookings:
         )
 
 
+def _regular_minor(category: Category) -> int:
+    return category.price_minor if category.minimum_minor is None else category.minimum_minor
+
+
 def _attempt_key(once: str, attempt: int) -> str:
     return f"{once} {attempt}" if attempt else once
 
@@ -320,20 +334,18 @@ def entry_times(spec: EventSpec, registration: Registration) -> list[Slot]:
 
 
 def _can_take(view: EventView, registration: Registration, now_ms: int, entry: str) -> bool:
-    """Whether an occurrence takes registrations, and has room for all seats."""
-    spec, seats = view.event.spec, [seat for seat in registration.seats if seat.active]
-    if view.event.status is not EventStatus.OPEN or spec.starts_ms() <= now_ms or view.waiting:
-        return False
-    if spec.windows and not any(window.contains(now_ms) for window in spec.windows):
+    """Whether an occurrence is published and still to come, and has room for all seats."""
+    spec, seats = view.event.spec, registration.active_seats()
+    if view.event.status not in PUBLISHED or spec.starts_ms() <= now_ms or view.waiting:
         return False
     free = {pool.key: pool.free for pool in view.pools}
-    for seat in seats:
-        category = spec.category(seat.category)
+    for seat, key in zip(seats, categories_at(view, (seat.category for seat in seats)), strict=True):
+        category = spec.category(key)
         if category is None or category.currency != seat.currency:
             return False
         if seat.slot:
             slot = find_slot(spec, entry if entry and not seat.addon else seat.slot)
-            if slot is None or seat.category not in slot.row.categories:
+            if slot is None or slot.is_closed or key not in slot.row.categories:
                 return False
             free[slot.key] = free.get(slot.key, view.free_in(slot)) - 1
         for pool in category.pools:

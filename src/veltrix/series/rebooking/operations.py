@@ -29,7 +29,7 @@ class OtherDateIn(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class OtherDateOut(msgspec.Struct):
-    """A date with room for all tickets of a registration, at the same price."""
+    """A date with room for all tickets of a registration. The tickets keep their prices."""
 
     event: str
     starts_at: str

@@ -4,7 +4,7 @@ refund deadlines at another occurrence."""
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 from msgspec import UNSET
@@ -29,7 +29,6 @@ from veltrix.domain.registration import (
     PaymentMethod,
     Registration,
     RegistrationStatus,
-    Seat,
     Source,
 )
 from veltrix.domain.rules.bridge.versions import REBOOKING_RULES
@@ -50,7 +49,15 @@ from veltrix.records.bookings import (
 from veltrix.records.store import Record
 from veltrix.registrations.register import RegisterHandler
 from veltrix.schemas.personal_data import PersonalData, decrypt_registrations
-from veltrix.schemas.registration_requests import Buyer, RegisterBody
+from veltrix.schemas.registration_requests import (
+    AttendeeIn,
+    Buyer,
+    ConsentIn,
+    Contact,
+    RegisterBody,
+    SeatIn,
+    TimedAddOnIn,
+)
 from veltrix.series.records import SeriesStore
 from veltrix.web.problems import Problem
 
@@ -156,7 +163,8 @@ class Replacements:
         series = await self._series_store.get_cached(event.organizer, event.spec.series.id)
         if series is not None and series.only_together:
             return from_ms
-        if not statement_of(event, registration).paid_minor or event.status is EventStatus.CANCELLED:
+        is_paid = statement_of(event, registration).paid_minor or registration.has_paid_elsewhere()
+        if not is_paid or event.status is EventStatus.CANCELLED:
             return None
         percent = percent_back(event.spec, registration, self._ports.clock.now_ms())
         return None if percent in (None, _FULL_REFUND_PERCENT) else from_ms
@@ -177,11 +185,11 @@ class Replacements:
             raise Problem("person_erased")
         await self._submitter.gateway.require_rules(target.partition, REBOOKING_RULES)
         old_event = (await self._event_cache.latest(old.event)).event
-        body = _request_body(old, decrypted, person, old_event.spec, target.event.spec)
-        if buyer is not None:
-            body["invoice"] = msgspec.to_builtins(buyer)
+        body = _request_body(old, decrypted, person, target.event.spec)
+        body.payment = _payment_method(old, target.event.spec, self._ports.clock.now_ms()) or UNSET
+        body.invoice = buyer or UNSET
         envelope = await self._register.build_envelope(
-            request, target, msgspec.convert(body, RegisterBody), Source.ORGANIZER, person.locale,
+            request, target, body, Source.ORGANIZER, person.locale,
             instead_of=DateBefore(old_event.spec.starts_local, person.booked_with_others(old)),
             entry_before=await self._calendar_entry(old, person),
         )  # fmt: skip
@@ -189,15 +197,10 @@ class Replacements:
         assert isinstance(envelope.body, Register)
         if target.event.spec.hall and (spots := old.spots()):
             envelope.body.spots = tuple(spots.get(ticket.number) for ticket in old.tickets())
-        terms = target.event.spec.payment
-        if (
-            envelope.body.payment is PaymentMethod.AT_DOOR
-            and old.seats[0].arranged
-            and terms
-            and not terms.at_door
-        ):
+        was_at_door = old.payment and old.payment.method is PaymentMethod.AT_DOOR
+        if was_at_door and old.seats[0].arranged and target.event.spec.payment and not body.payment:
             # It stays a sale of the box office, which takes money whatever methods buyers are offered.
-            envelope.body.payment, envelope.body.device = UNSET, ""
+            envelope.body.device = ""
         envelope.body.origin = origin_of(target, network, person.email)
         from_ms, starts_ms = await self.refunds_from_ms(old, old_event), target.event.spec.starts_ms()
         if from_ms is not None and from_ms < starts_ms:
@@ -233,54 +236,44 @@ def keeps_confirmation(event: Event, registration: Registration) -> bool:
     return registration.status is RegistrationStatus.CONFIRMED and not due_again_minor(event, registration)
 
 
-def _slot_and_addons(registration: Registration, ticket: Seat) -> dict[str, Any]:
-    addons = addon_seats(registration, ticket.number)
-    choices = {
-        "slot": ticket.slot,
-        "addons": [addon.category for addon in addons if not addon.slot],
-        "timed_addons": [{"category": addon.category, "slot": addon.slot} for addon in addons if addon.slot],
+def _payment_method(registration: Registration, target: EventSpec, now_ms: int) -> PaymentMethod | None:
+    """The order's payment method. None if the new date lacks that method, so that its default applies."""
+    if not (registration.payment and (terms := target.payment)):
+        return None
+    is_offered = {
+        PaymentMethod.AT_DOOR: terms.at_door,
+        PaymentMethod.ONLINE: terms.online,
+        PaymentMethod.TRANSFER: terms.transfer and terms.transfer.offered(now_ms, target.starts_ms()),
     }
-    return {name: choice for name, choice in choices.items() if choice}
+    return registration.payment.method if is_offered[registration.payment.method] else None
 
 
 def _request_body(
-    registration: Registration, decrypted: PersonalData, person: Person, spec: EventSpec, target: EventSpec
-) -> dict[str, Any]:
-    """Build the request body that registers the same attendees with the same tickets and chosen prices."""
-    seats = []
+    registration: Registration, decrypted: PersonalData, person: Person, target: EventSpec
+) -> RegisterBody:
+    """The same attendees, with the same tickets, answers and chosen prices."""
+    seats, attendees, answers = [], dict(enumerate(person.attendees)), dict(enumerate(person.seat_answers))
     for index, seat in enumerate(registration.seats):
         if not seat.active or seat.addon is not UNSET:
             continue
-        guest = decrypted.seats.get(seat.number)
-        attendee = person.attendees[index] if index < len(person.attendees) else None
-        answers = person.seat_answers[index] if index < len(person.seat_answers) else None
-        seat_body: dict[str, Any] = {"category": seat.category}
-        category = target.category(seat.category)
-        if category is not None and category.minimum_minor is not None:
-            seat_body["price_minor"] = seat.price_minor
-        if guest is not None:
-            seat_body |= {"attendee": {"name": guest.name, "email": guest.email}, "answers": guest.answers}
-        else:
-            if attendee is not None:
-                seat_body["attendee"] = {"name": attendee.name} | (
-                    {"email": attendee.email} if attendee.email else {}
-                )
-            if answers:
-                seat_body["answers"] = answers
-        seat_body |= _slot_and_addons(registration, seat)
-        seats.append(seat_body)
-    request_body = {
-        "contact": {"name": person.name, "email": person.email, "locale": person.locale},
-        "seats": seats,
-        "answers": person.answers,
-        "metadata": person.metadata,
-        "consents": [
-            {"key": consent.key, "version": consent.version}
-            | ({"time": consent.time} if consent.time else {})
-            for consent in person.consents
-            if consent.withdrawn is None
-        ],
-    }
-    if registration.payment is not UNSET and spec.payment is not None:
-        request_body["payment"] = registration.payment.method
-    return request_body
+        guest, addons = decrypted.seats.get(seat.number), addon_seats(registration, seat.number)
+        attendee, category = guest or attendees.get(index), target.category(seat.category)
+        seats.append(
+            SeatIn(
+                seat.category,
+                AttendeeIn(attendee.name, attendee.email) if attendee else None,
+                guest.answers if guest else answers.get(index),
+                addons=[addon.category for addon in addons if not addon.slot] or UNSET,
+                price_minor=seat.price_minor if category and category.minimum_minor is not None else UNSET,
+                slot=seat.slot,
+                timed_addons=[TimedAddOnIn(addon.category, addon.slot) for addon in addons if addon.slot]
+                or UNSET,
+            )
+        )
+    consents = [
+        ConsentIn(consent.key, consent.version, consent.time)
+        for consent in person.consents
+        if consent.withdrawn is None
+    ]
+    contact = Contact(person.name, person.email, person.locale)
+    return RegisterBody(contact, seats, person.answers, metadata=person.metadata, consents=consents)

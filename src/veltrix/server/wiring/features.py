@@ -310,7 +310,7 @@ class PassParts:
             base.ports.vault,
             base.ports.clock,
             base.links,
-            base.event_cache,
+            base.ports.queries,
             base.submitter,
             registrations.actions,
             self.visits,

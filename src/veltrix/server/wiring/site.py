@@ -46,6 +46,7 @@ from veltrix.site.series.booking_page import BookingPages
 from veltrix.site.series.booking_section import BookingPart
 from veltrix.site.series.pass_page import PassPages, PassPart
 from veltrix.site.series.rebooking_page import RebookingPages, RebookingPart
+from veltrix.site.series.visit_page import VisitPages
 from veltrix.site.tickets.apple_wallet_service import AppleWalletOperations
 from veltrix.site.tickets.mailbox_tickets import MailboxTicketsOperations
 from veltrix.site.tickets.my_tickets import MyTicketsOperations
@@ -272,6 +273,7 @@ def _series_pages(
             series.rebooking,
             rebooking,
         ),
+        VisitPages(features.seat_availability, pages, actions, own_page, features.passes.operations),
         PassPages(
             base.ports.vault,
             base.ports.clock,
@@ -279,7 +281,6 @@ def _series_pages(
             base.links,
             pages,
             actions,
-            own_page,
             features.passes.operations,
             features.mails.mailer,
             base.submitter.mail_limit,

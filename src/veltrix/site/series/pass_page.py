@@ -1,5 +1,5 @@
-"""The pages of a pass (a ticket for several visits to a series): remaining visits, booking an occurrence with
-it, and withdrawing from the purchase.
+"""The pages of a pass (a ticket for several visits to a series): remaining visits, the dates on offer,
+and withdrawing from the purchase.
 
 The law prescribes the withdrawal button, its wording and its confirmation step (Directive 2011/83/EU, Article
 11a).
@@ -30,6 +30,7 @@ from veltrix.domain.passes import (
     withdrawal_ends_ms,
 )
 from veltrix.domain.registration import PaymentState, Registration, RegistrationStatus
+from veltrix.domain.slots.timetable import find_slot
 from veltrix.domain.statement import holder_statement, if_withdrawn, refunds_previous_holder
 from veltrix.formatting.email_addresses import canonical_email
 from veltrix.formatting.formats import (
@@ -49,10 +50,9 @@ from veltrix.schemas.registration_requests import Contact, check_contact
 from veltrix.series.occupancy import free_seats_for
 from veltrix.series.occurrence_generator import active_occurrences, upcoming_occurrences
 from veltrix.series.passes.operations import BEGIN_EARLY_QUESTION, PassOperations
-from veltrix.series.passes.visits import Visit, VisitStage
+from veltrix.series.passes.visits import Visit
 from veltrix.series.records import Series, SeriesStore
 from veltrix.site.common.pages import Pages
-from veltrix.site.registration.registration_page import RegistrationRenderer
 from veltrix.texts import texts
 from veltrix.web.authorization import Audience
 from veltrix.web.links import Links
@@ -258,7 +258,8 @@ class PassPart:
         spec = (await self._event_cache.find(record.value.date)).event.spec
         ticket = await self._passes.visits.holder_ticket(record.value, visit_pass)
         link = "" if ticket is None else self._signer.link(ticket.id, ticket.holder)
-        return BookedVisit(fmt.when(spec.starts_ms(), spec.time_zone), link)
+        entry = find_slot(spec, ticket.seats[0].slot) if ticket else None
+        return BookedVisit(fmt.when(entry.starts_ms if entry else spec.starts_ms(), spec.time_zone), link)
 
 
 class PassPages:
@@ -272,7 +273,6 @@ class PassPages:
         links: Links,
         pages: Pages,
         registrations: RegistrationOperations,
-        registration_pages: RegistrationRenderer,
         passes: PassOperations,
         mailer: DirectMailer,
         mail_limit: MailLimit,
@@ -283,29 +283,9 @@ class PassPages:
         self._links = links
         self._pages = pages
         self._registrations = registrations
-        self._registration_pages = registration_pages
         self._passes = passes
         self._mailer = mailer
         self._mail_limit = mail_limit
-
-    @html_page("POST", "/r/{link}/visits", "visitForm", Audience.CONTACT, "card_too_early")
-    async def book(self, request: HttpRequest) -> HttpResponse:
-        """Book an occurrence with the pass, and redirect to the pass's page."""
-        values, subject = await self._pages.read_registration_form(request)
-        try:
-            identity = self._pages.request(subject, "visits", values)
-            visit = await self._passes.book_visit(subject, identity, values.get("event", ""))
-        except Problem as problem:
-            return await self._registration_pages.page(
-                request, await self._registrations.resolve_for_page(request), problem=problem
-            )
-        done = "visit" if visit.value.stage is VisitStage.BOOKED else "pending"
-        return self._pages.redirect(request, f"/r/{subject.link}", f"&done={done}")
-
-    @html_page("GET", "/r/{link}/visits", "visitPage", Audience.EVERYBODY)
-    async def redirect_to_registration(self, request: HttpRequest) -> HttpResponse:
-        """The form's URL was opened with GET: redirect to the pass's page."""
-        return self._pages.redirect(request, f"/r/{request.params['link']}")
 
     @html_page("GET", "/r/{link}/withdraw", "withdrawPage", Audience.CONTACT)
     async def withdrawal_form(self, request: HttpRequest) -> HttpResponse:

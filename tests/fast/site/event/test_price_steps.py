@@ -128,9 +128,9 @@ async def test_a_chosen_price_goes_along_to_another_date(rules):
         assert (await registration(house, moved.json()["link"]))["payment"]["total_minor"] == 700
 
 
-async def test_an_early_ticket_moves_only_to_an_early_ticket():
+async def test_under_rules_12_an_early_ticket_moves_only_to_an_early_ticket():
     """A change costs nothing, so dates without one are not offered."""
-    async with a_house() as house:
+    async with a_house(rules_version=12) as house:
         _, events = await a_course(house, **STEPS)
         link = (await house.register(events[0], person(category="early"))).json()["link"]
         await house.register(events[1], person("Eve", category="early"))

@@ -1,0 +1,63 @@
+"""The discounts and refund terms that an order takes along to another date.
+
+A change of date never changes what returning a ticket refunds at that moment.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import replace
+
+from msgspec import UNSET
+
+from veltrix.domain.event import Event, EventSpec, EventStatus
+from veltrix.domain.events.terms import QuantityDiscount
+from veltrix.domain.money.refunds import (
+    best_steps,
+    may_return_moved,
+    percent_back,
+    percent_of,
+    promised_now,
+    promised_to,
+    promised_until,
+)
+from veltrix.domain.orders.payment import MovedTerms, PromisedRefund
+from veltrix.domain.registration import Registration
+
+
+def moved_terms(event: Event, old: Registration, target: EventSpec, new: Registration) -> MovedTerms:
+    """The terms of `old`, which has left `event`, for its replacement at `target`.
+
+    Refund deadlines count from the new date. They stay as they are if a refund has lapsed, which the
+    replacement's `lead_ms` shows, or if the new date is so near that a refund would lapse.
+    """
+    assert old.payment and old.account and old.account.rebooked, "the order had terms, and has left"
+    spec, now_ms = event.spec, new.decided_ms
+    lead_ms = (new.payment and new.payment.lead_ms) or 0
+    shift_ms = 0 if lead_ms else target.starts_ms() - spec.starts_ms() + (old.payment.lead_ms or 0)
+    own = promised_to(spec, old)
+    promised = [replace(step, until_ms=step.until_ms + shift_ms) for step in own if old.payment.promised]
+    is_paid = old.account.rebooked.funds or old.has_paid_elsewhere()
+    if is_paid and event.status is not EventStatus.CANCELLED:
+        percent = percent_back(spec, old, now_ms) or 0
+        # Whatever the new date's own terms refund beyond that has lapsed for this order.
+        better = [step for step in promised_now(target) if step.percent > percent]
+        lead_ms = max([lead_ms, *(step.until_ms - now_ms for step in better)])
+        if percent_of((*promised, *promised_now(target, lead_ms)), now_ms) < percent:
+            promised += own
+            if spec.full_refund and may_return_moved(spec, old, now_ms):
+                promised.append(PromisedRefund(spec.full_refund.until_ms, percent))
+    steps = [
+        (left.category, joined.category) for left, joined in zip(old.tickets(), new.tickets(), strict=False)
+    ]
+    return MovedTerms(
+        promised_until(best_steps(promised), target.starts_ms()) or UNSET,
+        lead_ms or UNSET,
+        tuple(_covering(discount, steps) for discount in old.payment.discounts or ()) or UNSET,
+    )
+
+
+def _covering(discount: QuantityDiscount, steps: Collection[tuple[str, str]]) -> QuantityDiscount:
+    """The discount, extended to the price steps that its tickets have at the new date."""
+    added = {new for old, new in steps if old in discount.categories}
+    return replace(discount, categories=tuple(sorted(added.union(discount.categories))))

@@ -1,0 +1,117 @@
+"""Books a date with a pass, after a choice of time and seat if the date has one."""
+
+from __future__ import annotations
+
+from msgspec import UNSET
+
+from veltrix.domain import limits
+from veltrix.domain.passes import cards_of
+from veltrix.events.seat_availability import SeatAvailability
+from veltrix.ports.queries import EventView
+from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.schemas.registration_requests import TimedAddOnIn
+from veltrix.series.occupancy import categories_at
+from veltrix.series.passes.operations import PassOperations
+from veltrix.series.passes.visits import VisitIn, VisitStage
+from veltrix.site.common.pages import Pages
+from veltrix.site.common.slot_fields import slot_request
+from veltrix.site.common.slot_picker import SlotPicker
+from veltrix.site.common.ticket_types import ON_SALE, CategoryViewBuilder
+from veltrix.site.event.spot_selection import checkout_map
+from veltrix.site.registration.registration_page import RegistrationRenderer
+from veltrix.web.authorization import Audience
+from veltrix.web.operations import html_page
+from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpRequest, HttpResponse
+
+
+class VisitPages:
+    def __init__(
+        self,
+        availability: SeatAvailability,
+        pages: Pages,
+        registrations: RegistrationOperations,
+        registration_pages: RegistrationRenderer,
+        passes: PassOperations,
+    ) -> None:
+        self._availability = availability
+        self._pages = pages
+        self._registrations = registrations
+        self._registration_pages = registration_pages
+        self._passes = passes
+
+    @html_page("POST", "/r/{link}/visits", "visitForm", Audience.CONTACT, "card_too_early")
+    async def book(self, request: HttpRequest) -> HttpResponse:
+        """Book an occurrence, and redirect to the pass's page. A form with `redraw` first gets the date's
+        choices, if it has any."""
+        values, subject = await self._pages.read_registration_form(request)
+        view = None
+        try:
+            view = await self._passes.occurrence_for(subject, values.get("event", ""))
+            if "redraw" in values and (dialog := await self._dialog(request, subject, view, values)):
+                return dialog
+            slots = slot_request(values, 0, values.get("s0.category", ""), view.event.spec)
+            appointments = [TimedAddOnIn(**addon) for addon in slots.get("timed_addons", ())]
+            choice = VisitIn(
+                view.event.id,
+                slots.get("slot", UNSET),
+                values.get("s0.spot") or UNSET,
+                timed_addons=appointments[: limits.TIMED_ADDONS_PER_TICKET_MAX],
+            )
+            visit = await self._passes.book_visit(
+                subject, self._pages.request(subject, "visits", values), choice
+            )
+        except Problem as problem:
+            dialog = await self._dialog(request, subject, view, values, problem) if view else None
+            return dialog or await self._registration_pages.page(
+                request, await self._registrations.resolve_for_page(request), problem=problem
+            )
+        done = "visit" if visit.value.stage is VisitStage.BOOKED else "pending"
+        return self._pages.redirect(request, f"/r/{subject.link}", f"&done={done}")
+
+    @html_page("GET", "/r/{link}/visits", "visitPage", Audience.EVERYBODY)
+    async def redirect_to_registration(self, request: HttpRequest) -> HttpResponse:
+        """The form's URL was opened with GET: redirect to the pass's page."""
+        return self._pages.redirect(request, f"/r/{request.params['link']}")
+
+    async def _dialog(
+        self,
+        request: HttpRequest,
+        subject: RegistrationAccess,
+        view: EventView,
+        values: dict[str, str],
+        problem: Problem | None = None,
+    ) -> HttpResponse | None:
+        """None if there is nothing to choose. Extras with a price are bought on the ticket's page."""
+        pages, event = self._pages, view.event
+        await pages.load_branding(request, event.organizer, event.id)
+        spec, fmt = pages.translated(request, event).spec, pages.formatter(request)
+        ticket = cards_of(subject.entry.event.spec, subject.registration)[0].ticket
+        (ticket,) = categories_at(view, [ticket])
+        sent = {"key": pages.new_idempotency_key(), "event": event.id, "s0.category": ticket}
+        free_addons = [
+            addon
+            for addon in CategoryViewBuilder(spec, fmt.language, fmt.now_ms, view.pools, 0, None).views()
+            if addon.fits(ticket) and addon.offer in ON_SALE and not addon.full_minor
+        ]
+        picker, seat_map = SlotPicker(view, fmt, may_wait=False), None
+        entries = picker.entry_groups([ticket], values.values())
+        appointments = picker.addon_groups("s0.t.", ticket, free_addons, values.values())
+        if spec.choose_spots and spec.hall:
+            occupancy = await self._availability.occupancy(event)
+            seat_map = checkout_map(spec, occupancy, values | sent, fmt.language, None)
+        if not (entries or appointments or seat_map):
+            return None
+        return pages.render_form(
+            request,
+            "visit.html",
+            {},
+            problem,
+            link=subject.link,
+            when=fmt.day(spec.starts_ms(), spec.time_zone, weekday=True),
+            sent=sent,
+            entries=entries,
+            appointments=appointments,
+            seat_map=seat_map,
+            redrawing={},
+        )

@@ -1,0 +1,276 @@
+"""A change of date moves the ticket with its price, code, discount, terms and answers."""
+
+import asyncio
+from random import Random
+
+import pytest
+
+from tests.support.house import a_house, person
+from tests.support.series.date_changes import registration
+from tests.support.series.passes import act
+from tests.support.series.priced_series import (
+    EARLY_BIRD,
+    accepted,
+    as_staff,
+    change_event,
+    paid_order,
+    priced_series,
+    ticket_type,
+)
+from tests.support.series.processes import IN_REQUEST, Process, simulate
+from veltrix.domain.limits import NEWEST_RULES
+from veltrix.series.rebooking.job import RebookingJob
+
+pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+HALF = {"code": "HALF", "discount": {"percent": 50}}
+DIET = {"key": "diet", "label": "Diet", "required": True, "scope": "seat"}
+
+
+def seeds(quick, full):
+    return [pytest.param(seed, marks=[pytest.mark.slow] * (seed >= quick)) for seed in range(full)]
+
+
+def skip_to(house, moment_ms):
+    now_ms, skipped_ms = house.clock.now_ms, moment_ms - house.clock.now_ms()
+    house.clock.now_ms = lambda: now_ms() + skipped_ms
+
+
+async def move(house, link, event):
+    return accepted(await act(house, link, "other-dates", event=event))["link"]
+
+
+async def refunds_of_returning(house, link, indexes):
+    """The refund and the remaining total after each of these tickets is returned."""
+    seats, sums = (await registration(house, link))["seats"], []
+    for index in indexes:
+        returned = accepted(await act(house, link, "cancel", seat=seats[index]["number"]))
+        payment = returned["registration"]["payment"]
+        sums.append((payment.get("refund_minor", 0), payment["total_minor"]))
+    return sums
+
+
+def random_terms(random):
+    count = random.randint(0, 3)
+    hours = sorted(random.sample([24, 120, 240, 480, 720], count), reverse=True)
+    percents = sorted(random.sample([100, 80, 50, 20], count), reverse=True)
+    discount = {
+        "min_tickets": 2,
+        "percent": random.choice([25, 50]),
+        "all_tickets": random.random() < 0.5,
+    }
+    return {
+        "refund_steps": [
+            {"hours": hour, "percent": percent} for hour, percent in zip(hours, percents, strict=True)
+        ],
+        "quantity_discounts": [discount] * random.randint(0, 1),
+    }
+
+
+@pytest.mark.parametrize("seed", seeds(12, 100))
+async def test_moving_does_not_change_what_returning_refunds(seed):
+    """Of two equal orders, one moves to earlier or later dates, whose terms and prices may differ."""
+    random = Random(seed)
+    async with a_house() as house:
+        _, events = await priced_series(house, access_codes=[HALF], **random_terms(random))
+        origin, *targets = random.sample(events, random.randint(2, 3))
+        count, code = random.randint(1, 3), random.choice([None, "HALF"])
+        stays, moves = [
+            await paid_order(house, origin, name, count, access_code=code) for name in ("Ada", "Bo")
+        ]
+        for event in (origin, *targets):
+            if random.random() < 0.5:
+                categories = [ticket_type("std", random.choice([3000, 4000, 5000]))]
+                await change_event(house, event, categories=categories, **random_terms(random))
+        first_ms = (await house.ledger.event(events[0])).event.spec.starts_ms()
+        skip_to(house, first_ms - random.choice([3, 50, 200, 900]) * 3_600_000)
+        for target in targets:
+            moves = accepted(await as_staff(house, moves, "other-dates", event=target))["link"]
+        indexes = random.sample(range(count), count)
+        assert await refunds_of_returning(house, moves, indexes) == await refunds_of_returning(
+            house, stays, indexes
+        )
+
+
+async def test_refund_deadlines_of_the_purchase_count_from_the_new_date():
+    """The organizer has lowered the terms since, and the original date is over."""
+    async with a_house() as house:
+        _, events = await priced_series(house)
+        link = await paid_order(house, events[0])
+        for event in events[0], events[2]:
+            await change_event(house, event, refund_steps=[{"hours": 24, "percent": 50}])
+        link = await move(house, link, events[2])
+        skip_to(house, (await house.ledger.event(events[1])).event.spec.starts_ms())
+        assert await refunds_of_returning(house, link, [0]) == [(4000, 0)]
+
+
+@pytest.mark.parametrize("seed", seeds(3, 20))
+async def test_a_moved_ticket_keeps_its_codes_use_on_the_original_date(seed):
+    """After any orders, moves and returns, each date counts the uses that began there."""
+    random = Random(seed)
+    async with a_house() as house:
+        _, events = await priced_series(house, access_codes=[HALF | {"uses": 2}])
+        uses, orders = dict.fromkeys(events[:3], 0), []
+        for step in range(16):
+            event = random.choice(list(uses))
+            if not orders or random.random() < 0.4:
+                response = await house.register(
+                    event, person(f"P{step}", access_code="HALF", payment="at_door")
+                )
+                assert response.is_success == (uses[event] < 2)
+                if response.is_success:
+                    uses[event] += 1
+                    orders.append((response.json()["link"], event, False))
+                continue
+            link, present, has_moved = orders.pop(random.randrange(len(orders)))
+            if event == present:
+                accepted(await act(house, link, "cancel"))
+                uses[event] -= not has_moved
+            else:
+                orders.append((await move(house, link, event), event, True))
+            for date, expected in uses.items():
+                shown = accepted(await house.organizer.get(f"/v1/events/{date}"))
+                assert shown["access_codes"][0]["used"] == expected
+
+
+async def test_a_single_use_code_gives_one_ticket():
+    """The new date's own code with the same number stays unused."""
+    async with a_house() as house:
+        batch = {"key": "gifts", "count": 1, "discount": {"percent": 100}}
+        _, events = await priced_series(house, code_batches=[batch])
+        first, second = [
+            accepted(await house.organizer.get(f"/v1/events/{event}/code-batches/gifts"))["codes"][0]["code"]
+            for event in events[:2]
+        ]
+        await move(house, await paid_order(house, events[0], access_code=first), events[1])
+        again = await house.register(events[0], person("Bo", access_code=first))
+        assert "access_code_used_up" in again.text
+        accepted(await house.register(events[1], person("Bo", access_code=second)))
+
+
+async def test_a_moved_code_still_lowers_the_price_of_an_upgrade():
+    """Also after a second move."""
+    async with a_house() as house:
+        categories = [ticket_type("std", 4000), ticket_type("vip", 9000)]
+        _, events = await priced_series(house, categories=categories, access_codes=[HALF])
+        link = await paid_order(house, events[0], access_code="HALF", payment="at_door")
+        link = await move(house, await move(house, link, events[1]), events[2])
+        upgraded = accepted(await as_staff(house, link, "move", seat=1, category="vip"))
+        assert upgraded["registration"]["payment"]["total_minor"] == 4500
+
+
+@pytest.mark.parametrize(
+    "target",
+    [
+        {"form": {"version": 2, "questions": [DIET, DIET | {"key": "size"}]}},
+        {"form": {"version": 2, "questions": []}},
+        {"seats_per_registration": 1},
+        {"seats_per_registration": 1, "seats_per_person": 1},
+        {"access_codes": [{"code": "MEMBER"}]},
+        {"payment": {"at_door": True, "transfer": None}},
+        {"windows": [{"closes_at": "2020-01-01T00:00:00Z"}]},
+        {"categories": [ticket_type("std", 3000)]},
+        {"categories": [ticket_type("std", 0)], "payment": None, "refund_steps": []},
+    ],
+)
+async def test_the_conditions_of_a_new_purchase_do_not_refuse_a_move(target):
+    """The order keeps its answers, its price and its refund, although a guest has yet to answer."""
+    async with a_house() as house:
+        _, events = await priced_series(house, form={"questions": [DIET]})
+        seats = [
+            {"category": "std", "answers": {"diet": "vegan"}},
+            {"category": "std", "answers_later": True},
+        ]
+        link = accepted(await house.register(events[0], person(payment="transfer") | {"seats": seats}))[
+            "link"
+        ]
+        accepted(await as_staff(house, link, "payments", amount_minor=8000))
+        await change_event(house, events[1], **target)
+        link = await move(house, link, events[1])
+        moved = await registration(house, link)
+        assert (moved["status"], moved["seats"][0]["answers"]) == ("confirmed", {"diet": "vegan"})
+        assert await refunds_of_returning(house, link, [0]) == [(4000, 4000)]
+
+
+async def test_only_staff_move_to_a_dearer_unopened_stopped_or_booked_date():
+    """The ticket keeps its price."""
+    async with a_house() as house:
+        _, events = await priced_series(house)
+        await change_event(house, events[1], windows=[{"opens_at": "2031-03-01T00:00:00Z"}])
+        accepted(await house.organizer.post(f"/v1/events/{events[2]}/close"))
+        await paid_order(house, events[3])
+        await change_event(house, events[4], categories=[ticket_type("std", 5000)])
+        link = await paid_order(house, events[0])
+        for event in events[1:5]:
+            assert (await act(house, link, "other-dates", event=event)).status_code == 409
+            link = accepted(await as_staff(house, link, "other-dates", event=event))["link"]
+        assert (await registration(house, link))["payment"]["total_minor"] == 4000
+
+
+@pytest.mark.parametrize("rules", [12, NEWEST_RULES])
+async def test_early_bird_tickets_move_to_the_next_price_step(rules):
+    """They keep their price and their quantity discount. Rules 12 do not offer such a date."""
+    async with a_house(rules_version=rules) as house:
+        discount = {"min_tickets": 2, "percent": 50, "categories": ["early"]}
+        _, events = await priced_series(house, quantity_discounts=[discount], **EARLY_BIRD)
+        await paid_order(house, events[1], "Bo", 1, "early")
+        link = await paid_order(house, events[0], "Ada", 2, "early")
+        offers = accepted(await house.public.get(f"/v1/registrations/{link}/other-dates"))["items"]
+        assert offers[0]["event"] == events[2 if rules == 12 else 1]
+        link = await move(house, link, offers[0]["event"])
+        assert (await registration(house, link))["payment"]["total_minor"] == 4500
+        assert await refunds_of_returning(house, link, [0]) == [(1500, 3000)]
+
+
+@pytest.mark.parametrize("step", ["_hold_seats", "_plan_departure", "_leave", "_join"])
+async def test_a_change_that_began_under_rules_12_finishes_after_the_update(monkeypatch, step):
+    """The newest rules are adopted just before this step, and the order keeps its terms."""
+    run_step = getattr(RebookingJob, step)
+    async with a_house(rules_version=12) as house:
+        _, events = await priced_series(house)
+        link = await paid_order(house, events[0])
+        await change_event(house, events[1], refund_steps=[{"hours": 24, "percent": 50}])
+
+        async def update_first(*arguments):
+            await house.adopt_newest_rules()
+            return await run_step(*arguments)
+
+        monkeypatch.setattr(RebookingJob, step, update_first)
+        assert await refunds_of_returning(house, await move(house, link, events[1]), [0]) == [(4000, 0)]
+        assert (await registration(house, link))["status"] == "cancelled"
+
+
+@pytest.mark.parametrize("seed", seeds(1, 4))
+@pytest.mark.parametrize("rules", [12, NEWEST_RULES])
+def test_a_crash_at_any_step_leaves_exactly_one_valid_ticket(rules, seed):
+    """The process is killed after each of its writes in turn. Two tickets are never valid together."""
+
+    async def start_counting_writes(process):
+        IN_REQUEST.set(True)
+        await process.service.start()
+
+    async def scenario(platform):
+        house, interrupted = platform.house, set()
+        _, (origin, target, *_) = await priced_series(house, access_codes=[HALF])
+        for writes in range(1, 40):
+            link = await paid_order(house, origin, f"P{writes}", access_code="HALF")
+            process = Process(platform)
+            await process.run(start_counting_writes(process))
+            process.writes_left = writes
+            if await process.post(f"/v1/registrations/{link}/other-dates", json={"event": target}):
+                return interrupted
+            await asyncio.sleep(0.2)
+            statuses = [
+                status
+                for event in (origin, target)
+                for status in (await platform.statuses(event))[writes - 1 :]
+            ]
+            assert statuses.count("confirmed") <= 1
+            interrupted.add(tuple(statuses))
+            await asyncio.sleep(120)
+            statuses = await platform.statuses(origin) + await platform.statuses(target)
+            assert statuses.count("confirmed") == sum(await platform.taken([origin, target])) == writes
+            payment = (await registration(house, await move(house, link, target)))["payment"]
+            assert (payment["total_minor"], payment["paid_minor"]) == (2000, 2000)
+        pytest.fail("the request never ends")
+
+    assert simulate(scenario, seed, rules) >= {("confirmed", "held"), ("cancelled", "held")}

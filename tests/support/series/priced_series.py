@@ -1,0 +1,48 @@
+"""A series with prices and refund terms, and requests that must succeed."""
+
+from tests.support.house import person
+from tests.support.payments.transfers import TERMS
+from tests.support.series.date_changes import a_course, registration
+
+
+def ticket_type(key, price_minor, pools=("main",), **fields):
+    return {"key": key, "pools": pools, "price": {"amount_minor": price_minor, "currency": "EUR"}} | fields
+
+
+PRICED = TERMS | {
+    "pools": [{"key": "main", "capacity": 50}],
+    "categories": [ticket_type("std", 4000)],
+    "returning": True,
+    "refund_steps": [{"hours": 24, "percent": 100}],
+}
+EARLY_BIRD = {
+    "pools": [{"key": "main", "capacity": 50}, {"key": "early", "capacity": 2}],
+    "categories": [ticket_type("early", 3000, ("main", "early")), ticket_type("std", 4000, after="early")],
+}
+
+
+def accepted(response):
+    assert response.is_success, response.text
+    return response.json()
+
+
+async def priced_series(house, **changes):
+    """The id and the events of six Tuesdays, from 18 March 2031."""
+    return await a_course(house, **PRICED | changes)
+
+
+async def change_event(house, event, **changes):
+    accepted(await house.organizer.patch(f"/v1/events/{event}", json=changes))
+
+
+async def paid_order(house, event, *ticket, **fields):
+    """The link of a new order for `person(*ticket, **fields)`."""
+    created = accepted(await house.register(event, person(*ticket, **fields)))
+    if total_minor := sum(seat["price"]["amount_minor"] for seat in created["registration"]["seats"]):
+        accepted(await as_staff(house, created["link"], "payments", amount_minor=total_minor))
+    return created["link"]
+
+
+async def as_staff(house, link, action, **body):
+    order = await registration(house, link)
+    return await house.organizer.post(f"/v1/registrations/{order['id']}/{action}", json=body)
