@@ -136,6 +136,8 @@ def hold_s(
     `promoted` from the waitlist get more time to pay online, because they are not at the checkout.
     """
     spec = event.event.spec
+    if spec.payment is None and spec.holds is None:
+        return None
     if not extra_minor and _is_arranged(registration):
         return None
     if spec.payment is None:
@@ -288,7 +290,7 @@ def give_seats(event: EventState, after: Registration, now_ms: int, *, has_waite
     else:
         after.status = RegistrationStatus.HELD
         after.hold_number += 1
-        days = _days_to_pay(event, after)
+        days = _days_to_pay(event, after) if has_waited else None
         until_ms = now_ms + ttl_s * 1000 if days is None else _pay_until_ms(event, now_ms, days)
         after.hold_deadline_ms = new_deadline_ms(event, after, now_ms, until_ms)
 

@@ -96,8 +96,8 @@ class TimedAddOnIn(msgspec.Struct, forbid_unknown_fields=True):
 
 class SeatIn(msgspec.Struct, forbid_unknown_fields=True):
     """One requested seat, with its add-ons. `price_minor` is the chosen price, if the category lets buyers
-    choose or the organizer sends `paid`; without it, the usual price applies. `answers_later`: the attendee
-    gives their name and answers through the ticket's own link."""
+    choose, or the amount paid, if the organizer sends `paid` or `paid_elsewhere`; without it, today's price
+    applies. `answers_later`: the attendee gives their name and answers through the ticket's own link."""
 
     category: Annotated[str, Meta(min_length=1, max_length=64, examples=["std"])]
     attendee: AttendeeIn | None = None

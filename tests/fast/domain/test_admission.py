@@ -344,6 +344,13 @@ def test_stated_amounts_are_recorded_whatever_the_price_is(price_minor):
         assert festival.stored(order).total_minor() == 0
 
 
+def test_a_ticket_whose_stated_amount_is_the_usual_price_counts_for_a_later_discount():
+    festival = Festival(quantity_discounts=SECOND_AT_HALF_PRICE)
+    order = festival.order("first", actor=Actor.ORGANIZER, paid=True, prices=(4000,))
+    festival.ask(commands.AddTicket(order, "first"))
+    assert festival.places(order) == [("first", 4000), ("first", 2000)]
+
+
 def random_command(random, festival):
     tickets = tuple(random.choices(["all", "first", "timed"], k=random.randint(1, 2)))
     orders = list(festival.state.registrations.values())

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Container
 
 from veltrix.console.common.events import read_event
@@ -18,9 +19,11 @@ from veltrix.console.common.slot_rows import read_slot_rows, slot_names
 from veltrix.console.common.spots import spot_options
 from veltrix.console.common.ticket_types import area_names
 from veltrix.console.people.edit_form import answers_in, new_parts
+from veltrix.console.people.offered_prices import offered_prices
 from veltrix.domain.events.programme import row_key_of
 from veltrix.domain.registration import Arrangement
 from veltrix.ports.access import Scope
+from veltrix.ports.queries import Queries
 from veltrix.schemas.countries import country_names
 from veltrix.schemas.events import EventOut, Seats
 from veltrix.schemas.registration_responses import Registered
@@ -35,8 +38,9 @@ _ARRANGEMENTS = (Arrangement.FREE.value, _PAID, Arrangement.PAY_LATER.value)
 class AddPersonPages:
     """Handlers of the page and its form."""
 
-    def __init__(self, console: ConsolePages) -> None:
+    def __init__(self, console: ConsolePages, queries: Queries) -> None:
         self.console = console
+        self._queries = queries
 
     @console_page("GET", "/events/{event}/add", "addPerson", Scope.WRITE)
     async def add(self, visitor: Visitor) -> HttpResponse:
@@ -71,6 +75,8 @@ class AddPersonPages:
                 if chosen == _PAID and fields.get("price", "").strip():
                     currency = event.categories[0].price.currency
                     seat["price_minor"] = price_of(fields | {"currency": currency}, "price")["amount_minor"]
+                elif chosen == _PAID and re.fullmatch("[0-9]{1,12}", fields.get("shown_minor", "")):
+                    seat["price_minor"] = int(fields["shown_minor"])
             elif event.holds:
                 body["arrangement"] = Arrangement.FREE
         with on_problem(self._form, visitor, fields):
@@ -91,6 +97,7 @@ class AddPersonPages:
             problem,
             event=event,
             is_full=not any(pool.free for pool in seats.pools),
+            prices=await offered_prices(visitor, self._queries),
             parts=new_parts(event),
             slots=[(slot.key, names[slot.key]) for row in rows.values() for slot in row.slots if slot.free],
             timed={key for row in rows.values() for key in row.settings.categories},

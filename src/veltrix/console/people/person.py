@@ -83,7 +83,7 @@ class PersonPages:
         order, query = await read_order(visitor), visitor.query
         if query.get("open") in DIALOGS and visitor.api.may(Scope.WRITE):
             fields = {name: query[name] for name in _LINK_FIELDS if name in query}
-            return await person_dialog(visitor, order, query["open"], fields)
+            return await person_dialog(visitor, self._queries, order, query["open"], fields)
         return await person_page(visitor, order)
 
     @console_form("/events/{event}/people/{registration}", "personAction", Scope.WRITE)
@@ -91,7 +91,7 @@ class PersonPages:
         """Change the order, its note or its tags, or send its tickets again."""
         order = await read_order(visitor)
         if fields.get("redraw") == "spots":
-            return await person_dialog(visitor, order, "spots", fields)
+            return await person_dialog(visitor, self._queries, order, "spots", fields)
         action = fields.setdefault("action", "")
         if action == "take_back" and "route" not in fields:
             fields = await plan_reversal(visitor, order, fields)
@@ -105,7 +105,9 @@ class PersonPages:
             await _act(visitor, order, fields)
         except Problem as problem:
             if action in DIALOGS:
-                return await person_dialog(visitor, await read_order(visitor), action, fields, problem)
+                return await person_dialog(
+                    visitor, self._queries, await read_order(visitor), action, fields, problem
+                )
             return await person_page(visitor, await read_order(visitor), problem)
         path = f"/console/events/{order.event.id}/guests" if "list" in fields else order.path
         return visitor.go(path, _DONE.get(action, "saved"))

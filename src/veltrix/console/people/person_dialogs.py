@@ -12,10 +12,12 @@ from veltrix.console.common.spots import taken_spots
 from veltrix.console.people.answers_view import last_valid_day, unsent_refund_minor
 from veltrix.console.people.edit_form import parts_of, present
 from veltrix.console.people.money_view import refundable_minor
+from veltrix.console.people.offered_prices import offered_prices
 from veltrix.console.people.order import Order, api_path
 from veltrix.domain.spots.hall import parse_hall
 from veltrix.formatting.formats import format_amount_input
 from veltrix.kit.seat_maps import MapTicket, SeatMap
+from veltrix.ports.queries import Queries
 from veltrix.registrations.note_operations import NoteOut
 from veltrix.schemas.countries import country_names
 from veltrix.series.rebooking.operations import OtherDatesOut
@@ -52,12 +54,17 @@ _Form = tuple[Fields, dict[str, Any]]
 
 
 async def person_dialog(
-    visitor: Visitor, order: Order, action: str, fields: Fields, problem: Problem | None = None
+    visitor: Visitor,
+    queries: Queries,
+    order: Order,
+    action: str,
+    fields: Fields,
+    problem: Problem | None = None,
 ) -> HttpResponse:
     """`fields` are those of the link that opens it, or of the form that had the problem."""
     if isinstance(problem, Contradiction):
         fields = problem.both.fields
-    initial, values = await _form(visitor, order, action, fields)
+    initial, values = await _form(visitor, queries, order, action, fields)
     if action == "date":
         values["dates"] = (await visitor.api.read(OtherDatesOut, f"{api_path(visitor)}/other-dates")).items
     faults = faults_in(visitor, problem)
@@ -85,7 +92,7 @@ def holder_address(order: Order, former_order: str) -> str:
     return addresses.get(former_order, "")
 
 
-async def _form(visitor: Visitor, order: Order, action: str, fields: Fields) -> _Form:
+async def _form(visitor: Visitor, queries: Queries, order: Order, action: str, fields: Fields) -> _Form:
     if action == "edit":
         parts = parts_of(order.event, order.view)
         values = {
@@ -112,7 +119,9 @@ async def _form(visitor: Visitor, order: Order, action: str, fields: Fields) -> 
     if action == "spots":
         return await _spots_form(visitor, order, fields)
     if action in ("seats", "addons", "move"):
-        return _ticket_form(order, action, fields)
+        return _ticket_form(
+            order, action, fields, await offered_prices(visitor, queries, order.registration.id)
+        )
     if action in ("paid", "paid_all", "give_back"):
         return _money_form(visitor, order, action, fields)
     return {}, {}
@@ -132,13 +141,14 @@ async def _spots_form(visitor: Visitor, order: Order, fields: Fields) -> _Form:
     return {}, {"seat_map": seat_map, "redrawing": {}}
 
 
-def _ticket_form(order: Order, action: str, fields: Fields) -> _Form:
+def _ticket_form(order: Order, action: str, fields: Fields, prices: dict[str, int]) -> _Form:
     seat = next((seat for seat in order.registration.seats if str(seat.number) == fields.get("seat")), None)
     wants_extra = action == "addons" or bool(action == "move" and seat and seat.addon_to)
     categories = [
         category
         for category in order.event.categories
         if (category.addon_to is not None) == wants_extra
+        and category.key in prices
         and not (seat and category.key == seat.category and not seat.slot)
     ]
     own = seat.slot if seat and action == "move" else UNSET
@@ -155,7 +165,7 @@ def _ticket_form(order: Order, action: str, fields: Fields) -> _Form:
     chosen = {"category": categories[0].key if categories else ""}
     if seat and own:
         chosen = {"category": seat.category} | {f"slot.{key}": own for key in slots}
-    return chosen, {"seat": seat, "categories": categories, "slots": slots}
+    return chosen, {"seat": seat, "categories": categories, "prices": prices, "slots": slots}
 
 
 def _money_form(visitor: Visitor, order: Order, action: str, fields: Fields) -> _Form:

@@ -58,6 +58,19 @@ def add_priced_ticket(
         share_quantity_discount(event, after)
 
 
+def added_ticket_minor(
+    event: Event, order: Registration, category: Category, now_ms: int, *, as_checkout: bool
+) -> int:
+    """By how much `add_priced_ticket` would raise the order's prices."""
+    draft = replace(order)
+    add_priced_ticket(event, draft, Seat(0, "", 0, ""), category, now_ms, as_checkout=as_checkout)
+    return max(0, _prices_minor(draft) - _prices_minor(order))
+
+
+def _prices_minor(order: Registration) -> int:
+    return sum(seat.price_minor for seat in order.seats)
+
+
 def prorate_waiting_tickets(event: Event, after: Registration, now_ms: int) -> None:
     """Charge an order that has waited for the remaining days only. Its list prices and codes still apply,
     and its total never rises."""
@@ -77,7 +90,7 @@ def prorate_waiting_tickets(event: Event, after: Registration, now_ms: int) -> N
 
     for _ in range(2):  # quantity discounts rank the tickets by the prices of the first pass
         draft.seats = tuple(map(priced_now, draft.seats))
-    if sum(seat.price_minor for seat in draft.seats) < sum(seat.price_minor for seat in after.seats):
+    if _prices_minor(draft) < _prices_minor(after):
         after.seats = draft.seats
 
 

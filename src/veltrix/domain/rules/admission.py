@@ -275,7 +275,9 @@ def applicants_method(context: Context) -> PaymentMethod | None:
 def bank_transfers_ended(context: Context) -> bool:
     """Whether bank transfer was the only payment method, and it is too late for one."""
     terms = context.event.event.spec.payment
-    return terms is not None and terms.transfer is not None and not offered_methods(context)
+    if terms is None or terms.transfer is None or terms.at_door or terms.online is not None:
+        return False
+    return not offers_transfer(context.event.event.spec, context.now_ms)
 
 
 def person_limit_refusal(

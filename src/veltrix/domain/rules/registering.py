@@ -408,11 +408,11 @@ def _apply_discounts(
     for seat, line in zip((seat for seats in attendees for seat in seats), lines, strict=True):
         if code is not None and line.uses_code:
             seat.code = code.hash
+        list_minor = (spec.category(seat.category) or line.category).price_minor
         if is_explicit:
-            keeps_price = seat.addon is UNSET and stated.get(line.ticket) is not None
-            seat.list_minor = seat.price_minor if spec.prorated else UNSET
+            keeps_price = seat.addon is UNSET and stated.get(line.ticket) not in (None, line.price_minor)
+            seat.list_minor = list_minor if spec.prorated else UNSET
         else:
-            list_minor = (spec.category(seat.category) or line.category).price_minor
             keeps_price = not line.uses_code and seat.price_minor != list_minor
         if not keeps_price:
             seat.price_minor = min(seat.price_minor, line.price_minor)

@@ -81,7 +81,7 @@ from veltrix.server.wiring.foundation import Foundation
 
 _PAGES: Final = (
     # people
-    PeoplePages, GuestListPages, AddPersonPages, PersonalDataPages, TicketEndingPages,
+    PeoplePages, GuestListPages, PersonalDataPages, TicketEndingPages,
     InvitationPages,
     # setting events up
     RecurrencePages, SeriesTabs, SeriesOptionPages,
@@ -150,6 +150,7 @@ class Console:
             ),
             OverviewPages(console, base.event_cache),
             PersonPages(console, base.ports.queries),
+            AddPersonPages(console, base.ports.queries),
             DoorPages(console, base.event_cache, devices, helpers),
             helpers,
             BoxOfficePages(console, base.ports.queries, base.links, base.stores.payment_accounts, devices),

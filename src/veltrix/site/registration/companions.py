@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-from copy import copy
-
 from veltrix.commands.gateway import CommandGateway
-from veltrix.domain.event import Category
-from veltrix.domain.money.repricing import add_priced_ticket
-from veltrix.domain.registration import ACTIVE, Seat
+from veltrix.domain.money.repricing import added_ticket_minor
+from veltrix.domain.registration import ACTIVE
 from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.changing import party_size
 from veltrix.ports.queries import Queries
@@ -39,17 +36,13 @@ class CompanionSection:
         pools = () if view is None else view.pools
         page = event_view(self._pages.translated(request, event), fmt.language, fmt.now_ms, pools)
         as_checkout = await self._gateway.has_rules(subject.entry.partition, Fix.ONE_ADMISSION.since)
-
-        def added_minor(category: Category) -> int:
-            after = copy(registration)
-            add_priced_ticket(event, after, Seat(0, "", 0, ""), category, fmt.now_ms, as_checkout=as_checkout)
-            old_minor, new_minor = (
-                sum(seat.price_minor for seat in order.seats) for order in (registration, after)
-            )
-            return max(0, new_minor - old_minor)
-
         return [
-            ticket._replace(price=fmt.price(added_minor(category), ticket.currency))
+            ticket._replace(
+                price=fmt.price(
+                    added_ticket_minor(event, registration, category, fmt.now_ms, as_checkout=as_checkout),
+                    ticket.currency,
+                )
+            )
             for ticket in page.on_sale
             if not page.closed and ticket.offer in ON_SALE and (category := event.spec.category(ticket.key))
         ]

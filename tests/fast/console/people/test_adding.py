@@ -1,5 +1,7 @@
 """People whom the organizer enters keep their tickets, however they pay."""
 
+import asyncio
+
 import pytest
 
 from tests.support.console.browsing import a_console
@@ -145,3 +147,35 @@ async def test_a_guest_who_has_paid_another_price_owes_nothing():
             fields = {"arrangement": arrangement, "price": "37.50", "email": f"{arrangement}@example.org"}
             payment = (await added(house, member, event, fields))["payment"]
             assert (payment["total_minor"], payment["paid_minor"]) == sums
+
+
+async def a_course_without_its_first_day(house, categories):
+    days = {"starts_at": "2031-10-04T19:00", "ends_at": "2031-10-04T22:00", "rule": "FREQ=DAILY;COUNT=4"}
+    times = {"days": days, "starts_at": days["starts_at"], "ends_at": "2031-10-07T22:00"}
+    event = await house.open_event(**PAID | times | {"categories": categories, "prorated": True})
+    await house.organizer.post(f"/v1/events/{event}/days/day-1/cancel", json={"refund": True})
+    await asyncio.sleep(0.01)
+    return event
+
+
+async def test_the_amount_that_the_dialog_showed_is_recorded_although_the_price_has_fallen():
+    async with a_console() as (house, _, browser):
+        event, member = await a_course_without_its_first_day(house, PAID["categories"]), await browser()
+        page = await member.open(f"/console/events/{event}/add")
+        assert "Records €37.50 as received" in page
+        assert 'name="shown_minor" value="3750"' in page
+        await house.organizer.post(f"/v1/events/{event}/days/day-2/cancel", json={"refund": True})
+        await asyncio.sleep(0.01)
+        order = await added(house, member, event, {"arrangement": "paid", "shown_minor": "3750"})
+        assert order["payment"]["paid_minor"] == 3750
+
+
+async def test_the_dialogs_show_todays_price_and_no_ticket_for_a_cancelled_day():
+    async with a_console() as (house, _, browser):
+        categories = [*PAID["categories"], {"key": "opening", "days": ["day-1"]}]
+        event, member = await a_course_without_its_first_day(house, categories), await browser()
+        assert 'value="opening"' not in await member.open(f"/console/events/{event}/add")
+        order = await added(house, member, event, {})
+        dialog = await member.open(f"/console/events/{event}/people/{order['id']}?open=seats")
+        assert "€37.50" in dialog
+        assert 'value="opening"' not in dialog

@@ -1,0 +1,30 @@
+"""What an organizer can add now, and at which price."""
+
+from __future__ import annotations
+
+from veltrix.console.common.pages import Visitor
+from veltrix.domain.money.pricing import prorated
+from veltrix.domain.money.repricing import added_ticket_minor
+from veltrix.domain.policies import SalesChannel, is_offered
+from veltrix.domain.rules.changes import Fix
+from veltrix.ports.queries import Queries
+from veltrix.web.problems import Problem
+
+
+async def offered_prices(visitor: Visitor, queries: Queries, registration_id: str = "") -> dict[str, int]:
+    """By category, the price in a new order, or what the category adds to this registration's total. The
+    caller has checked that the member may see both."""
+    now_ms = visitor.fmt.now_ms
+    view = await queries.event(visitor.event_id)
+    if view is None:
+        raise Problem("unknown_event")
+    event = view.event
+    order = await queries.registration(registration_id) if registration_id else None
+    as_checkout = await visitor.console.has_rules(event.id, Fix.ONE_ADMISSION.since)
+    return {
+        category.key: added_ticket_minor(event, order, category, now_ms, as_checkout=as_checkout)
+        if order
+        else prorated(event.spec, category, now_ms).price_minor
+        for category in event.spec.categories
+        if is_offered(event.spec, category, now_ms, SalesChannel.ORGANIZER)
+    }
