@@ -22,21 +22,22 @@ class Lapses:
     def __init__(self, spec: EventSpec) -> None:
         self._spec = spec
         self.are_possible = spec.has_own_schedules
-        self._until_ms: dict[tuple[str, SalesChannel], int] = {}
+        self._until_ms: dict[tuple[str, SalesChannel, bool], int] = {}
         self._queue: list[_QueueEntry] | None = None
         """A heap that is built on demand, and may have outdated entries."""
 
-    def offered_until_ms(self, kind: str, channel: SalesChannel) -> int:
-        if (kind, channel) not in self._until_ms:
-            self._until_ms[kind, channel] = offered_until_ms(self._spec, kind, channel)
-        return self._until_ms[kind, channel]
+    def offered_until_ms(self, kind: str, channel: SalesChannel, *, all_day: bool = False) -> int:
+        if (key := (kind, channel, all_day)) not in self._until_ms:
+            self._until_ms[key] = offered_until_ms(self._spec, kind, channel, all_day=all_day)
+        return self._until_ms[key]
 
     def seat_until_ms(self, order: Registration, seat: Seat, channel: SalesChannel) -> int:
-        """An add-on also lapses with its ticket's days, and a ticket for appointments with the last one."""
+        """An add-on without a slot lapses with its ticket's days, and a ticket for appointments with the
+        last appointment."""
         until_ms = self.offered_until_ms(seat.kind, channel)
         if seat.addon:
             ticket = next(other for other in order.seats if other.number == seat.addon.ticket)
-            return min(until_ms, self.offered_until_ms(ticket.category, channel))
+            return until_ms if seat.slot else self.offered_until_ms(ticket.kind, channel, all_day=True)
         category = self._spec.category(seat.category)
         if seat.slot or category is None or category.valid_days != ():
             return until_ms

@@ -97,12 +97,15 @@ def is_in_window(category: Category, now_ms: int, channel: SalesChannel) -> bool
     return window is None or window.contains(now_ms) or policy in OVERRIDES[channel]
 
 
-def offered_until_ms(spec: EventSpec, kind: str, channel: SalesChannel) -> int:
-    """Until when its slot or its days let a seat of this kind (`Seat.kind`) gain a place."""
+def offered_until_ms(spec: EventSpec, kind: str, channel: SalesChannel, *, all_day: bool = False) -> int:
+    """Until when its slot or its days let a seat of this kind (`Seat.kind`) gain a place. With
+    `all_day`, a slot stands for its whole day."""
     key, slot_key = split_seat_kind(kind)
-    if slot := find_slot(spec, slot_key):
+    slot = find_slot(spec, slot_key)
+    if slot and (slot.is_closed or not all_day):
         return slot_offered_until_ms(slot, channel)
-    days = category_days(spec, spec.category(key))
+    slot_day = spec.day(slot.row.day) if slot else None
+    days = [slot_day] if slot_day else category_days(spec, spec.category(key))
     if days is None or (not days and channel is not SalesChannel.CHECKOUT):
         return UNLIMITED_MS  # staff also issue tickets that only a list without a day admits
     ends_ms = [day.ends_ms(spec.time_zone) for day in days if not day.cancelled]

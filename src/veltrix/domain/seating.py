@@ -27,6 +27,9 @@ from veltrix.domain.slots.timetable import find_slot
 from veltrix.domain.state import EventState
 from veltrix.domain.waitlist import Need, split_key
 
+_Readmit = Callable[[Registration], object]
+"""Prices the new version of a party before it is seated."""
+
 
 def can_seat(event: EventState, need: Need) -> bool:
     """Whether a newcomer gets these seats now: they are free, and nobody on the waitlist comes first."""
@@ -195,17 +198,11 @@ def _is_paid_later(seat: Seat) -> bool:
 
 
 def promotions(
-    event: EventState,
-    now_ms: int,
-    most: int,
-    *,
-    offering: bool,
-    readmit: Callable[[Registration], object] | None = None,
+    event: EventState, now_ms: int, most: int, *, offering: bool, readmit: _Readmit | None = None
 ) -> list[Fact]:
     """Seat up to `most` parties and add-ons from the waitlist, in order of arrival.
 
     A party gets all its seats or none. More promotions may be due once these facts are applied.
-    `readmit` prices the new version of a party before it is seated.
 
     `offering`: seats became free, and are offered to everyone. Otherwise, with a strict waitlist, a party is
     seated only if none of its pools is short for an earlier party: a newcomer must not gain by queuing what
@@ -214,11 +211,7 @@ def promotions(
     """
     if not event.waiting.parties or not _may_promote(event, now_ms):
         return []
-    fitting = [need for need, _ in event.waiting.lines() if _fits(event, need)]
-    if (draw := event.event.draw) is not None:
-        fitting = [need for need in fitting if not draw.reserves(need)]
-    if event.has_slots:
-        fitting = [need for need in fitting if not _has_begun(event, need, now_ms)]
+    fitting = _fitting_needs(event, now_ms)
     if not fitting:
         return []
     keeps_order = not offering and _is_strict(event)
@@ -262,6 +255,15 @@ def promotions(
         if addon is None and after.waits():
             break  # its add-ons must join the waitlist first, in order of arrival
     return facts
+
+
+def _fitting_needs(event: EventState, now_ms: int) -> list[Need]:
+    fitting = [need for need, _ in event.waiting.lines() if _fits(event, need)]
+    if (draw := event.event.draw) is not None:
+        fitting = [need for need in fitting if not draw.reserves(need)]
+    if event.has_slots:
+        fitting = [need for need in fitting if not _has_begun(event, need, now_ms)]
+    return fitting
 
 
 def _has_begun(event: EventState, need: Need, now_ms: int) -> bool:

@@ -176,22 +176,26 @@ ORGANIZERS_WAYS = [by_organizer, by_added_ticket]
 @pytest.mark.parametrize("ticket", ["first", "timed"])
 @pytest.mark.parametrize("way", [by_checkout, by_box_office, *ORGANIZERS_WAYS, *STORED_WAYS])
 def test_nobody_gets_a_cancelled_day_and_only_organizers_a_past_one(way, ticket, meanwhile):
+    """Organizers may record a past visit."""
     is_granted = meanwhile is nothing_happens or (meanwhile is first_day_passes and way in ORGANIZERS_WAYS)
     assert way([ticket], meanwhile) == [(ticket, 4000)] * is_granted
 
 
 @pytest.mark.parametrize("way", [by_box_office, *STORED_WAYS])
 def test_rules_12_still_give_out_a_past_day(way):
+    """Released rules are frozen, with their faults."""
     assert way(["first"], first_day_passes, rules=12) == [("first", 4000)]
 
 
 @pytest.mark.parametrize("way", STORED_WAYS)
 def test_a_party_loses_only_its_lapsed_tickets(way):
+    """The ticket for all days keeps its price."""
     assert way(["first", "all"], first_day_passes) == [("all", 9000)]
 
 
 @pytest.mark.parametrize(("tickets", "refundable_minor"), [(["first"], 13_000), (["first", "all"], 4000)])
 def test_a_late_payment_for_a_lapsed_ticket_can_be_refunded(tickets, refundable_minor):
+    """Only what the regained tickets cost is spent."""
     festival = Festival()
     festival.expire(order := festival.order(*tickets))
     first_day_passes(festival)
@@ -201,6 +205,7 @@ def test_a_late_payment_for_a_lapsed_ticket_can_be_refunded(tickets, refundable_
 
 
 def test_a_lapsed_party_that_does_not_fit_blocks_no_newcomer():
+    """Time alone ends the party, although no seat becomes free."""
     festival = Festival(2, waitlist=Waitlist(1))
     festival.order("all")
     waiting = festival.order("first", "first")
@@ -211,6 +216,7 @@ def test_a_lapsed_party_that_does_not_fit_blocks_no_newcomer():
 
 
 def test_a_long_lapsed_waitlist_ends_in_bounded_decisions():
+    """Another command continues the first decision."""
     festival = Festival(1, waitlist=Waitlist(2 * limits.PROMOTIONS_PER_DECISION))
     for _ in range(limits.PROMOTIONS_PER_DECISION + 2):
         festival.order("first")
@@ -223,6 +229,7 @@ def test_a_long_lapsed_waitlist_ends_in_bounded_decisions():
 
 
 def test_an_approval_drops_an_addon_whose_slot_is_over():
+    """The add-on without a slot stays."""
     festival = Festival(needs_approval=True)
     order = festival.order("all", addons=(ChosenAddOn(0, "tour"), ChosenAddOn(0, "meal")))
     first_day_passes(festival)
@@ -231,6 +238,7 @@ def test_an_approval_drops_an_addon_whose_slot_is_over():
 
 
 def test_a_late_payment_regains_no_addon_whose_slot_is_over():
+    """The add-on's hold has ended with its slot."""
     festival = Festival()
     order = festival.order("all")
     festival.ask(commands.RecordPayment(order, "ada", 9000))
@@ -243,16 +251,32 @@ def test_a_late_payment_regains_no_addon_whose_slot_is_over():
 
 
 @pytest.mark.parametrize(
-    ("ticket", "day", "refusal"), [("first", "05-03", "category_not_on_sale"), ("timed", "05-01", None)]
+    ("ticket", "day", "refusal"),
+    [
+        ("first", "05-03", "category_not_on_sale"),
+        ("timed", "05-03", "category_not_on_sale"),
+        ("timed", "05-01", None),
+    ],
 )
 def test_addons_are_sold_after_the_entry_time_but_not_after_the_tickets_day(ticket, day, refusal):
+    """A visitor who is inside can still buy a meal."""
     festival = Festival()
     order = festival.order(ticket)
     festival.move_to(day)
     assert festival.ask(commands.ChooseAddOn(order, 1, "meal"), Actor.REGISTRANT).decision.refusal == refusal
 
 
+def test_only_organizers_change_a_ticket_after_the_event():
+    """A buyer could otherwise lower what is due for a past visit."""
+    festival = Festival(slots=False)
+    change = commands.Move(festival.order("all"), 1, "timed")
+    festival.move_to("05-16")
+    assert festival.ask(change, Actor.REGISTRANT).decision.refusal == "category_not_on_sale"
+    assert festival.ask(change).decision.refusal is None
+
+
 def test_a_hold_ends_with_its_last_day_despite_an_extension_or_a_grace_period():
+    """Nobody is asked to pay for a day that is over."""
     festival = Festival(transfer_grace_days=7)
     festival.move_to("04-29")
     order = festival.order("first")
@@ -262,6 +286,7 @@ def test_a_hold_ends_with_its_last_day_despite_an_extension_or_a_grace_period():
 
 
 def test_entries_that_are_verified_after_a_cancellation_do_not_pay_for_that_day():
+    """The day's refund job passes over unverified entries."""
     festival = Festival(slots=False, draw=DRAW)
     orders = [festival.order("first"), festival.order("all")]
     first_day_is_cancelled(festival)
@@ -273,6 +298,7 @@ def test_entries_that_are_verified_after_a_cancellation_do_not_pay_for_that_day(
 
 
 def test_winners_of_a_delayed_draw_get_no_past_day():
+    """An order without another ticket ends."""
     festival = Festival(slots=False, draw=DRAW)
     orders = [festival.order("first"), festival.order("first", "all")]
     for order in orders:
@@ -285,16 +311,19 @@ def test_winners_of_a_delayed_draw_get_no_past_day():
 
 @pytest.mark.parametrize("way", [by_checkout, by_box_office, by_waitlist, *ORGANIZERS_WAYS])
 def test_late_joiners_pay_for_the_remaining_days(way):
+    """Two of three days remain."""
     assert way(["all"], first_day_passes, prorated=True) == [("all", 6000)]
 
 
 @pytest.mark.parametrize("way", [by_checkout, by_waitlist])
 def test_late_joiners_get_their_quantity_discount(way):
+    """The discount applies to the price of the remaining days."""
     places = way(["all", "all"], first_day_passes, prorated=True, quantity_discounts=SECOND_AT_HALF_PRICE)
     assert places == [("all", 6000), ("all", 3000)]
 
 
 def test_a_promoted_late_joiner_keeps_list_price_and_code_and_is_refunded_only_own_days():
+    """The price rises while the order waits. Later, a missed day and a bought day are cancelled."""
     code = AccessCode("friend", discount=Discount(DiscountKind.AMOUNT, 1000), locks=False)
     festival = Festival(1, prorated=True, access_codes=(code,), codes_by_category=True)
     holder, order = festival.order("all"), festival.order("all", access_code="friend")
@@ -311,6 +340,7 @@ def test_a_promoted_late_joiner_keeps_list_price_and_code_and_is_refunded_only_o
 
 @pytest.mark.parametrize(("percent", "price_minor", "status"), [(25, 3000, "held"), (50, 2000, "confirmed")])
 def test_an_added_ticket_earns_the_discount_for_the_whole_order(percent, price_minor, status):
+    """A hold is confirmed if its part payment covers the lower total."""
     festival = Festival(
         quantity_discounts=(QuantityDiscount(min_tickets=3, percent=percent, all_tickets=True),)
     )
@@ -321,6 +351,7 @@ def test_an_added_ticket_earns_the_discount_for_the_whole_order(percent, price_m
 
 
 def test_an_upgrade_costs_the_checkouts_total_as_its_preview_says():
+    """The discount passes to the cheaper ticket."""
     festival = Festival(quantity_discounts=SECOND_AT_HALF_PRICE)
     order, event = festival.stored(festival.order("first", "first")), festival.state.event
     preview = if_moved(event, order, order.seats[1], event.spec.category("all"), festival.partition.now_ms)
@@ -331,6 +362,7 @@ def test_an_upgrade_costs_the_checkouts_total_as_its_preview_says():
 
 @pytest.mark.parametrize("price_minor", [1000, 8900, 9000])
 def test_stated_amounts_are_recorded_whatever_the_price_is(price_minor):
+    """An amount that equals the list price is stated too."""
     festival = Festival(prorated=True, quantity_discounts=SECOND_AT_HALF_PRICE)
     first_day_passes(festival)
     prices = (price_minor, price_minor)
@@ -345,6 +377,7 @@ def test_stated_amounts_are_recorded_whatever_the_price_is(price_minor):
 
 
 def test_a_ticket_whose_stated_amount_is_the_usual_price_counts_for_a_later_discount():
+    """The console states the price that it has shown."""
     festival = Festival(quantity_discounts=SECOND_AT_HALF_PRICE)
     order = festival.order("first", actor=Actor.ORGANIZER, paid=True, prices=(4000,))
     festival.ask(commands.AddTicket(order, "first"))
@@ -394,10 +427,12 @@ def play_story(seed, rules=limits.NEWEST_RULES, *, forgets=False):
 
 
 def test_no_unusable_seat_gains_a_place_and_a_restart_changes_no_fact(full):
+    """Random stories obey the simulator's law, with warm and with empty caches."""
     for seed in range(200 if full else 12):
         assert play_story(seed) == (play_story(seed, forgets=True)[0], []), seed
 
 
 @pytest.mark.parametrize("ending", ["is over", "is cancelled"])
 def test_the_law_finds_the_faults_of_rules_12(ending):
+    """The stories reach past and cancelled days."""
     assert any(violation.endswith(ending) for seed in range(30) for violation in play_story(seed, 12)[1])

@@ -533,6 +533,7 @@ async def test_an_unpaid_order_for_a_cancelled_day_is_told_why_it_ends():
 
 
 async def test_a_lapsed_waiting_order_gets_one_mail_that_names_only_its_own_day():
+    """The text and the calendar file leave out the two days that remain."""
     stage = await Stage().begin()
     await stage.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     tickets = (Category("std", text("Day ticket"), ("all",), valid_days=("day-1",)),)

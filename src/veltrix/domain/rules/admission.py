@@ -175,7 +175,10 @@ def category_refusal(context: Context, key: str, code: AccessCode | None) -> Dec
     category = context.event.event.spec.category(key)
     if category is None:
         return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
-    if not is_on_sale(context, category, context.channel):
+    has_ended = context.has(Fix.ONE_ADMISSION) and context.event.event.spec.ends_ms() <= context.now_ms
+    if (has_ended and context.enforces(Policy.PAST_PERIOD)) or not is_on_sale(
+        context, category, context.channel
+    ):
         return refused(Refusal.CATEGORY_NOT_ON_SALE, f"category {key!r} is not on sale now")
     needs_code = key in context.event.locked and context.enforces(Policy.ACCESS_CODE)
     if needs_code and (code is None or not code.unlocks((key,))):

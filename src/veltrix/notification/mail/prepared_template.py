@@ -238,10 +238,8 @@ class PreparedTemplate:
         self.has_link = variant.transferred or (layout.link and (details.linked or not variant.single))
         values = self._values(variant, details) | self._draw_values(variant) | self._change_values(variant)
         values |= branding_values(branding, sender.base_url, with_cover=layout.cover)
-        values |= {
-            "brand": clean(branding.name),
-            "all_tickets": f"{sender.base_url}/tickets" if self.has_link else "",
-        }
+        values["brand"] = clean(branding.name)
+        values["all_tickets"] = f"{sender.base_url}/tickets" if self.has_link else ""
         ticketed = variant.status is _CONFIRMED and not values["gone"] and not variant.transferred
         values["has_wallet"] = sender.wallet and self.has_link and ticketed
         self.values = values
@@ -295,8 +293,6 @@ class PreparedTemplate:
             "has_unsubscribe": bool(choice_in(variant.kind)),
             "optional": self._optional,
             "addon": clean(seat_label(self._event.spec, details.addon, self._fmt, self._locale)),
-            "days_cancelled": variant.days_cancelled,
-            "lapsed": variant.lapsed,
             **self._slot_values(variant),
             "addon_status": details.addon_status,
             "has_giver": details.has_giver,
@@ -332,6 +328,8 @@ class PreparedTemplate:
             "is_later_day": day is not None and day.starts_local != spec.starts_local,
             "day_is_refunded": day is not None and day.refund is not None,
             "reduced": variant.reduced,
+            "days_cancelled": variant.days_cancelled,
+            "lapsed": variant.lapsed,
         }
 
     def _change_values(self, variant: Variant) -> dict[str, object]:

@@ -70,9 +70,8 @@ def site_handlers(base: Foundation, features: Features, pages: Pages) -> list[ob
         base.booked_occurrences,
     )
     friends = BouncedAttendeesSection(base.ports.vault, base.mail_reach)
-    companions = CompanionSection(
-        base.ports.queries, pages, features.registrations.invitation_links, base.submitter.gateway
-    )
+    invitations = features.registrations.invitation_links
+    companions = CompanionSection(base.ports.queries, pages, invitations, base.submitter.gateway)
     passes = _pass_part(base, features, pages)
     parts: dict[str, SectionLoader] = {
         "card": passes.part,

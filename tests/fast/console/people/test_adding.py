@@ -159,6 +159,7 @@ async def a_course_without_its_first_day(house, categories):
 
 
 async def test_the_amount_that_the_dialog_showed_is_recorded_although_the_price_has_fallen():
+    """Another day is cancelled while the dialog is open."""
     async with a_console() as (house, _, browser):
         event, member = await a_course_without_its_first_day(house, PAID["categories"]), await browser()
         page = await member.open(f"/console/events/{event}/add")
@@ -171,6 +172,7 @@ async def test_the_amount_that_the_dialog_showed_is_recorded_although_the_price_
 
 
 async def test_the_dialogs_show_todays_price_and_no_ticket_for_a_cancelled_day():
+    """Both for a new guest and for a further ticket."""
     async with a_console() as (house, _, browser):
         categories = [*PAID["categories"], {"key": "opening", "days": ["day-1"]}]
         event, member = await a_course_without_its_first_day(house, categories), await browser()
