@@ -26,6 +26,8 @@ from veltrix.imports.duplicates import RowIdentity
 from veltrix.ports.paging import registration_pages
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.system import Clock
+from veltrix.registrations.register import add_seat_choices
+from veltrix.schemas.registration_requests import RegisterBody
 from veltrix.web.problems import Problem
 
 _EMPTY_PAYLOAD: Final = EncryptedPayload("", "", 1, b"")
@@ -58,6 +60,7 @@ class DryRun:
         for slot in event_slots(view.event.spec):
             pools[slot.key] = Pool(slot.capacity, view.slots_taken.get(slot.key, 0))
         event = EventState(view.event, pools, code_uses=dict(view.code_uses))
+        event.occupy(await queries.taken_spots(view.event.id))
         waitlisted = Filter(view.event.id, frozenset({RegistrationStatus.WAITLISTED}))
         for row_filter, enqueue in (
             (waitlisted, event.line_up),
@@ -75,14 +78,16 @@ class DryRun:
         return DryRun(queries, clock, cached_event, state, event)
 
     async def decide(
-        self, row: RowIdentity, form_version: int, arrangement: Arrangement | UnsetType
+        self, row: RowIdentity, request: RegisterBody, form_version: int, arrangement: Arrangement | UnsetType
     ) -> tuple[Decision, Registration | None]:
         """The decision about a row, and its registration if accepted."""
         if row.person not in self._event.people:
             self._event.people[row.person] = await self._load_person(row.person)
         event, now_ms = self._entry.event, self._clock.now_ms()
-        body = Register(row.person, _EMPTY_PAYLOAD, row.categories, form_version, None, Source.IMPORT)
+        categories = tuple(seat.category for seat in request.seats)
+        body = Register(row.person, _EMPTY_PAYLOAD, categories, form_version, None, Source.IMPORT)
         body.arrangement = arrangement
+        add_seat_choices(request, body)
         envelope = Envelope(
             row.command, event.organizer, event.id, body, Actor.ORGANIZER, now_ms, row.command
         )

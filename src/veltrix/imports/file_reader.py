@@ -14,9 +14,13 @@ from veltrix.domain import limits
 from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.event import EventSpec, QuestionKind, QuestionScope
 from veltrix.domain.event import Question as AskedQuestion
+from veltrix.domain.events.local_times import local_time
 from veltrix.domain.registration import Arrangement
+from veltrix.domain.slots.timetable import event_slots
+from veltrix.domain.spots.hall import hall_of
 from veltrix.observability.logging import get_logger
 from veltrix.ports.isolation import Isolation, Limit, Limits, Task, TaskFailed
+from veltrix.registrations.export_rows import place_columns
 from veltrix.schemas.countries import country_names, frozen_country_name
 from veltrix.schemas.registration_requests import RegisterBody
 from veltrix.spreadsheets.list_reader import inspect_import_file, read_import_file
@@ -122,6 +126,7 @@ def build_read_options(
 ) -> ReadOptions:
     """The options for the reader process, with the event's categories and questions in all their
     languages."""
+    hall = hall_of(spec)
     return ReadOptions(
         {category.key: list(category.title.values.values()) for category in spec.categories},
         [
@@ -150,7 +155,21 @@ def build_read_options(
         starts=spec.starts_local[:10],
         dates=dates,
         seats_max=spec.seats_per_registration,
+        spots=list(hall.spots) if hall else [],
+        slots={
+            category.key: {
+                slot.key: local_time(slot.starts_ms, spec.time_zone)[:16]
+                for slot in event_slots(spec, category.key)
+            }
+            for category in spec.categories
+        },
+        place_fields=place_fields(spec),
     )
+
+
+def place_fields(spec: EventSpec) -> list[str]:
+    """The fields for seats, time slots and add-ons that a list for this event can have."""
+    return place_columns(spec) + (["row", "section"] if spec.hall else [])
 
 
 def _choice_texts(question: AskedQuestion) -> dict[str, list[str]]:

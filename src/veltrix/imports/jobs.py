@@ -24,7 +24,13 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, QuestionKind
 from veltrix.domain.registration import Arrangement, RegistrationStatus
 from veltrix.events.operations import load_own_event
-from veltrix.imports.file_reader import ImportList, build_read_options, inspect_spreadsheet, read_spreadsheet
+from veltrix.imports.file_reader import (
+    ImportList,
+    build_read_options,
+    inspect_spreadsheet,
+    place_fields,
+    read_spreadsheet,
+)
 from veltrix.imports.operations import IMPORT_MEDIA_TYPES, IMPORT_ROUTE, NDJSON
 from veltrix.imports.report import RowReport
 from veltrix.imports.run import Importer, ImportOptions, ImportSpec
@@ -387,7 +393,11 @@ class ImportJobs:
 
 
 def _mappable_fields(event: Event) -> list[str]:
-    return [*_FIELDS, *(f"answers.{question.key}" for question in event.spec.form.questions)]
+    return [
+        *_FIELDS,
+        *place_fields(event.spec),
+        *(f"answers.{question.key}" for question in event.spec.form.questions),
+    ]
 
 
 def _mapping_faults(body: ImportBody, event: Event, overview: FileOverview) -> Iterator[FieldFault]:

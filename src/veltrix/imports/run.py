@@ -27,6 +27,7 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import Arrangement, Registration, RegistrationStatus, Source
 from veltrix.domain.rules.bridge.versions import GUEST_LIST_RULES
 from veltrix.formatting.name_matching import name_key
+from veltrix.formatting.spot_labels import spots_label
 from veltrix.imports.dry_run import DryRun
 from veltrix.imports.duplicates import DuplicateFinder, RowIdentity
 from veltrix.imports.file_reader import ImportList, ImportRow
@@ -310,7 +311,7 @@ class ImportRun:
         return [fault for fault in faults if fault.code in UNANSWERED]
 
     def _missing_slots(self, body: RegisterBody) -> list[FieldFault]:
-        """No column is read as a time slot, although a list may have times."""
+        """A warning if a ticket needs a time slot, and its row names none."""
         spec = self._entry.event.spec
         for index, seat in enumerate(body.seats):
             if seat.slot or (category := spec.category(seat.category)) is None:
@@ -320,6 +321,13 @@ class ImportRun:
             if category.valid_days == () and not (seat.timed_addons or seat.addons):
                 return [FieldFault(f"/seats/{index}/timed_addons", "slot_unassigned")]
         return []
+
+    def _replaced_spots(self, registration: Registration) -> list[FieldFault]:
+        """A warning if tickets got other seats than their row names."""
+        spots = [seat.spot for seat in registration.seats if seat.wished_spot and seat.spot]
+        if not spots:
+            return []
+        return [FieldFault("/spot", "spot_replaced", {"given": spots_label(spots, self._call.language)})]
 
     def _request_of(self, row: ImportRow) -> RequestIdentity:
         return replace(self._request, key=f"{self._request.key}/{row.number}")
@@ -470,6 +478,7 @@ class ImportRun:
                 decision=decision_ref(outcome.decision),
                 replayed=outcome.replayed,
             )
+        row.warnings += self._replaced_spots(registration)
         return RowReport(
             row=row.row.number,
             result="accepted",
@@ -498,13 +507,14 @@ class ImportRun:
             delay_s *= 2
 
     async def _simulate_row(self, dry_run: DryRun, row: _ValidatedRow) -> RowReport:
-        assert row.wanted is not None, "a row without a problem is complete"
-        decision, registration = await dry_run.decide(row.wanted, row.version, row.arrangement)
+        assert row.wanted and row.body, "a row without a problem is complete"
+        decision, registration = await dry_run.decide(row.wanted, row.body, row.version, row.arrangement)
         if decision.refusal is not None or registration is None:
             refusal = decision.refusal or Refusal.QUARANTINED
             return RowReport(
                 row=row.row.number, result="refused", refusal=refusal.value, explanation=decision.detail
             )
+        row.warnings += self._replaced_spots(registration)
         return RowReport(row=row.row.number, result="accepted", status=registration.status.value)
 
     def _duplicate_report(self, row: ImportRow, existing: Registration) -> RowReport:

@@ -15,7 +15,7 @@ from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.formatting.slot_labels import seat_label
 from veltrix.formatting.spot_labels import spots_label
 from veltrix.schemas.answer_labels import format_answer, labels_for_answers
-from veltrix.schemas.registration_responses import BalanceOut, RegistrationOut
+from veltrix.schemas.registration_responses import BalanceOut, RegistrationOut, SeatOut
 from veltrix.spreadsheets.xlsx_writer import Column, ColumnType, SheetSpec
 from veltrix.texts import texts
 
@@ -45,6 +45,22 @@ class _Row(NamedTuple):
 _CellGetter = Callable[[_Row], Any]
 
 
+def place_columns(spec: EventSpec) -> list[str]:
+    """The columns beside the category that an import needs to restore the event's tickets."""
+    has_addons = any(category.addon_to is not None for category in spec.categories)
+    used = {"slot": spec.slot_rows, "spot": spec.hall, "addon_to": has_addons}
+    return [name for name, is_used in used.items() if is_used]
+
+
+def place_cell(name: str, seats: Sequence[SeatRow | SeatOut]) -> str:
+    """The values of a row's seats, separated by semicolons. An add-on names its ticket by position."""
+    positions = {seat.number: position for position, seat in enumerate(seats, 1)}
+    values = (
+        positions.get(seat.addon_to or 0) if name == "addon_to" else getattr(seat, name) for seat in seats
+    )
+    return ";".join(str(value or "").replace(";", " ") for value in values)
+
+
 class ReadableRows:
     """Builds one row per registration, or one per ticket if `by` is "seat". Each of the metadata keys gets a
     column."""
@@ -72,6 +88,10 @@ class ReadableRows:
                 for name, cell in _TRAILING_COLUMNS.items()
             ),
         ]
+        if places := place_columns(
+            spec
+        ):  # labels have dates and counts, so an import reads these keys instead
+            cells += [_key_column("categories", "category"), *map(_key_column, places, places)]
         self._cells = [cell for _, cell in cells]
         self.sheet_spec = SheetSpec(
             [column for column, _ in cells], spec.time_zone, currency=spec.categories[0].currency
@@ -176,6 +196,10 @@ _TRAILING_COLUMNS: Final[dict[str, _CellGetter]] = {
 def _day_column(day: Day) -> tuple[Column, _CellGetter]:
     column = Column(f"days.{day.key}", ColumnType.TIME, day.starts_local[:16].replace("T", " "))
     return column, lambda row: (row.ticket.days or {}).get(day.key)
+
+
+def _key_column(heading: str, name: str) -> tuple[Column, _CellGetter]:
+    return Column(f"keys.{name}", ColumnType.TEXT, heading), lambda row: place_cell(name, row.seats)
 
 
 def _metadata_cell(key: str) -> _CellGetter:

@@ -21,7 +21,7 @@ from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
 from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.queries import Filter, Queries
-from veltrix.registrations.export_rows import ReadableRows
+from veltrix.registrations.export_rows import ReadableRows, place_cell, place_columns
 from veltrix.registrations.rows import RegistrationBatches, RegistrationRows, SeatRow
 from veltrix.registrations.selections import (
     FILTERS,
@@ -38,7 +38,6 @@ from veltrix.spreadsheets.exported_columns import (
     MONEY_COLUMNS,
     REGISTRATION_COLUMNS,
     SEAT_COLUMNS,
-    SLOT_COLUMNS,
 )
 from veltrix.web.disconnects import cancel_on_disconnect
 from veltrix.web.operations import ORGANIZER, BodySchema, Operation, QueryParam
@@ -242,14 +241,14 @@ class RegistrationExports:
         """Pages of rows, each a list of cells."""
         spec = cached_event.event.spec
         days = [day.key for day in spec.scheduled_days()]
-        place_columns = _place_columns(spec, by)
+        places = _place_columns(spec, by)
         async for rows in self.rows.build_pages(cached_event, pages, by):
             yield [
                 [
                     *_standard_cells(row),
                     *_extra_cells(row, questions, metadata_keys, days),
                     *_draw_cells(row, spec),
-                    *(getattr(row, name) or None for name in place_columns),
+                    *(_place_of(row, name) or None for name in places),
                 ]
                 for row in rows
             ]
@@ -278,10 +277,18 @@ def _columns(cached_event: CachedEvent, by: str, metadata_keys: list[str]) -> tu
     return [*standard, *extra, "note", "tags", *last, *_place_columns(cached_event.event.spec, by)], questions
 
 
-def _place_columns(spec: EventSpec, by: str) -> tuple[str, ...]:
-    """When and where a ticket is for."""
-    columns = (*(SLOT_COLUMNS if spec.slot_rows else ()), *(("spot",) if spec.hall else ()))
-    return columns if by == "seat" else ()
+def _place_columns(spec: EventSpec, by: str) -> list[str]:
+    """When and where a ticket is for, and which ticket an add-on belongs to."""
+    columns = place_columns(spec)
+    if by == "seat" and spec.slot_rows:
+        columns.insert(1, "slot_starts_at")
+    return columns
+
+
+def _place_of(row: RegistrationOut | SeatRow, name: str) -> Any:
+    if isinstance(row, SeatRow):
+        return getattr(row, name)
+    return place_cell(name, [seat for seat in row.seats if seat.status == "active"])
 
 
 def _draw_cells(row: RegistrationOut | SeatRow, spec: EventSpec) -> list[Any]:

@@ -115,6 +115,21 @@ def validate_registration(
     return email, version, tuple(categories)
 
 
+def add_seat_choices(body: RegisterBody, register: Register) -> None:
+    """Copy the add-ons, time slots, wished seats and chosen prices to the command."""
+    if any(seat.addons or seat.timed_addons or seat.slot for seat in body.seats):
+        addons = [(index, *addon) for index, seat in enumerate(body.seats) for addon in seat.all_addons()]
+        register.addons = tuple(ChosenAddOn(index, key) for index, key, _ in addons) or UNSET
+        slots = (*(seat.slot or None for seat in body.seats), *(slot for _, _, slot in addons))
+        register.slots = slots if any(slots) else UNSET
+    if any(seat.spot for seat in body.seats):
+        register.spots = tuple(seat.spot or None for seat in body.seats)
+    if any(seat.price_minor is not UNSET for seat in body.seats):
+        register.prices = tuple(
+            None if seat.price_minor is UNSET else seat.price_minor for seat in body.seats
+        )
+
+
 def _check_wishes(event: Event, wishes: tuple[str | None, ...]) -> None:
     hall = hall_of(event.spec)
     unknown = [index for index, wish in enumerate(wishes) if wish and not (hall and wish in hall.spots)]
@@ -438,17 +453,7 @@ class RegisterHandler:
             register.arrangement, register.paid = Arrangement.PAY_LATER, True
         if body.payment:
             register.payment = body.payment
-        if any(seat.addons or seat.timed_addons or seat.slot for seat in body.seats):
-            addons = [(index, *addon) for index, seat in enumerate(body.seats) for addon in seat.all_addons()]
-            register.addons = tuple(ChosenAddOn(index, key) for index, key, _ in addons) or UNSET
-            slots = (*(seat.slot or None for seat in body.seats), *(slot for _, _, slot in addons))
-            register.slots = slots if any(slots) else UNSET
-        if any(seat.spot for seat in body.seats):
-            register.spots = tuple(seat.spot or None for seat in body.seats)
-        if any(seat.price_minor is not UNSET for seat in body.seats):
-            register.prices = tuple(
-                None if seat.price_minor is UNSET else seat.price_minor for seat in body.seats
-            )
+        add_seat_choices(body, register)
         if register.source is Source.PUBLIC:
             await self._check_payable(cached_event.event, register)
 

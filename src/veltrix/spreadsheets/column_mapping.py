@@ -21,7 +21,7 @@ from veltrix.spreadsheets.column_topics import (
 )
 from veltrix.spreadsheets.form_columns import field_by_cells
 from veltrix.spreadsheets.layouts import layout_key, ordinary_layout, recognize_layout, status_meaning
-from veltrix.spreadsheets.reader_protocol import ReaderFault, ReadOptions, UnreadableFile
+from veltrix.spreadsheets.reader_protocol import PLACE_FIELDS, ReaderFault, ReadOptions, UnreadableFile
 from veltrix.spreadsheets.standing import is_entry
 
 REQUIRED_COLUMNS: Final = ("name", "email", "categories")
@@ -136,6 +136,7 @@ class HeadingMatcher:
         self._tickets = {
             normalize_heading(text) for key, texts in options.categories.items() for text in (key, *texts)
         }
+        self._place_fields = options.place_fields
         self._meanings = ordinary_layout().meanings()
         self._questions: dict[str, str | None] = {}
         questions = options.questions
@@ -174,7 +175,10 @@ class HeadingMatcher:
         heading = heading[: limits.SPREADSHEET_COLUMNS_MAX]
         fields = [self.field(text) for text in heading]
         if exported_columns.is_export(heading):
-            return fields
+            return [
+                text if text in self._place_fields else name
+                for text, name in zip(heading, fields, strict=True)
+            ]
         keys, layout = [layout_key(text) for text in heading], recognize_layout(heading)
         columns = [filled_cells(samples, index) for index in range(len(heading))]
         self._drop_implausible(fields, columns)
@@ -185,6 +189,8 @@ class HeadingMatcher:
                     fields[keys.index(key)] = name
             fields = [None if name in fields[:index] else name for index, name in enumerate(fields)]
         for name, candidates in ordinary_layout().columns.items():
+            if layout.columns.get(name) == [] or (name in PLACE_FIELDS and name not in self._place_fields):
+                continue
             unused = {key: index for index, key in reversed(list(enumerate(keys))) if fields[index] is None}
             if name not in fields and (key := next((key for key in candidates if key in unused), None)):
                 fields[unused[key]] = name
@@ -287,7 +293,7 @@ class HeadingMatcher:
         api_columns = {cell.strip() for cell in row} & set(API_COLUMNS)
         for index, (cell, name) in enumerate(zip(row, fields, strict=True)):
             heading = cell.strip()
-            if heading in exported:
+            if heading in exported and name not in PLACE_FIELDS:
                 continue
             # With both `email` and `E-Mail`, only `email` counts.
             if name is None or (name in api_columns and heading != name):

@@ -17,8 +17,6 @@ SEAT_COLUMNS: Final = (
     "registration", "arrival", "registration_status", "number", "category", "status", "amount_minor",
     "currency", "ticket", "checked_in_at", "name", "email", "contact_name", "contact_email", "erased",
 )  # fmt: skip
-SLOT_COLUMNS: Final = ("slot", "slot_starts_at")
-"""The last columns of an export by seat, if the event has time slots."""
 DAY_PREFIX: Final = "days."
 """With a day's key, at the end of an export by seat: when the ticket was checked in on that day."""
 AMOUNT_COLUMNS: Final = {
@@ -37,6 +35,9 @@ EXPORT_ONLY_COLUMNS: Final = frozenset(
         *DRAW_COLUMNS,
         *AMOUNT_COLUMNS.values(),
         "spot",
+        "slot",
+        "slot_starts_at",
+        "addon_to",
         "note",
         "tags",
     }
@@ -44,7 +45,7 @@ EXPORT_ONLY_COLUMNS: Final = frozenset(
 )
 """Export columns that an import does not map to fields, and does not report as unknown."""
 ROW_IDENTITY_COLUMNS: Final = (
-    *("id", "registration", "registration_status", "status"),
+    *("id", "registration", "registration_status", "number", "status"),
     *("contact_name", "contact_email", "erased"),
 )
 """Export columns from which an import learns a row's registration, status and contact."""

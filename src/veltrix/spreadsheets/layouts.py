@@ -44,6 +44,7 @@ class Layout(msgspec.Struct, forbid_unknown_fields=True):
     name: str = ""
     marks: list[list[str]] = []
     prepaid: bool = False
+    lists_tickets: bool = False
     method_headings: list[str] = []
     filler_words: list[str] = []
     endings: list[str] = []

@@ -81,7 +81,7 @@ def inspect_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None
         fields = guess_fields(headings, heading, filled[: limits.IMPORT_GUESS_ROWS])
         layout, options.guess = recognize_layout(heading), Guess.CELLS
         overview.file.product = layout.name
-        tickets = TicketNames(options, one_per_cell=bool(overview.file.product))
+        tickets = TicketNames(options, layout)
         for index, (text, field) in enumerate(zip(heading, fields, strict=True)):
             cells = [row[index].strip() for row in filled[:_SAMPLE_ROWS] if index < len(row)]
             samples = [cell[:_SAMPLE_CHARS] for cell in cells if cell][:_SAMPLES]

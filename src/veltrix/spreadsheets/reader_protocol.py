@@ -15,6 +15,8 @@ ORDER_KEY: Final = "order_elsewhere"
 AMOUNT_KEY: Final = "paid_elsewhere"
 """The keys in a registration's metadata for the number of its order in another product, and what was paid
 there."""
+PLACE_FIELDS: Final = frozenset({"section", "row", "spot", "slot", "addon_to"})
+"""The fields for a ticket's seat and time slot, and for an add-on's ticket."""
 
 
 ChosenStatus = Literal["attending", "paid", "unpaid", ""]
@@ -62,6 +64,9 @@ class ReadOptions(msgspec.Struct):
     `arrangement` is for rows that say nothing about payment. `again`: people who cancelled are not left out.
     `seats_max`: an order with more tickets becomes several registrations. `prices` are those of the
     categories, in major units.
+
+    `spots` are the keys of the seating plan. `slots` has the local start of each time slot, by category and
+    key. `place_fields` are those of `PLACE_FIELDS` that the event uses.
     """
 
     categories: dict[str, list[str]]
@@ -81,6 +86,9 @@ class ReadOptions(msgspec.Struct):
     prices: dict[str, Decimal] = {}
     statuses: dict[str, ChosenStatus] = {}
     guess: Guess = Guess.HEADINGS
+    spots: list[str] = []
+    slots: dict[str, dict[str, str]] = {}
+    place_fields: list[str] = []
 
 
 class FileReport(msgspec.Struct, omit_defaults=True):

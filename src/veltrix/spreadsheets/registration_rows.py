@@ -27,6 +27,7 @@ from veltrix.spreadsheets.column_topics import (
 from veltrix.spreadsheets.date_parsing import DayMonth
 from veltrix.spreadsheets.form_columns import field_by_cells
 from veltrix.spreadsheets.layouts import Meaning, recognize_layout
+from veltrix.spreadsheets.places import PlaceNames, seat_cells
 from veltrix.spreadsheets.reader_protocol import AMOUNT_KEY, ORDER_KEY, ParsedRow, ReaderFault, ReadOptions
 from veltrix.spreadsheets.standing import FURTHER_CANCELLED, SHOWN_CHARS, Standing, StandingReader, is_entry
 from veltrix.spreadsheets.ticket_names import TicketNames, ticket_name
@@ -65,6 +66,13 @@ class _UnusedColumn(NamedTuple):
     looks_like: str | None
 
 
+class _Ticket(NamedTuple):
+    """A ticket of a request body, with the `number` by which the list's add-ons refer to it."""
+
+    number: str
+    body: dict[str, Any]
+
+
 class _Person(NamedTuple):
     name: str
     email: str
@@ -101,7 +109,8 @@ class RowConverter:
             for name, index in columns.fields.items()
             if name.startswith("answers.")
         }
-        self._tickets = TicketNames(options, one_per_cell=bool(layout.name))
+        self._tickets = TicketNames(options, layout)
+        self._places = PlaceNames(options)
         self.arrangement = options.arrangement
         self._seats_max = options.seats_max
         self._exported = not columns.fields.keys().isdisjoint(("id", "registration"))
@@ -178,7 +187,7 @@ class RowConverter:
         contact = _contact(self._person(rows[0].cells, "buyer_"), attendees)
         if rows[0].standing.left_out and attendees[0].name:
             contact = _Person(attendees[0].name, attendees[0].email or contact.email)
-        seats: list[dict[str, Any]] = []
+        seats: list[_Ticket] = []
         answers: dict[str, Any] = {}
         for (_, cells, standing), person in zip(rows, attendees, strict=True):
             categories, unknown = self._tickets.parse(cells)
@@ -189,7 +198,8 @@ class RowConverter:
             answers = row_answers | answers
             for index, key in enumerate(categories * standing.tickets):
                 attendee = _attendee(person, contact) if index < len(categories) else None
-                self._add_seat(seats, key, seat_answers, attendee)
+                own_cells = seat_cells(cells, index, len(categories) * standing.tickets)
+                self._add_seat(seats, key, seat_answers, attendee, own_cells, result)
         amounts = [row.standing.amount for row in rows if row.standing.amount]
         result.left_out = rows[0].standing.left_out
         result.arrangement = Arrangement.PAID_ELSEWHERE if amounts else rows[0].standing.arrangement
@@ -205,7 +215,7 @@ class RowConverter:
 
     def convert_seat_rows(self, rows: Sequence[list[str]], result: ParsedRow) -> dict[str, Any]:
         """The request body for the rows of one registration in an export by seat."""
-        seats: list[dict[str, Any]] = []
+        seats: list[_Ticket] = []
         first_cells: dict[str, str] = {}
         answers: dict[str, Any] = {}
         for row in rows:
@@ -227,7 +237,10 @@ class RowConverter:
                     {"email": unescape_cell(email)} if is_guest else {}
                 )
                 has_attendee = is_guest or name != first_cells.get("contact_name", "")
-                self._add_seat(seats, key, seat_answers, attendee if has_attendee else None)
+                own_cells = seat_cells(cells, 0, 1)
+                self._add_seat(
+                    seats, key, seat_answers, attendee if has_attendee else None, own_cells, result
+                )
         return self._build_body(first_cells, self._person(first_cells, "contact_"), seats, answers)
 
     def _standing(self, row: list[str], cells: dict[str, str], price: Decimal) -> Standing:
@@ -286,12 +299,17 @@ class RowConverter:
         return _Person(name, extract_email(addresses_in(email)[0]))
 
     def _build_body(
-        self, cells: Mapping[str, str], person: _Person, seats: list[dict[str, Any]], answers: dict[str, Any]
+        self, cells: Mapping[str, str], person: _Person, seats: list[_Ticket], answers: dict[str, Any]
     ) -> dict[str, Any]:
         contact = person._asdict()
         metadata = {key.partition(".")[2]: unescape_cell(text) for key, text in cells.items()
                     if text and key.startswith("metadata.")}  # fmt: skip
-        body: dict[str, Any] = {"contact": contact, "seats": seats, "answers": answers, "metadata": metadata}
+        body: dict[str, Any] = {
+            "contact": contact,
+            "seats": [seat.body for seat in seats],
+            "answers": answers,
+            "metadata": metadata,
+        }
         if cells.get("locale"):
             contact["locale"] = cells["locale"]
         if version := cells.get("form_version"):
@@ -317,24 +335,34 @@ class RowConverter:
 
     def _add_seat(
         self,
-        seats: list[dict[str, Any]],
+        seats: list[_Ticket],
         category: str,
         answers: dict[str, Any],
-        attendee: dict[str, str] | None = None,
+        attendee: dict[str, str] | None,
+        cells: Mapping[str, str],
+        result: ParsedRow,
     ) -> None:
-        """Add a ticket, or attach an add-on to a compatible ticket that does not have it yet, preferably one
-        of the same attendee."""
+        """Add a ticket, or attach an add-on to a compatible ticket that does not have it yet: preferably the
+        one that the list names, or else one of the same attendee."""
+        place = self._places.find(category, cells, result.warnings)
         if category in self._addons:
             allowed_tickets = self._addons[category]
-            attendee_seats = [seat for seat in seats if seat.get("attendee") == attendee]
-            for seat in (*reversed(attendee_seats), *reversed(seats)):
+            field = "timed_addons" if "slot" in place else "addons"
+            addon = {"category": category, "slot": place["slot"]} if "slot" in place else category
+            for _, seat in sorted(
+                reversed(seats),
+                key=lambda ticket: (
+                    ticket.number != cells["addon_to"],
+                    ticket.body.get("attendee") != attendee,
+                ),
+            ):
                 fits = not allowed_tickets or seat["category"] in allowed_tickets
-                if fits and category not in seat.get("addons", ()):
-                    seat.setdefault("addons", []).append(category)
+                if fits and addon not in seat.get(field, ()):
+                    seat.setdefault(field, []).append(addon)
                     return
-        seats.append({"category": category, "answers": answers or None})
+        seats.append(_Ticket(cells["number"], {"category": category, "answers": answers or None, **place}))
         if attendee is not None:
-            seats[-1]["attendee"] = attendee
+            seats[-1].body["attendee"] = attendee
 
 
 def addresses_in(cell: str) -> list[str]:

@@ -7,9 +7,11 @@ from collections.abc import Mapping
 from typing import Final
 
 from veltrix.spreadsheets.answer_cells import comparison_key, keys_by_text
+from veltrix.spreadsheets.layouts import Layout
 from veltrix.spreadsheets.reader_protocol import ReadOptions
 
 _LIST_SEPARATOR: Final = re.compile(r"[;,|\n]")
+_COUNTED: Final = re.compile(r"([1-9][0-9]?) × (.+)")
 
 
 def ticket_name(cells: Mapping[str, str]) -> str:
@@ -18,12 +20,12 @@ def ticket_name(cells: Mapping[str, str]) -> str:
 
 
 class TicketNames:
-    """`one_per_cell`: a cell is one name, whatever words it has, as in the exports of other products."""
+    """In the exports of other products, a cell is one name, whatever words it has."""
 
-    def __init__(self, options: ReadOptions, *, one_per_cell: bool) -> None:
+    def __init__(self, options: ReadOptions, layout: Layout) -> None:
         self._categories = keys_by_text(options.categories)
         self._chosen = {comparison_key(name): key for name, key in options.tickets.items()}
-        self._one_per_cell = one_per_cell
+        self._one_per_cell = layout.name and not layout.lists_tickets
         tickets = [key for key in options.categories if key not in options.addons]
         self._default = options.category or (tickets[0] if len(tickets) == 1 else None)
 
@@ -45,6 +47,10 @@ class TicketNames:
         keys: list[str] = []
         unknown: list[str] = []
         for part in filter(None, map(str.strip, _LIST_SEPARATOR.split(text))):
+            counted = _COUNTED.fullmatch(part)
+            if counted and (category := self._categories.get(comparison_key(counted[2]))):
+                keys += [category] * int(counted[1])
+                continue
             part_match = self._categories.get(comparison_key(part))
             words = [part] if part_match is not None else part.split()
             matches = [self._categories.get(comparison_key(word)) for word in words]

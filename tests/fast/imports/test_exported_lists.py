@@ -51,15 +51,17 @@ async def filled(house):
 
 
 async def test_an_export_for_people_can_be_imported():
-    """Into another event, by ticket: everybody who has an address."""
+    """Into another event, by ticket: orders stay together, with guests who have no address."""
     async with a_house() as house:
         event = await filled(house)
         path = f"/v1/events/{event}/export?format=readable&by=seat&status=confirmed"
         exported = (await house.organizer.get(path)).content
         other = await house.open_event(**EVENT, slug="next")
         rows, _ = await send(house, other, exported, XLSX)
-        assert [row["result"] for row in rows] == ["accepted", "invalid", "accepted", "accepted"], rows
-        assert [each[0] for each in await content(house, other)] == ["Ada", "Cy King", "Di"]
+        assert [row["result"] for row in rows] == ["accepted", "accepted"], rows
+        assert [(name, seats) for name, _, _, seats in await content(house, other)] == [
+            (name, seats) for name, _, _, seats in await content(house, event)
+        ]
 
 
 async def content(house, event):

@@ -1,0 +1,128 @@
+"""An import keeps seats, time slots and the tickets of add-ons, or warns that it could not."""
+
+import pytest
+
+from tests.support.house import a_house, person
+from tests.support.imports.files import preview, report_of, send
+from tests.support.imports.sheets import XLSX
+
+
+def event_on(day="2031-10-04", **changes):
+    entry = {"key": "entry", "minutes": 30, "count": 8, "capacity": 3, "categories": ["tour"]}
+    talks = {"key": "talks", "minutes": 30, "count": 3, "capacity": 5, "categories": ["talk"]}
+    return {
+        "slug": f"on-{day}",
+        "starts_at": f"{day}T09:00",
+        "ends_at": f"{day}T22:00",
+        "hall": "= Stalls; left\nA: 1-9\n1: 1-12\n11: 1-3\n= Circle\nA-B: 1-9",
+        "choose_spots": True,
+        "pools": [{"key": "main", "capacity": 40}, {"key": "seats", "capacity": 42}],
+        "categories": [
+            {"key": "std", "title": "Standard", "pools": ["seats"]},
+            {"key": "tour", "title": "Tour", "pools": ["main"]},
+            {"key": "dinner", "title": "Dinner, three courses", "pools": ["main"], "addon_to": []},
+            {"key": "talk", "title": "Talk", "pools": ["main"], "addon_to": []},
+        ],
+        "programme": [
+            {"time": "09:30", "title": "Entry", "slots": entry},
+            {"time": "15:00", "title": "Talks", "slots": talks},
+        ],
+    } | changes
+
+
+async def tickets_of(house, event):
+    """The tickets of each order, with their places and add-ons."""
+
+    def described(ticket, seats):
+        addons = [described(seat, ()) for seat in seats if seat.get("addon_to") == ticket["number"]]
+        return ticket["category"], ticket.get("spot") or ticket.get("slot"), addons
+
+    orders = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+    return [
+        [described(seat, order["seats"]) for seat in order["seats"] if "addon_to" not in seat]
+        for order in orders
+    ]
+
+
+@pytest.mark.parametrize("by", ["registration", "seat"])
+@pytest.mark.parametrize(
+    ("file_format", "language"),
+    [
+        ("csv", "en"),
+        ("excel", "en"),
+        ("xlsx", "en"),
+        ("readable", "en"),
+        ("readable", "de"),
+        ("readable", "fr"),
+    ],
+)
+async def test_an_export_imported_into_a_copy_gives_the_same_tickets(file_format, language, by):
+    """The copy is on another day. The console's suggested columns keep the places too."""
+    talks = [{"category": "talk", "slot": slot} for slot in ("talks/1", "talks/3")]
+    family = [
+        {"category": "std", "spot": "Stalls; left/1/12", "addons": ["dinner"], "timed_addons": talks},
+        {"category": "tour", "slot": "entry/4", "attendee": {"name": "Bo"}},
+        {"category": "std", "spot": "Stalls; left/11/2"},
+    ]
+    async with a_house() as house:
+        await house.adopted()
+        event, copy = [await house.open_event(**event_on(day)) for day in ("2031-10-04", "2031-11-08")]
+        for name, seats in ("Ada", family), ("Di", [{"category": "std", "spot": "Circle/A/9"}]):
+            assert (await house.register(event, person(name) | {"seats": seats})).status_code == 201
+        path = f"/v1/events/{event}/export?format={file_format}&by={by}"
+        exported = (await house.organizer.get(path, headers={"accept-language": language})).content
+        media_type = XLSX if file_format in ("xlsx", "readable") else "text/csv"
+        upload, job = await preview(house, copy, exported, media_type)
+        suggested = {column["field"]: column["heading"] for column in upload["columns"]}
+        assert all(suggested[field] == field for field in ("slot", "spot", "addon_to"))
+        assert len(await report_of(house, job)) == 2
+        rows, summary = await send(house, copy, exported, media_type)
+        assert [(row["result"], row.get("warnings")) for row in rows] == [("accepted", None)] * 2, summary
+        assert await tickets_of(house, copy) == await tickets_of(house, event)
+
+
+async def test_a_readable_export_of_a_plain_event_keeps_the_number_of_tickets():
+    """Its cell counts equal tickets."""
+    async with a_house() as house:
+        event, copy = await house.open_event(), await house.open_event(slug="copy")
+        await house.register(event, person("Ada") | {"seats": [{"category": "std"}] * 2})
+        exported = await house.organizer.get(f"/v1/events/{event}/export?format=readable")
+        await send(house, copy, exported.content, XLSX)
+        assert await tickets_of(house, copy) == [[("std", None, [])] * 2]
+
+
+@pytest.mark.parametrize(
+    ("headings", "cells", "places"),
+    [
+        ("Section,Row,Seat", "std,circle,a,09", ["Circle/A/9"]),
+        ("Reihe,Platz,Anzahl", 'std,B,"1, 9",2', ["Circle/B/1", "Circle/B/9"]),
+        ("Seat", "std,B9", ["Circle/B/9"]),
+        ("Seat", 'std,"Row 11, seat 2"', ["Stalls; left/11/2"]),
+        ("Entry time,Quantity", "tour,10:30,2", ["entry/3", "entry/3"]),
+        ("Time slot", "tour,1:00 PM", ["entry/8"]),
+        ("Time slot", "tour,2031-10-04T12:00:00", ["entry/6"]),
+    ],
+)
+async def test_an_ordinary_list_names_seats_and_times(headings, cells, places):
+    """A seat needs its section only if another section has the same row and number."""
+    async with a_house() as house:
+        await house.adopted()
+        event = await house.open_event(**event_on())
+        (row,), _ = await send(house, event, f"Name,Email,Ticket,{headings}\nAda,a@example.org,{cells}\n")
+        assert "warnings" not in row
+        assert [place for _, place, _ in (await tickets_of(house, event))[0]] == places
+
+
+@pytest.mark.parametrize("query", ["", "?dry_run=true"])
+async def test_a_place_that_cannot_be_kept_is_reported(query):
+    """The preview agrees with the import about sold, repeated, ambiguous and unknown places."""
+    cells = ["std,B1,", "std,B9,", "std,B9,", "std,A1,", "tour,,8:00", *["tour,,12:00"] * 4]
+    lines = [f"Guest {number},{number}@example.org,{row}" for number, row in enumerate(cells)]
+    async with a_house() as house:
+        await house.adopted()
+        event = await house.open_event(**event_on(waitlist=None))
+        await house.register(event, person("Ada") | {"seats": [{"category": "std", "spot": "Circle/B/1"}]})
+        rows, _ = await send(house, event, "\n".join(["Name,Email,Ticket,Seat,Slot", *lines]), query=query)
+    warned = [row["warnings"][0]["column"] if "warnings" in row else None for row in rows]
+    assert warned[:6] == ["Seat", None, "Seat", "Seat", "Slot", None]
+    assert [row["result"] for row in rows] == ["accepted"] * 8 + ["refused"]
