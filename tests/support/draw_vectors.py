@@ -14,6 +14,7 @@ from tests.support.paths import ROOT
 
 _TEXT = (ROOT / "docs/api/draw-protocol.md").read_text(encoding="utf-8").partition("## Test vectors")[2]
 _TEXT, _, _TEXT_2 = _TEXT.partition("### Vectors of version 2")
+_TEXT_2, _, _TEXT_3 = _TEXT_2.partition("### Vectors of version 3")
 _ROWS = [
     [cell.strip(" `") for cell in line.strip("|").split("|")]
     for line in _TEXT.splitlines()
@@ -95,9 +96,9 @@ def _case_2(failure: str = "", weakness: str = "", lines=LINES_2, results=RESULT
     return Case(PROOF_2 | changes, lines, failure.split(), weakness.split(), results)
 
 
-def _results(old: str, new: str) -> dict:
+def _results(old: str, new: str, original: str = RESULTS) -> dict:
     """Other results that the proof does name."""
-    results = RESULTS.replace(old, new, 1)
+    results = original.replace(old, new, 1)
     return {"results": results, "results_hash": sha256(results.encode()).hexdigest()}
 
 
@@ -131,4 +132,29 @@ CASES |= {
     "2: never published": _case_2("round", published_at=None),
     "2: published just in time": _case_2(published_at="2023-08-23T15:59:23.999Z"),
     "2: published late": _case_2("", "published_late", published_at="2023-08-23T15:59:24.000Z"),
+}
+
+_FIELDS_3, _RESULTS_3 = re.findall(r"```\w+\n(.*?)```", _TEXT_3, re.DOTALL)
+_VERSION_3 = json.loads(_FIELDS_3) | {"lines": ["removed 2,0,0,0", *LINES_2], "results": _RESULTS_3}
+_ERASED = _EMPTY | _list(["removed 2,0,6,0", *LINES_2[:2]])
+
+
+def _case_3(failure: str = "", weakness: str = "", **changes: object) -> Case:
+    return _case_2(failure, weakness, **_VERSION_3 | changes)
+
+
+CASES |= {
+    "3: valid": _case_3("", "winner_withdrawn"),
+    "3: no withdrawal": _case_3(**_results("withdrawn_by_entrant", "won", _RESULTS_3)),
+    "3: a loser wins": _case_3("winners", **_results("waitlisted", "won", _RESULTS_3)),
+    "3: a skipped entry uses no seats": _case_3(
+        "winners", **_results("withdrawn_by_entrant", "cancelled_by_organizer", _RESULTS_3)
+    ),
+    "3: erased before closing": _case_3(
+        "", "intervened_early", **_ERASED, removals=_VERSION_3["removals"] | {"erased_by_organizer": 6}
+    ),
+    "3: the proof hides removals": _case_3("list", **_ERASED),
+    "3: the proof has no removals": _case_3("list", removals=None),
+    "3: the list has no removals": _case_3("list", **_list(LINES_2)),
+    "3: passed off as version 2": _case_3("list", protocol="veltrix-draw-2"),
 }

@@ -22,6 +22,10 @@ _WEAKNESSES: Final = {
     "late": "the list or its round was fixed {late_s:,} s later than announced, so the operator could have "
     "waited for a better round",
     "published_late": "the list was published after its round, so the operator could have fitted it to that",
+    "intervened_early": "the organizer removed or changed entries before closing, which may have changed "
+    "who won",
+    "winner_withdrawn": "entries that would have won were withdrawn after closing, which anybody with their "
+    "links could do; their seats went to the waitlist",
     "intervened": "the organizer removed entries after closing, which may have changed who won",
     "no_results": "the winners were not checked: give the results as a third file",
 }
@@ -81,6 +85,7 @@ def verify(
         findings |= {
             "seats": result.seats,
             "outside": result.outside,
+            "removals": proof.removals,
             "counts": Counter(outcome.value for outcome in result.outcomes.values()),
             "outcomes": {match: result.outcomes.get(match) for match in matches},
         }
@@ -128,6 +133,8 @@ def _print(
         print_text(f"WEAKER  {_WEAKNESSES[weakness].format(late_s=result.late_ms // 1000)}")
     for pool, (seats, outside) in enumerate(zip(result.seats, result.outside, strict=True), 1):
         print_text(f"Seats of pool {pool}: {seats:,} in the draw, {outside:,} given outside it.")
+    removals = [f"{count:,} {name.replace('_', ' ')}" for name, count in (proof.removals or {}).items()]
+    print_text(f"Before closing: {', '.join(removals) or 'this protocol does not publish removed entries'}.")
     if result.outcomes:
         print_text(
             f"After closing, entrants withdrew {counts[EntryOutcome.WITHDRAWN]:,} of the entries, and the "

@@ -13,9 +13,11 @@ from hashlib import sha256
 from typing import Final
 
 VERSION_1: Final = "veltrix-draw-1"
-"""Proves the order. Its name is in the hashes that both versions share."""
+"""Proves the order. Its name is in the hashes that all versions share."""
 VERSION_2: Final = "veltrix-draw-2"
 """Also proves the winners."""
+VERSION_3: Final = "veltrix-draw-3"
+"""Also counts removals before closing, and skips no entry for a withdrawal."""
 ROUND_DELAY_MS: Final = 30_000
 """The least time between fixing the list and the round that decides. Part of the protocol, not a limit."""
 GIVE_UP_DELAY_MS: Final = 300_000
@@ -39,6 +41,15 @@ class EntryOutcome(StrEnum):
 
 SKIPPED: Final = frozenset({EntryOutcome.WITHDRAWN, EntryOutcome.CANCELLED, EntryOutcome.ERASED})
 """The outcomes of entries that ended between closing and their turn."""
+
+
+class Removal(StrEnum):
+    """How an entry left the open list, or stopped being what its entrant confirmed."""
+
+    WITHDRAWN = "withdrawn_by_entrant"
+    CANCELLED = "cancelled_by_organizer"
+    ERASED = "erased_by_organizer"
+    CHANGED = "changed_by_organizer"
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,6 +93,10 @@ def short_entry(entry: str) -> str:
 
 def seats_line(name: str, seats: Sequence[int]) -> str:
     return f"{name} {','.join(map(str, seats))}"
+
+
+def removals_line(removals: Mapping[str, int]) -> str:
+    return seats_line("removed", [removals.get(removal, 0) for removal in Removal])
 
 
 def list_file(lines: Iterable[str], header: Iterable[str] = ()) -> bytes:

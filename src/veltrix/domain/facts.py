@@ -133,6 +133,9 @@ DRAW_TIME: Final = "draw.closes_at"
 ENTRY_WITHDRAWN: Final = "entry_withdrawn"
 """The reason of a cancellation that ended an undecided entry."""
 
+WITHDRAWAL_DEFERRED: Final = "withdrawal_deferred"
+"""The reason of a change that notes a withdrawal from a closed draw. The entry ends after its turn."""
+
 ENTRY_REFUSED: Final = "entry_refused"
 """The reason of a cancellation because the entry's confirmation was refused. It leads to no notice."""
 

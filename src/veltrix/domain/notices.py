@@ -61,6 +61,7 @@ from veltrix.domain.facts import (
     TICKET_ADDED,
     TICKET_CLAIMED,
     TRANSFER_OVERDUE,
+    WITHDRAWAL_DEFERRED,
     Fact,
     FactKind,
     NumberedFact,
@@ -146,6 +147,7 @@ _SILENT: Final = frozenset(
     {
         APPLICATION_REPLACED,
         ENTRY_REFUSED,
+        WITHDRAWAL_DEFERRED,
         ERASURE,
         FORMER_HOLDER_CORRECTED,
         PAYMENT_QUESTION,

@@ -407,6 +407,8 @@ def _put_entry(event: EventState, old: Registration | None, new: Registration) -
     before = UNSET if old is None else old.entry
     was_listed = before is not UNSET and before.listed
     event.counters.listed_entries += new.entry.listed - was_listed
+    if before and new.entry.removal and new.entry.removal is not before.removal:
+        event.counters.count_removal(new.entry.removal)
     if was_listed and new.status is RegistrationStatus.UNVERIFIED:
         event.counters.hold_mailbox(new.entry.mailbox)
     elif old and before and old.status is RegistrationStatus.UNVERIFIED and new.status is not old.status:

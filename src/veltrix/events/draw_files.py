@@ -20,7 +20,7 @@ from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.encoding.wire import rfc3339
 from veltrix.observability.logging import get_logger
-from veltrix.ports.queries import Queries
+from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
 from veltrix.schemas.draw_proof import DrawProof
 from veltrix.web.authorization import Audience
@@ -49,7 +49,7 @@ def draw_proof(event: Event, now_ms: int, beacon_public_key: str) -> DrawProof:
     if not draw or phase is None:
         raise Problem("not_found")
     proof = DrawProof(
-        protocol=draw_protocol.VERSION_2 if draw.proves_winners else draw_protocol.VERSION_1,
+        protocol=draw.protocol,
         event=event.id,
         phase=phase.value,
         closes_at=rfc3339(draw.closes_ms),
@@ -65,6 +65,7 @@ def draw_proof(event: Event, now_ms: int, beacon_public_key: str) -> DrawProof:
         proof.round_fixed_at = rfc3339(progress.round_fixed_ms) if progress.round_fixed_ms else None
         proof.published_at = rfc3339(progress.published_ms) if progress.published_ms else None
         proof.given_up_at = rfc3339(progress.given_up_ms) if progress.given_up_ms else None
+        proof.removals = progress.removals or None
         proof.signature, proof.secret = progress.signature, progress.secret
     return proof
 
@@ -92,8 +93,10 @@ class DrawFileOperations:
     )
     async def proof(self, request: HttpRequest) -> JsonResponse[DrawProof]:
         headers = [(b"cache-control", b"public, max-age=0, s-maxage=%d" % limits.PAGE_SHARED_S)]
-        event = await self._public_event(request)
-        proof = draw_proof(event, self._clock.now_ms(), self._settings.current.beacon_public_key)
+        view = await self._public_view(request)
+        proof = draw_proof(view.event, self._clock.now_ms(), self._settings.current.beacon_public_key)
+        if proof.protocol == draw_protocol.VERSION_3:
+            proof.removals = proof.removals or view.counters.removals
         response = json_response(proof, headers=headers)
         response.private = False
         return response
@@ -110,11 +113,16 @@ class DrawFileOperations:
         problems=("unknown_event", "not_found"),
     )
     async def entries(self, request: HttpRequest) -> HttpResponse:
-        event = await self._public_event(request)
+        event = (await self._public_view(request)).event
         if not event.draw:
             raise Problem("not_found")
         pools = event.draw.pools or ()
-        file = _File(event.id, event.draw.list_hash, partial(list_lines, pools=pools), list_header(pools))
+        file = _File(
+            event.id,
+            event.draw.list_hash,
+            partial(list_lines, pools=pools),
+            list_header(pools, event.draw.removals),
+        )
         return await self._respond(request, file)
 
     @Operation(
@@ -129,7 +137,7 @@ class DrawFileOperations:
         problems=("unknown_event", "not_found"),
     )
     async def results(self, request: HttpRequest) -> HttpResponse:
-        event = await self._public_event(request)
+        event = (await self._public_view(request)).event
         if not event.draw or not event.draw.results_hash:
             raise Problem("not_found")
         return await self._respond(request, _File(event.id, event.draw.results_hash, result_lines))
@@ -140,12 +148,12 @@ class DrawFileOperations:
             raise Problem("unavailable").retry_after(_RETRY_S)
         return content.respond(request, b"public, max-age=%d, immutable" % limits.DRAW_LIST_SHARED_S)
 
-    async def _public_event(self, request: HttpRequest) -> Event:
+    async def _public_view(self, request: HttpRequest) -> EventView:
         event_id = request.params["event"]
         view = await self._queries.event(event_id) if is_id(EVENT, event_id) else None
         if view is None or view.event.status is EventStatus.DRAFT:
             raise Problem("unknown_event")
-        return view.event
+        return view
 
     async def _content(self, file: _File) -> SharedContent | None:
         """Concurrent requests share one build, which goes on if they give up."""

@@ -23,7 +23,7 @@ SignatureCheck = Callable[[int, str], bool]
 @dataclass(slots=True)
 class _Draw:
     """`listed` has the entry of each listed registration, and `undecided` its arrival number. `order` is
-    set by the reveal, and `passed` of its places are done."""
+    set by the reveal, and `passed` of its places are done. `ended` entries left the open list for good."""
 
     terms: Draw
     progress: DrawProgress | None = None
@@ -32,6 +32,7 @@ class _Draw:
     order: list[str] = field(default_factory=list)
     seated: set[str] = field(default_factory=set)
     passed: int = 0
+    ended: int = 0
     last_arrival: int = -1
 
 
@@ -99,11 +100,13 @@ class DrawAudit:
 
 
 def _check_closing(draw: _Draw, progress: DrawProgress, now_ms: int) -> Iterator[str]:
-    list_hash = hash_of_list(draw.listed, progress.pools or ())
+    list_hash = hash_of_list(draw.listed, progress.pools or (), progress.removals)
     if (progress.entries, progress.list_hash) != (len(draw.listed), list_hash):
         yield f"the list is not that of the {len(draw.listed)} entries"
     if len({entry.mailbox for entry in draw.listed.values()}) != len(draw.listed):
         yield "a mailbox is on the list twice"
+    if progress.removals and sum(progress.removals[way] for way in draw_protocol.SKIPPED) != draw.ended:
+        yield f"the list does not count the {draw.ended} entries that were removed"
     if now_ms < draw.terms.closes_ms:
         yield "the list was fixed before its time"
     if progress.round != (draw_protocol.round_after(now_ms) if draw.terms.beacon else None):
@@ -115,12 +118,14 @@ def _check_results(draw: _Draw, progress: DrawProgress) -> Iterator[str]:
         yield f"the draw left out {min(draw.undecided)}"
     if not progress.pools:
         return
-    hashes = hash_of_list(draw.listed, progress.pools), hash_of_results(draw.listed)
+    hashes = hash_of_list(draw.listed, progress.pools, progress.removals), hash_of_results(draw.listed)
     if hashes != (progress.list_hash, progress.results_hash):
         yield "the entries do not match the published files"
     requests = {identity: request_of(entry, progress.pools) for identity, entry in draw.listed.items()}
-    order = (identity for identity in draw.order if draw.listed[identity].place)
-    if draw.seated != draw_protocol.winners(order, tuple(pool.seats for pool in progress.pools), requests):
+    withdrawn = {identity for identity, entry in draw.listed.items() if entry.withdrawn}
+    order = (identity for identity in draw.order if draw.listed[identity].place or identity in withdrawn)
+    seats = tuple(pool.seats for pool in progress.pools)
+    if draw.seated != draw_protocol.winners(order, seats, requests) - withdrawn:
         yield "the winners do not follow from the list"
 
 
@@ -137,7 +142,8 @@ def _read_entry(draw: _Draw | None, fact: Fact, registration: Registration) -> I
     if entry.listed and (draw.progress is None or identity in draw.listed):
         draw.listed[identity] = entry
     elif draw.progress is None:
-        draw.listed.pop(identity, None)
+        if draw.listed.pop(identity, None) and registration.status is not RegistrationStatus.UNVERIFIED:
+            draw.ended += 1
     elif draw.progress.finished_ms is None and entry.listed != (identity in draw.listed):
         yield f"{identity} joined or left the list after closing"
     if registration.status is RegistrationStatus.ENTERED:

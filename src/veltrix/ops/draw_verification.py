@@ -26,7 +26,7 @@ from veltrix.schemas.registration_requests import parse_instant
 
 _ENTRY: Final = re.compile(r"[0-9a-f]{64}")
 _SEATS: Final = r"(?:0|[1-9][0-9]{0,8})(?:,(?:0|[1-9][0-9]{0,8}))*"
-_LIST_LINE: Final = re.compile(rf"{_ENTRY.pattern}(?: {_SEATS})?|(?:seats|outside) {_SEATS}")
+_LIST_LINE: Final = re.compile(rf"{_ENTRY.pattern}(?: {_SEATS})?|(?:removed|seats|outside) {_SEATS}")
 _RESULT_LINE: Final = re.compile(rf"{_ENTRY.pattern} (?:{'|'.join(EntryOutcome)})")
 _SHORT_ENTRY: Final = re.compile(r"([0-9A-HJKMNP-TV-Z]{4})[- ]?([0-9A-HJKMNP-TV-Z]{4})")
 _LOOKALIKES: Final = str.maketrans("OIL", "011")
@@ -77,7 +77,7 @@ def read_proof(path: Path) -> DrawProof:
         raise UnusableInput(f"{path} is not the proof of a draw: it is not JSON") from None
     if not isinstance(document, dict) or "protocol" not in document:
         raise UnusableInput(f"{path} is not the proof of a draw: it names no protocol")
-    if document["protocol"] not in (protocol.VERSION_1, protocol.VERSION_2):
+    if document["protocol"] not in (protocol.VERSION_1, protocol.VERSION_2, protocol.VERSION_3):
         raise UnusableInput(f"{path} has another protocol than those that this version knows")
     try:
         proof = msgspec.convert(document, DrawProof)
@@ -86,6 +86,8 @@ def read_proof(path: Path) -> DrawProof:
     for name in ("closes_at", "closed_at", "round_fixed_at", "published_at", "given_up_at"):
         if (time := getattr(proof, name)) is not None and parse_instant(time) is None:
             raise UnusableInput(f"{path} is damaged: {name} is not a time")
+    if proof.removals is not None and proof.removals.keys() != set(protocol.Removal):
+        raise UnusableInput(f"{path} is damaged: removals must have {', '.join(protocol.Removal)}")
     if None in (proof.closed_at, proof.entries, proof.list_hash):
         raise UnusableInput(f"{path} was saved before the list was fixed, so there is nothing to check yet")
     return proof
@@ -159,13 +161,14 @@ def verify(
     is_test = proof.signature is not None and public_key != protocol.QUICKNET.public_key
     result = Verification(weaknesses=weaknesses_of(proof, is_test=is_test), late_ms=late_ms(proof))
     requests = {} if faults[Check.LIST] else dict(map(_parse_line, lines))
+    requests.pop("removed", None)
     result.seats, result.outside = requests.pop("seats", ()), requests.pop("outside", ())
     if proof.secret is not None and not any(faults.values()):
         result.seed = protocol.seed(proof.secret, proof.list_hash, proof.signature)
         result.order = protocol.drawn_order(result.seed, requests)
         if results is not None:
             faults[Check.WINNERS] = _check_winners(proof, requests, results, result)
-        elif proof.protocol == protocol.VERSION_2:
+        elif proof.protocol != protocol.VERSION_1:
             result.weaknesses.append(Weakness.NO_RESULTS)
     result.passed = [check for check in Check if faults.get(check) == ""]
     result.failures = {check: faults[check] for check in Check if faults.get(check)}
@@ -188,21 +191,31 @@ def _check_winners(
     if [line.split()[0] for line in results] != list(requests):
         return "the results have other entries than the list"
     outcomes = {entry: EntryOutcome(outcome) for entry, outcome in map(str.split, results)}
-    remaining = (entry for entry in verification.order if outcomes[entry] not in protocol.SKIPPED)
+    withdrawn = {entry for entry, outcome in outcomes.items() if outcome is EntryOutcome.WITHDRAWN}
+    deferred = withdrawn if proof.protocol == protocol.VERSION_3 else set()
+    remaining = (
+        entry for entry in verification.order if outcomes[entry] not in protocol.SKIPPED or entry in deferred
+    )
     winners = protocol.winners(remaining, verification.seats, requests)
     for place, entry in enumerate(verification.order, 1):
-        if (entry in winners) != (outcomes[entry] is EntryOutcome.WON):
+        if entry not in deferred and (entry in winners) != (outcomes[entry] is EntryOutcome.WON):
             expected = "win" if entry in winners else "wait"
             return f"place {place:,} had to {expected}, but the results say {outcomes[entry]}"
     verification.outcomes = outcomes
     if {EntryOutcome.CANCELLED, EntryOutcome.ERASED}.intersection(outcomes.values()):
         verification.weaknesses.append(Weakness.INTERVENED)
+    if winners & deferred:
+        verification.weaknesses.append(Weakness.WINNER_WITHDRAWN)
     return ""
 
 
 def _list_fault(proof: DrawProof, lines: list[str]) -> str:
-    header = ["seats", "outside"] if proof.protocol == protocol.VERSION_2 else []
+    header = ["seats", "outside"] if proof.protocol != protocol.VERSION_1 else []
     rows = list(map(_parse_line, lines))
+    if proof.protocol == protocol.VERSION_3:
+        if not proof.removals or lines[:1] != [protocol.removals_line(proof.removals)]:
+            return "the file does not begin with the removals that the proof names"
+        del rows[0]
     names, pools = [name for name, _ in rows], len(rows[0][1]) if header and rows else 0
     entries = names[len(header) :]
     has_form = names[: len(header)] == header and all(map(_ENTRY.fullmatch, entries))
@@ -213,7 +226,7 @@ def _list_fault(proof: DrawProof, lines: list[str]) -> str:
             return f"entry {number:,} " + ("is there twice" if entry == previous else "is out of order")
     if len(entries) != proof.entries:
         return f"the file has {len(entries):,} entries, but the proof says {proof.entries:,}"
-    if protocol.list_hash(protocol.list_file(lines[len(header) :], lines[: len(header)])) != proof.list_hash:
+    if protocol.list_hash(protocol.list_file((), lines)) != proof.list_hash:
         return "the file is not the list that the proof names"
     return ""
 
@@ -228,7 +241,7 @@ def _round_fault(proof: DrawProof) -> str:
     if proof.chain_hash != protocol.QUICKNET.chain_hash:
         return "the beacon is not drand's quicknet"
     expected = protocol.round_after(closed_ms)
-    if proof.protocol == protocol.VERSION_2 and (fixed_ms or proof.given_up_at is None):
+    if proof.protocol != protocol.VERSION_1 and (fixed_ms or proof.given_up_at is None):
         if proof.round is None and proof.secret is None:
             return ""  # the draw waits for a relay
         if proof.latest_round is None or fixed_ms < closed_ms:

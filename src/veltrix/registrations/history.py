@@ -42,6 +42,7 @@ from veltrix.domain.facts import (
     SPOTS_CHANGED,
     TICKET_ADDED,
     TRANSFER_OVERDUE,
+    WITHDRAWAL_DEFERRED,
     Fact,
     FactKind,
     NumberedFact,
@@ -90,6 +91,7 @@ _NAMED_BY_REASON: Final = frozenset(
         APPROVED,
         APPLICATION_WITHDRAWN,
         ENTRY_WITHDRAWN,
+        WITHDRAWAL_DEFERRED,
         TRANSFER_OVERDUE,
         REFUNDED_ELSEWHERE,
     }

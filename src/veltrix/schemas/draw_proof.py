@@ -33,3 +33,4 @@ class DrawProof(Struct, kw_only=True):
     signature: Signature | None = None
     secret: Hash | None = None
     results_hash: Hash | None = None
+    removals: dict[str, int] | None = None

@@ -15,7 +15,9 @@ class Weakness(StrEnum):
     TEST_BEACON = "test_beacon"
     LATE = "late"
     PUBLISHED_LATE = "published_late"
+    INTERVENED_EARLY = "intervened_early"
     INTERVENED = "intervened"
+    WINNER_WITHDRAWN = "winner_withdrawn"
     NO_RESULTS = "no_results"
 
 
@@ -40,5 +42,10 @@ def weaknesses_of(proof: DrawProof, *, is_test: bool) -> list[Weakness]:
         Weakness.PUBLISHED_LATE: proof.round is not None
         and proof.given_up_at is None
         and time_ms(proof.published_at) >= protocol.round_time_ms(proof.round),
+        Weakness.INTERVENED_EARLY: any(
+            count
+            for removal, count in (proof.removals or {}).items()
+            if removal != protocol.Removal.WITHDRAWN
+        ),
     }
     return [weakness for weakness, holds in applies.items() if holds]

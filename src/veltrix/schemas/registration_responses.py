@@ -171,6 +171,7 @@ class EntryOut(msgspec.Struct):
     id: str
     listed: bool
     place: int | None
+    withdrawn: bool | UnsetType = UNSET
 
 
 class RegistrationOut(msgspec.Struct, kw_only=True):
@@ -377,7 +378,9 @@ def registration_out(
         decided_at=format_timestamp(registration.decided_ms),
         practice=registration.is_practice or UNSET,
         needs_mail_code=needs_mail_code(registration) or UNSET,
-        entry=UNSET if entry is UNSET else EntryOut(entry_id(registration.id), entry.listed, entry.place),
+        entry=UNSET
+        if entry is UNSET
+        else EntryOut(entry_id(registration.id), entry.listed, entry.place, entry.withdrawn),
     )
 
 

@@ -350,7 +350,7 @@ class RowConverter:
             field = "timed_addons" if "slot" in place else "addons"
             addon = {"category": category, "slot": place["slot"]} if "slot" in place else category
             for _, seat in sorted(
-                reversed(seats),
+                seats[::-1],
                 key=lambda ticket: (
                     ticket.number != cells["addon_to"],
                     ticket.body.get("attendee") != attendee,

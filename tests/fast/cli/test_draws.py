@@ -130,7 +130,7 @@ UNUSABLE = {
     "empty": ({"proof": b""}, "it is not JSON"),
     "deep": ({"proof": b"[" * 50_000}, "it is not JSON"),
     "saved error": ({"proof": {"title": "Not found"}}, "names no protocol"),
-    "newer": ({"proof": PROOF | {"protocol": "veltrix-draw-3"}}, "another protocol"),
+    "newer": ({"proof": PROOF | {"protocol": "veltrix-draw-4"}}, "another protocol"),
     "short secret": ({"proof": PROOF | {"secret": "00"}}, "$.secret"),
     "line feed": ({"proof": PROOF | {"secret": PROOF["secret"] + "\n"}}, "$.secret"),
     "no time": ({"proof": PROOF | {"closed_at": "soon"}}, "closed_at is not a time"),

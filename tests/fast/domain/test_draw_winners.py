@@ -1,5 +1,6 @@
 """Between closing and the result, nothing changes who wins without showing in the published files."""
 
+from copy import deepcopy
 from dataclasses import fields, replace
 
 import pytest
@@ -187,3 +188,38 @@ def test_a_draw_of_rules_11_finishes_by_version_1():
     proof = draw_proof(finished.event_after, 0, "")
     assert (proof.protocol, proof.results_hash) == ("veltrix-draw-1", None)
     assert verify(proof, ids).order == [draw_protocol.entry_id(fact.registration.id) for fact in results]
+
+
+@pytest.mark.parametrize("phase", [1, 2, 3], ids=["due", "closed", "drawing"])
+def test_withdrawals_after_closing_change_nobody_elses_outcome(phase):
+    """The seats of withdrawn winners go to the waitlist afterwards, and not to a latecomer."""
+    draw = PartitionDraw(2, waitlist=Waitlist(20))
+    entries = [draw.enter() for _ in range(8)]
+    for step in (lambda: draw.partition.later(600), draw.close, draw.reveal)[:phase]:
+        step()
+    undisturbed = deepcopy(draw)
+    order = [fact.registration.id for fact in undisturbed.finish() if fact.reason == DRAWN]
+    for entry in order[:6] * 2:
+        assert draw.ask(ask.Cancel(entry), Actor.REGISTRANT).decision.refusal is None
+    assert {draw.partition.registration(entry).status for entry in entries} == {"entered"}
+    latecomer = draw.request()
+    assert complaints(draw) == []
+    assert [draw.partition.registration(entry).entry.outcome for entry in order[6:]] == ["waitlisted"] * 2
+    statuses = [draw.partition.registration(entry).status for entry in (*order, latecomer)]
+    assert statuses == ["cancelled"] * 6 + ["confirmed"] * 2 + ["waitlisted"]
+
+
+def test_a_draw_of_rules_12_finishes_by_version_2():
+    """Also if it is edited under the new rules: it counts no removals, and skips a withdrawn entry."""
+    draw = PartitionDraw(rules=12)
+    early, late = draw.enter(), draw.enter()
+    draw.partition.ask(ask.AdoptRules(limits.NEWEST_RULES))
+    event = draw.partition.event(draw.event)
+    assert draw.ask(ask.ChangeEvent(with_capacity(event.spec, main=4), event.version)).facts
+    draw.ask(ask.Cancel(early), Actor.ORGANIZER)
+    draw.close()
+    assert draw.ask(ask.Cancel(late), Actor.REGISTRANT).facts[0].kind == "registration.cancelled"
+    proof = draw_proof(draw.finish()[-1].event_after, 0, "")
+    assert (proof.protocol, proof.removals) == ("veltrix-draw-2", None)
+    file = f"seats 4\noutside 0\n{draw_protocol.entry_id(late)} 1\n"
+    assert proof.list_hash == draw_protocol.list_hash(file.encode())

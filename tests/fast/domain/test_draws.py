@@ -40,7 +40,9 @@ BOX = sealed("cmd_" + "0" * 32)
 def published_order(entries, signature=SIGNATURE, seats=3, requests=None):
     """What anybody computes from the published files. By default, each entry asks for one seat."""
     lines = sorted(f"{draw_protocol.entry_id(entry)} {(requests or {}).get(entry, 1)}\n" for entry in entries)
-    return expected_order(entries, f"seats {seats}\noutside 0\n{''.join(lines)}", SECRET, signature)
+    return expected_order(
+        entries, f"removed 0,0,0,0\nseats {seats}\noutside 0\n{''.join(lines)}", SECRET, signature
+    )
 
 
 def drawn(facts):

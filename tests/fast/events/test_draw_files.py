@@ -65,6 +65,7 @@ async def test_each_phase_shows_only_what_is_known():
 
     assert [proof["phase"] for proof in (opened, closed, done)] == ["open", "closed", "done"]
     assert known(opened) == {
+        "removals",
         "protocol",
         "event",
         "phase",
@@ -84,7 +85,7 @@ async def test_each_phase_shows_only_what_is_known():
     }
     assert known(done) - known(closed) == {"secret", "signature", "results_hash"}
     assert all(done[name] == closed[name] for name in known(closed) - {"phase"})
-    assert entries.text == f"seats 3\noutside 0\n{ada['registration']['entry']['id']} 1\n"
+    assert entries.text == f"removed 0,0,0,0\nseats 3\noutside 0\n{ada['registration']['entry']['id']} 1\n"
     assert "reg_" not in json.dumps(done)
 
 
@@ -242,3 +243,45 @@ async def test_old_lists_make_room(monkeypatch):
         for draw in (first, first, second, first):
             (await house.public.get(f"/v1/events/{draw.event}/draw/entries")).raise_for_status()
     assert reads == [first.event, second.event, first.event]
+
+
+async def test_removals_before_closing_are_published_at_once_and_weaken_the_proof(tmp_path):
+    """An unconfirmed entry never took part, and a repeated request counts once."""
+    async with a_house() as house:
+        draw = await open_draw(house, beacon=False)
+        path = f"/v1/events/{draw.event}"
+        ada, *others = [await draw.enter(name) for name in ("Ada", "Bob", "Cyd", "Dan", "Eve")]
+        bob, _, dan, eve = [f"/v1/registrations/{entry['registration']['id']}" for entry in others]
+        await draw.request("Fay")
+        for _ in range(2):
+            await house.public.post(f"/v1/registrations/{ada['link']}/cancel")
+            await house.organizer.post(f"{bob}/cancel")
+            await house.organizer.post(f"{eve}/seats", json={"category": "std"})
+        for email in "cyd@example.org", "fay@example.org":
+            await house.organizer.post(f"{path}/erasures", json={"email": email})
+        await house.organizer.patch(dan, json={"contact": {"name": "Flo", "email": "flo@example.org"}})
+        removals = (await house.public.get(f"{path}/draw")).json()["removals"]
+        assert [removals[removal] for removal in draw_protocol.Removal] == [1, 1, 1, 2]
+        assert (
+            "The organizer cancelled your entry" in (await house.public.get(f"/r/{others[0]['link']}")).text
+        )
+        await draw.finish()
+        assert (await house.public.get(f"{path}/draw/entries")).text.startswith("removed 1,1,1,2\n")
+        result = await verified(house, draw.event, tmp_path)
+    assert result.failures == {}
+    assert Weakness.INTERVENED_EARLY in result.weaknesses
+
+
+async def test_a_withdrawal_after_closing_is_shown_until_it_takes_effect(tmp_path):
+    """The entry would have won, which weakens the proof."""
+    async with a_house() as house:
+        draw = await open_draw(house)
+        ada = await draw.enter()
+        await draw.make_beacon_overdue()
+        order = (await house.public.post(f"/v1/registrations/{ada['link']}/cancel")).json()["registration"]
+        assert (order["status"], order["entry"]["withdrawn"]) == ("entered", True)
+        assert "takes effect after the draw" in (await house.public.get(f"/r/{ada['link']}")).text
+        await house.organizer.post(f"/v1/events/{draw.event}/draw/give-up-beacon")
+        await draw.finish()
+        assert (await draw.stored(ada)).status == "cancelled"
+        assert Weakness.WINNER_WITHDRAWN in (await verified(house, draw.event, tmp_path)).weaknesses

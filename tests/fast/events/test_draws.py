@@ -143,7 +143,7 @@ async def test_erasing_an_entrant_leaves_a_fixed_list():
         house.beacon.is_down = False
         progress = (await draw.finish()).draw
         listed = draw_protocol.list_file(
-            [entry["registration"]["entry"]["id"] + " 1"], ["seats 3", "outside 0"]
+            [entry["registration"]["entry"]["id"] + " 1"], ["removed 0,0,0,0", "seats 3", "outside 0"]
         )
         assert progress.list_hash == draw_protocol.list_hash(listed)
 

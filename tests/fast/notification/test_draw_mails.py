@@ -5,7 +5,15 @@ from dataclasses import replace
 import pytest
 
 from tests.support.notification.mails import event, mail_text, opened, registration
-from tests.support.notification.stage import NOW_MS, SIGNER, Stage, address_of, event_spec, person_of
+from tests.support.notification.stage import (
+    NOW_MS,
+    SIGNER,
+    Stage,
+    address_of,
+    event_spec,
+    person_of,
+    stores_of,
+)
 from veltrix.domain import draw_protocol, limits
 from veltrix.domain.commands import (
     Actor,
@@ -23,7 +31,8 @@ from veltrix.domain.commands import (
 from veltrix.domain.event import BankTransfer, Draw, OnlinePayment, PaymentTerms, PoolSpec, Text, Waitlist
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.registration import Entry, RegistrationStatus
-from veltrix.encoding.encryption import Person
+from veltrix.encoding.encryption import AddressHashes, Person
+from veltrix.ports.notification.settings import Reason, Suppression
 
 SECRET = "5e" * 32
 DRAW = Draw(NOW_MS + 3_600_000, beacon=False, commitment=draw_protocol.commitment(SECRET, None))
@@ -219,3 +228,21 @@ async def test_an_unpaid_winner_reads_the_new_place_beside_the_old_one():
     await change(stage, event_id, venue=Text("en", {"en": "Church"}))
     (mail,) = await new_mails(stage)
     assert "New place: Church Instead of School" in " ".join(mail.split()) and "Please transfer" in mail
+
+
+@pytest.mark.parametrize("reason", Reason)
+async def test_only_a_manual_block_is_ignored_for_confirmed_entrants(reason):
+    """They hear of a cancellation and of their result. An address that never confirmed stays blocked."""
+    stage, event_id = await a_draw()
+    removed, _ = await enter(stage, event_id, "Ada"), await enter(stage, event_id, "Bob")
+    earlier, stores = len(await new_mails(stage)), stores_of(stage.notices)
+    for name in "Ada", "Bob", "Cyd":
+        address = AddressHashes.from_secret(SIGNER.secret).of("org_1", address_of(name))
+        await stores.notification_settings.suppress([Suppression("org_1", address, "*", reason, NOW_MS)])
+    await stage.register(event_id, "Cyd")
+    await stage.ask(Cancel(removed.id), event_id)
+    await draw(stage, event_id)
+    await stage.publish()
+    await stage.parts(stores).run()
+    recipients = sorted(mail.recipient for mail in stage.mails()[earlier:])
+    assert recipients == ([address_of("Ada"), address_of("Bob")] if reason is Reason.MANUAL else [])

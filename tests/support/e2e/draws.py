@@ -82,7 +82,9 @@ class Entrants:
                 shown["waitlist_ahead"],
                 shown["version"],
             )
-        file = f"seats {SEATS}\noutside 0\n" + "".join(sorted(f"{entry_id(id_)} 1\n" for id_ in emails))
+        file = f"removed 0,0,0,0\nseats {SEATS}\noutside 0\n" + "".join(
+            sorted(f"{entry_id(id_)} 1\n" for id_ in emails)
+        )
         assert (await self._ask("GET", f"{self._event_path}/draw/entries")).text == file
         order = [
             emails[identity] for identity in expected_order(emails, file, proof["secret"], proof["signature"])

@@ -4,15 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from veltrix.domain.draw_protocol import Seats, entry_id, list_file, list_hash, seats_line
+from msgspec import UnsetType
+
+from veltrix.domain.draw_protocol import Seats, entry_id, list_file, list_hash, removals_line, seats_line
 from veltrix.domain.draws.model import DrawnPool, Entry
 
 
-def list_header(pools: Sequence[DrawnPool]) -> list[str]:
+def list_header(pools: Sequence[DrawnPool], removals: Mapping[str, int] | UnsetType) -> list[str]:
     """A draw of version 1 has no `pools`, and its list has only ids."""
     if not pools:
         return []
     return [
+        *([removals_line(removals)] if removals else []),
         seats_line("seats", [pool.seats for pool in pools]),
         seats_line("outside", [pool.outside for pool in pools]),
     ]
@@ -30,11 +33,13 @@ def list_lines(listed: Mapping[str, Entry], pools: Sequence[DrawnPool]) -> Itera
 
 
 def result_lines(listed: Mapping[str, Entry]) -> Iterator[str]:
-    return (f"{entry_id(identity)} {entry.outcome}" for identity, entry in listed.items())
+    return (f"{entry_id(identity)} {entry.published_outcome}" for identity, entry in listed.items())
 
 
-def hash_of_list(listed: Mapping[str, Entry], pools: Sequence[DrawnPool]) -> str:
-    return list_hash(list_file(list_lines(listed, pools), list_header(pools)))
+def hash_of_list(
+    listed: Mapping[str, Entry], pools: Sequence[DrawnPool], removals: Mapping[str, int] | UnsetType
+) -> str:
+    return list_hash(list_file(list_lines(listed, pools), list_header(pools, removals)))
 
 
 def hash_of_results(listed: Mapping[str, Entry]) -> str:

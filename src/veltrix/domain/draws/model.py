@@ -8,7 +8,15 @@ from enum import StrEnum
 from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
-from veltrix.domain.draw_protocol import QUICKNET, EntryOutcome, round_time_ms
+from veltrix.domain.draw_protocol import (
+    QUICKNET,
+    VERSION_1,
+    VERSION_2,
+    VERSION_3,
+    EntryOutcome,
+    Removal,
+    round_time_ms,
+)
 from veltrix.domain.waitlist import Need
 
 
@@ -22,7 +30,13 @@ class Draw:
     payment_days: int = limits.DRAW_PAYMENT_DAYS
     commitment: str = ""
     proves_winners: bool | UnsetType = UNSET
-    """Whether it follows version 2 of the protocol. The decider sets this when the draw is added."""
+    """Whether it follows at least version 2 of the protocol. The decider sets this when the draw is added."""
+    publishes_removals: bool | UnsetType = UNSET
+    """Likewise for version 3."""
+
+    @property
+    def protocol(self) -> str:
+        return VERSION_3 if self.publishes_removals else VERSION_2 if self.proves_winners else VERSION_1
 
     @property
     def chain_hash(self) -> str | None:
@@ -73,6 +87,8 @@ class DrawProgress:
     round_fixed_ms: int | UnsetType = UNSET
     published_ms: int | UnsetType = UNSET
     results_hash: str | UnsetType = UNSET
+    removals: dict[str, int] | UnsetType = UNSET
+    """In version 3, how often each `Removal` happened before the list was fixed."""
 
     def reserves(self, need: Need) -> bool:
         """Whether only the draw may give out some of these seats for now."""
@@ -114,6 +130,9 @@ class Entry:
 
     In version 2, a listed entry has the `need` of its tickets and later an `outcome`. Both are published, and
     stay as they are whatever happens to the registration afterwards.
+
+    In version 3, `removal` is what happened to the entry on the open list. An entry that is `withdrawn` after
+    closing still takes its turn, and is cancelled then.
     """
 
     mailbox: str
@@ -123,3 +142,9 @@ class Entry:
     refusal: str | UnsetType = UNSET
     need: Need | UnsetType = UNSET
     outcome: EntryOutcome | UnsetType = UNSET
+    removal: Removal | UnsetType = UNSET
+    withdrawn: bool | UnsetType = UNSET
+
+    @property
+    def published_outcome(self) -> EntryOutcome | UnsetType:
+        return EntryOutcome.WITHDRAWN if self.withdrawn else self.outcome

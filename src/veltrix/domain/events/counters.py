@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from veltrix.domain import limits
+from veltrix.domain.draw_protocol import Removal
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +50,14 @@ class Counters:
     def has_entries(self) -> bool:
         """Whether anybody has ever entered the event's draw, even without confirming."""
         return "entries" in self.stored
+
+    @property
+    def removals(self) -> dict[str, int]:
+        """How often each `Removal` has happened to the draw's open list."""
+        return {removal.value: self.stored.get(removal, 0) for removal in Removal}
+
+    def count_removal(self, removal: Removal) -> None:
+        self.stored[removal.value] = self.removals[removal] + 1
 
     def holds_mailbox(self, mailbox: str) -> bool:
         return f"held_mailbox/{mailbox}" in self.stored

@@ -71,7 +71,7 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     Move: {"slot": 12, "together": 12},
     ProgrammeItem: {"slots": 12},
     ChangeEvent: {"note": 12, "silent": 12},
-    Draw: {"proves_winners": 12},
+    Draw: {"proves_winners": 12, "publishes_removals": 13},
     EventSpec: {name: setting.since for name, setting in SETTINGS.items() if setting.since > BASE_RULES}
     | {"quantity_discounts": 12, "hall": 12},
     Question: dict.fromkeys(
@@ -90,6 +90,7 @@ class Fix(Enum):
 
     TRANSFER_KEEPS_VISIT = 12, "transferred tickets that name their pass"
     DRAW_PROVES_WINNERS = 12, "draws that prove their winners"
+    DRAW_PUBLISHES_REMOVALS = 13, "draws that publish every removed entry"
     DAY_TICKETS = 12, "day tickets with daily limits, whose sale ends with their days"
     DEDUCTED_DAYS = 12, "notices of a cancelled day for free tickets that are upgraded"
     SWAP_KEEPS_INVOICE = 12, "swaps of add-ons without a new invoice"

@@ -117,7 +117,14 @@ def _with_draw_protocol(context: Context, spec: EventSpec, before: Draw | None) 
     """A draw keeps the version of the protocol with which it began."""
     if spec.draw is None or not context.has(Fix.DRAW_PROVES_WINNERS):
         return spec
-    return replace(spec, draw=replace(spec.draw, proves_winners=before is None or before.proves_winners))
+    draw = replace(
+        spec.draw,
+        proves_winners=before is None or before.proves_winners,
+        publishes_removals=before.publishes_removals
+        if before
+        else context.has(Fix.DRAW_PUBLISHES_REMOVALS) or UNSET,
+    )
+    return replace(spec, draw=draw)
 
 
 def _with_day_limits(context: Context, spec: EventSpec) -> EventSpec:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
 
-from veltrix.domain.draw_protocol import QUICKNET
+from veltrix.domain.draw_protocol import QUICKNET, Removal
 from veltrix.domain.draws.model import DrawProgress
 from veltrix.domain.event import EventSpec
 from veltrix.domain.facts import DRAWN, ERASURE, FactKind, NumberedFact
@@ -70,7 +70,10 @@ def fixed_lists(facts: Iterable[NumberedFact]) -> dict[str, FixedList]:
                 for order in orders
                 if order.status is RegistrationStatus.ENTERED and entered_ms[order.id] < terms.closes_ms
             }
-            lists[fact.event] = FixedList(_list_file(fact.event_after.spec, orders, entries), entries)
+            file, draw = _list_file(fact.event_after.spec, orders, entries), fact.event_after.draw
+            if draw and draw.removals:  # the audit checks their sum
+                file = f"removed {','.join(str(draw.removals[way]) for way in Removal)}\n{file}"
+            lists[fact.event] = FixedList(file, entries)
     return lists
 
 
@@ -127,10 +130,12 @@ def check_winners(
     published, seats = dict(map(str.split, results.splitlines())), rows["seats"]
     for identity in expected_order(fixed.entries, fixed.file, draw.secret or "", draw.signature):
         outcome, after = published.get(_entry(identity).hex(), "missing"), decided.get(identity)
-        if "_by_" in outcome and after is None:
+        if "_by_organizer" in outcome and after is None:
             continue
         left = [free - asked for free, asked in zip(seats, rows[_entry(identity).hex()], strict=True)]
         expected, seats = ("won", left) if min(left) >= 0 else ("waitlisted", seats)
+        if outcome == "withdrawn_by_entrant" and after is None:  # it has used its turn all the same
+            continue
         real = "skipped" if after is None else "won" if after.status in SEATED else "waitlisted"
         if not expected == real == outcome:
             yield f"{identity} is {real} and published as {outcome}, but the files give {expected}"

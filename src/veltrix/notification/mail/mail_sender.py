@@ -24,7 +24,7 @@ from veltrix.ports.notification.accounts import MailAccount
 from veltrix.ports.notification.attachments import Attachment, Attachments
 from veltrix.ports.notification.channel import NOTICE_HEADER, Attempt, Mail, MailTransport
 from veltrix.ports.notification.notices import Claimed, Notice, NoticeStatus
-from veltrix.ports.notification.settings import EVERY_CATEGORY, OF_PEOPLE
+from veltrix.ports.notification.settings import EVERY_CATEGORY, OF_PEOPLE, Reason
 
 _log = get_logger("notification")
 _BOUNCED: Final = "the address does not exist: mail to it bounced"
@@ -66,7 +66,7 @@ class MailSender:
         loaded = await self._load(placed)
         contents = [loaded.get(notice.id, put_back) for notice in notices]
         hashes = list(map(self._addresses, notices, contents))
-        suppressed = await self._suppressed(notices, hashes)
+        suppressed = await self._suppressed(notices, contents, hashes)
         return [
             partial(NoMessage, NoticeStatus.SUPPRESSED, why)
             if why is not None
@@ -155,7 +155,9 @@ class MailSender:
             return []
         return [self._hashes.of(notice.organizer, form) for form in stored_email_forms(email)]
 
-    async def _suppressed(self, notices: Sequence[Notice], hashes: Sequence[list[str]]) -> list[str | None]:
+    async def _suppressed(
+        self, notices: Sequence[Notice], contents: Sequence[_Content], hashes: Sequence[list[str]]
+    ) -> list[str | None]:
         """For each notice why its recipient must not get it; None if nothing forbids it."""
         pairs_of = [
             [(notice.organizer, each) for each in addresses]
@@ -173,8 +175,8 @@ class MailSender:
         return [
             _BOUNCED
             if pairs and pairs[0] in bounced
-            else _why_suppressed(await _categories(stores, pairs, suppressed), notice.kind)
-            for pairs, notice in zip(pairs_of, notices, strict=True)
+            else _why_suppressed(await _categories(stores, pairs, suppressed, content), notice.kind)
+            for pairs, notice, content in zip(pairs_of, notices, contents, strict=True)
         ]
 
 
@@ -182,18 +184,33 @@ async def _categories(
     stores: NotificationStores,
     pairs: Sequence[tuple[str, str]],
     suppressed: Mapping[tuple[str, str], frozenset[str]],
+    content: _Content,
 ) -> frozenset[str]:
     """The suppressed categories of an address. Of its older spellings only what people chose counts."""
-    found = set(suppressed.get(pairs[0], ())) if pairs else set()
-    for organizer, address in pairs[1:]:
+    categories = set[str]()
+    for position, (organizer, address) in enumerate(pairs):
         if (organizer, address) in suppressed:
             kept = await stores.notification_settings.suppressions(
                 organizer,
                 (address, ""),
                 len(CATEGORIES) + 2,  # and those of all mail and of invitations
             )
-            found |= {each.category for each in kept if each.address == address and each.reason in OF_PEOPLE}
-    return frozenset(found)
+            reasons = set(OF_PEOPLE if position else Reason)
+            if _is_owed_to_entrant(content):
+                reasons.remove(Reason.MANUAL)
+            categories |= {row.category for row in kept if row.address == address and row.reason in reasons}
+    return frozenset(categories)
+
+
+def _is_owed_to_entrant(content: _Content) -> bool:
+    """Whether this is a required mail to an address that confirmed an entry of a draw. A manual suppression
+    would let the organizer hide that the entry was removed, or has won."""
+    if not isinstance(content, NoticeData) or spec_of(content.notice.kind).category:
+        return False
+    order = content.registration
+    is_contact = content.notice.recipient == order.person and not order.is_passed_on
+    was_listed = order.entry and (order.entry.listed or order.entry.removal)
+    return bool(is_contact and was_listed) and content.notice.kind != NoticeKind.UNVERIFIED
 
 
 def _why_suppressed(categories: frozenset[str], kind: str) -> str | None:

@@ -47,6 +47,7 @@ class EntryView(NamedTuple):
     has_moved_up: bool
     why_waiting: str
     is_drawn: bool
+    is_withdrawn: bool
     followed: FollowedDraw | None
 
 
@@ -114,6 +115,7 @@ def entry_view(registration: Registration, event: Event, fmt: Formatter) -> Entr
         and not (is_winner or registration.is_passed_on),
         why_waiting=why_waiting,
         is_drawn=progress is not None and progress.revealed_ms is not None,
+        is_withdrawn=bool(entry.withdrawn),
         followed=followed_draw(event, fmt.now_ms) if registration.status in BEFORE_RESULT else None,
     )
 
@@ -124,6 +126,13 @@ def is_withdrawn_entry(registration: Registration, event: Event) -> bool:
     if registration.status is not RegistrationStatus.CANCELLED or not entry or entry.place:
         return False
     return entry.listed or not finished_ms or registration.changed_ms <= finished_ms
+
+
+def ended_entry_heading(registration: Registration, language: str) -> str:
+    """Says whether the entrant or the organizer ended the entry."""
+    entry = registration.entry
+    by_organizer = entry and EntryOutcome.CANCELLED in (entry.outcome, entry.removal)
+    return str(texts(language, "pages")["entry"]["removed" if by_organizer else "withdrawn"])
 
 
 def refused_entry_status(refusal: str, language: str) -> tuple[str, str]:
@@ -145,6 +154,8 @@ def entry_status(registration: Registration, event: Event, fmt: Formatter) -> tu
         return text["mail_code_heading"], "" if draw is None else words["confirm_late"]
     if not (registration.entry and registration.entry.listed):
         return words["late"], words["late_lead"]
+    if registration.entry.withdrawn:
+        return words["withdrawn"], words["withdrawn_later"]
     if phase is DrawPhase.OPEN:
         return words["entered"], ""
     if event.is_beacon_overdue(fmt.now_ms):

@@ -50,6 +50,7 @@ from veltrix.schemas.requested_files import missing_answers, requested_files
 from veltrix.site.common.draw_view import (
     BEFORE_RESULT,
     EntryView,
+    ended_entry_heading,
     entry_status,
     entry_view,
     has_won,
@@ -180,7 +181,11 @@ class RegistrationPageView(NamedTuple):
 def can_change(registration: Registration, event: Event) -> bool:
     """Whether the registration can still be changed by its link."""
     over = event.status in (EventStatus.CANCELLED, EventStatus.ENDED)
-    return registration.status in ACTIVE and not over
+    return (
+        registration.status in ACTIVE
+        and not over
+        and not (registration.entry and registration.entry.withdrawn)
+    )
 
 
 def _is_locked_entry(registration: Registration, event: Event, now_ms: int) -> bool:
@@ -486,7 +491,7 @@ class RegistrationViewBuilder:
         if registration.entry and registration.entry.refusal:
             return status, *refused_entry_status(registration.entry.refusal, self._language)
         if is_withdrawn_entry(registration, event):
-            return status, texts(self._language, "pages")["entry"]["withdrawn"], ""
+            return status, ended_entry_heading(registration, self._language), ""
         heading = text[f"status_{status.value}"]
         if has_won(registration, event):
             heading = texts(self._language, "pages")["entry"]["won"]

@@ -60,6 +60,7 @@ class DrawView:
     entry: str
     place: int | None
     outcome: str
+    removals: str
     explanation: list[str]
     steps: list[Step]
     caveats: list[str]
@@ -127,7 +128,7 @@ def _view(
     weaknesses = _weaknesses(proof)
     caveats = [words["weaknesses"][weakness] for weakness in weaknesses]
     is_from_drand = proof.signature is not None and "test_beacon" not in weaknesses
-    proves_winners = proof.protocol == draw_protocol.VERSION_2
+    proves_winners = proof.protocol != draw_protocol.VERSION_1
     is_revealed = (proof.results_hash if proves_winners else proof.secret) is not None
     if is_revealed:
         caveats.append(words["limit" if proves_winners else "limit_of_order"])
@@ -146,7 +147,8 @@ def _view(
         is_unlisted=own is not None and not own.listed and proof.list_hash is not None,
         entry=entry,
         place=own.place if own and entry else None,
-        outcome=own.outcome if own and own.outcome else "",
+        outcome=(own and own.published_outcome) or "",
+        removals=words["steps"]["removals"].format(**proof.removals) if proof.removals else "",
         explanation=[words["explanation"][sentence] for sentence in sentences],
         steps=_steps(event, proof, weaknesses, words, fmt, has_entry=bool(entry)),
         caveats=caveats,

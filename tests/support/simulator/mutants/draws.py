@@ -74,6 +74,12 @@ MUTANTS = (
         Patch(_ENTRIES, "count <= seats[pool]", "count < seats[pool]"),
     ),
     _mutant(
+        "removed entries that the list does not count",
+        _ONCE,
+        "the list does not count",
+        Patch("veltrix.domain.events.counters", "self.removals[removal] + 1", "0"),
+    ),
+    _mutant(
         "two entries of one mailbox",
         "a mailbox has one entry in a draw",
         "entries on the list",

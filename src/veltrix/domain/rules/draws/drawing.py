@@ -12,6 +12,7 @@ from msgspec import UNSET
 from veltrix.domain import draw_protocol, limits
 from veltrix.domain.commands import (
     Actor,
+    Cancel,
     CloseDraw,
     ConfirmPublication,
     ContinuePromotions,
@@ -25,6 +26,7 @@ from veltrix.domain.draws.model import DrawnPool, DrawProgress, Entry
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.facts import DRAWN, FactKind
 from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.rules.cancelling import cancel
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.events import finished_refusal, next_event_version
 from veltrix.domain.rules.granting import join_waitlist, seat_winner
@@ -46,8 +48,11 @@ def close_draw(context: Context, body: CloseDraw) -> Decided:
         return refused(Refusal.DRAW_NOT_DUE, "the time to enter is not over")
     round_number = draw_protocol.round_after(context.now_ms) if event.spec.draw.beacon else None
     pools = _drawn_pools(context.event) if event.spec.draw.proves_winners else ()
-    list_hash = hash_of_list(entries.listed, pools)
-    draw = DrawProgress(context.now_ms, len(entries.listed), list_hash, round_number, pools=pools or UNSET)
+    removals = context.event.counters.removals if event.spec.draw.publishes_removals else UNSET
+    list_hash = hash_of_list(entries.listed, pools, removals)
+    draw = DrawProgress(
+        context.now_ms, len(entries.listed), list_hash, round_number, pools=pools or UNSET, removals=removals
+    )
     return _progress(context, FactKind.DRAW_CLOSED, draw)
 
 
@@ -153,11 +158,17 @@ def _decide_next(context: Context, most: int) -> Decided:
         outcome = EntryOutcome.WON if wins else EntryOutcome.WAITLISTED
     else:
         wins = wins_seats(event, need, turn.arrival)
+    following = partial(_decide_next, context, most - 1) if most > 1 else None
+    if entry.withdrawn:  # what it has won goes to the waitlist after the draw
+        (ended,) = cancel(context, Cancel(before.id)).facts
+        assert ended.registration is not None
+        ended.registration.entry = replace(entry, outcome=outcome)
+        return Decided([ended], then=following)
     after.arrival = turn.arrival
     after.entry = Entry(entry.mailbox, entry.arrival, entry.listed, turn.place, UNSET, entry.need, outcome)
     decide = seat_winner if wins else join_waitlist
     fact = decide(arriving, after, DRAWN)
-    return Decided([fact], then=partial(_decide_next, context, most - 1) if most > 1 else None)
+    return Decided([fact], then=following)
 
 
 def _not_running(event: Event) -> Decided | None:

@@ -7,31 +7,43 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from msgspec import UNSET
+
 from veltrix.domain import limits
 from veltrix.domain.commands import ErasePerson
-from veltrix.domain.draw_protocol import EntryOutcome
+from veltrix.domain.draw_protocol import EntryOutcome, Removal
 from veltrix.domain.draws.model import DrawPhase, Entry
-from veltrix.domain.facts import ADDRESS_CORRECTED, ERASURE, Fact
+from veltrix.domain.facts import ADDRESS_CORRECTED, ERASURE, WITHDRAWAL_DEFERRED, Fact, FactKind
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.registration import Registration, RegistrationStatus
 from veltrix.domain.rules.admission import is_on_sale
-from veltrix.domain.rules.context import Context, refused
+from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules.lookup import next_version
 
 
 def guard_entries(context: Context, decided: Decided) -> Decided:
     """Refuse the decision, or complete the entries in its facts."""
-    if not context.event.event.has_pending_draw:
+    event = context.event.event
+    if event.spec.draw is None or not event.has_pending_draw:
         return decided
+    publishes_removals, is_fixed = event.spec.draw.publishes_removals, event.draw is not None
     for fact in decided.facts:
         after = fact.registration
-        if after is None or not after.entry or not after.entry.listed or after.entry.outcome:
+        if after is None or not after.entry or after.entry.outcome:
             continue
-        before = context.event.registrations[after.id]
-        assert before is not None and before.entry, "an entry is unverified before it is listed"
+        before = context.event.registrations.get(after.id)
+        if before is None or not before.entry or not (before.entry.listed or after.entry.listed):
+            continue
         if after.status is not RegistrationStatus.ENTERED:
-            is_fixed = context.event.event.draw is not None
-            outcome = _why_skipped(context) if is_fixed else after.entry.outcome
-            after.entry = replace(after.entry, listed=is_fixed, outcome=outcome)
+            outcome, has_closed = (
+                _why_skipped(context),
+                event.draw_phase(context.now_ms) is not DrawPhase.OPEN,
+            )
+            if publishes_removals and has_closed and outcome is EntryOutcome.WITHDRAWN:
+                return _defer_withdrawal(context, before, before.entry)
+            after.entry = replace(
+                after.entry, listed=is_fixed, outcome=outcome if is_fixed else UNSET, withdrawn=UNSET
+            )
         elif reason := _why_locked(context, fact, before, after):
             return refused(Refusal.ENTRY_LOCKED, reason)
         elif fact.reason == ADDRESS_CORRECTED:
@@ -39,7 +51,26 @@ def guard_entries(context: Context, decided: Decided) -> Decided:
             after.entry = Entry(before.entry.mailbox, before.entry.arrival)
         else:
             after.entry = replace(after.entry, need=context.event.need_of(_tickets(after)))
+        if publishes_removals and not is_fixed and (removal := _removal(context, before, after)):
+            after.entry = replace(after.entry, removal=removal)
     return decided
+
+
+def _defer_withdrawal(context: Context, registration: Registration, entry: Entry) -> Decided:
+    """The entry keeps its turn, so that whoever has its link cannot make another entry win."""
+    if entry.withdrawn:
+        return accepted()
+    after = next_version(context, registration, entry=replace(entry, withdrawn=True))
+    return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=WITHDRAWAL_DEFERRED))
+
+
+def _removal(context: Context, before: Registration, after: Registration) -> Removal | None:
+    """Another address or other tickets can take an entrant's chance as well as a cancellation can."""
+    if after.status is RegistrationStatus.UNVERIFIED:
+        return Removal.CHANGED
+    if after.status is not RegistrationStatus.ENTERED:
+        return Removal(_why_skipped(context))
+    return None if context.by_registrant or _tickets(after) == _tickets(before) else Removal.CHANGED
 
 
 def _why_skipped(context: Context) -> EntryOutcome:

@@ -41,6 +41,8 @@ function showResult({ failures, weaknesses, listed, seed, place, outcome, counts
     place: place && stateOf(told.place && Number(told.place) !== place),
     winners: seed && stateOf(found("winners") || (told.outcome && told.outcome !== outcome)),
     changes: !failures.length && stateOf(false, found("intervened")),
+    removals: !failures.length && stateOf(false, found("intervened_early")),
+    withdrawals: found("winner_withdrawn") && "weaker",
   };
   for (const step of check.querySelectorAll("[data-step]")) {
     step.hidden = !states[step.dataset.step];

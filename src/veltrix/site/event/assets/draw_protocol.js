@@ -2,6 +2,7 @@
 // It cannot verify the beacon's signature: WebCrypto has no BLS.
 
 const VERSION_1 = "veltrix-draw-1";
+const VERSION_3 = "veltrix-draw-3";
 const QUICKNET_HASH = "52db9ba70e0cc0f6eaf7803dd07447a1f5477735fd3f661792ba94600c84e971";
 const QUICKNET_KEY =
   "83cf0f2896adee7eb8b5f01fcad3912212c437e0073e911fb90022d3e760183c8c4b450b6a0a6c3ac6a5776a2d106451" +
@@ -14,6 +15,7 @@ const ZERO = "00".repeat(32);
 const ENTRY = /^[0-9a-f]{64}$/;
 const SEATS = /^(0|[1-9]\d{0,8})(,(0|[1-9]\d{0,8}))*$/;
 const SKIPPED = ["withdrawn_by_entrant", "cancelled_by_organizer", "erased_by_organizer"];
+const REMOVALS = [...SKIPPED, "changed_by_organizer"];
 // So many hashes are asked for at once: waiting for each is slow, and all at once takes too much memory.
 const BATCH = 2000;
 
@@ -45,9 +47,12 @@ function rowsOf(file, width) {
 }
 
 // Null unless the list is well formed and strictly ascending. In version 1 it has only `ids`.
-function parseList(file, hasSeats) {
+function parseList(file, { protocol, removals }) {
+  const hasSeats = protocol !== VERSION_1;
   const rows = rowsOf(file, hasSeats ? 2 : 1);
   if (!rows) return null;
+  const removed = `removed ${REMOVALS.map((way) => removals?.[way])}`;
+  if (protocol === VERSION_3 && rows.shift()?.join(" ") !== removed) return null;
   const ids = rows.slice(hasSeats ? 2 : 0).map(([id]) => id);
   if (!ids.every((id, index) => ENTRY.test(id) && (index === 0 || ids[index - 1] < id))) return null;
   if (!hasSeats) return { ids };
@@ -80,17 +85,20 @@ async function drawnOrder(seed, ids, onProgress) {
 }
 
 // The outcome of each entry of the list; null unless giving out the seats again has the same result.
-async function verifiedOutcomes(proof, results, { ids, seats, requests }, order) {
+// A withdrawn entry that would have won is added to `forfeited`.
+async function verifiedOutcomes(proof, results, { ids, seats, requests }, order, forfeited) {
   const rows = rowsOf(results, 2);
   if (rows?.length !== ids.length || (await sha256(results)) !== proof.results_hash) return null;
   for (const index of order) {
     const [id, outcome] = rows[index];
     if (id !== ids[index]) return null;
-    if (SKIPPED.includes(outcome)) continue;
+    const isDeferred = proof.protocol === VERSION_3 && outcome === "withdrawn_by_entrant";
+    if (SKIPPED.includes(outcome) && !isDeferred) continue;
     const left = seats.map((free, pool) => free - requests[index][pool]);
     const wins = Math.min(...left) >= 0;
-    if (outcome !== (wins ? "won" : "waitlisted")) return null;
+    if (!isDeferred && outcome !== (wins ? "won" : "waitlisted")) return null;
     if (wins) seats = left;
+    if (wins && isDeferred) forfeited.push(id);
   }
   return rows.map(([, outcome]) => outcome);
 }
@@ -114,7 +122,7 @@ function hasRightRound(proof) {
 
 const namesOf = (conditions) => Object.keys(conditions).filter((name) => conditions[name]);
 
-function weaknessesOf(proof, counts) {
+function weaknessesOf(proof, counts, forfeited) {
   const relayMs = proof.latest_round ? roundTime(proof.latest_round) : 0;
   const fixedMs = Math.max(timeOf(proof.closed_at), timeOf(proof.round_fixed_at), relayMs);
   return namesOf({
@@ -123,13 +131,15 @@ function weaknessesOf(proof, counts) {
     test_beacon: proof.chain_hash && proof.signature && proof.public_key !== QUICKNET_KEY,
     late: fixedMs - timeOf(proof.closes_at) >= DELAY_MS,
     published_late: proof.round && !proof.given_up_at && timeOf(proof.published_at) >= roundTime(proof.round),
+    intervened_early: REMOVALS.slice(1).some((way) => proof.removals?.[way]),
     intervened: counts.cancelled_by_organizer || counts.erased_by_organizer,
+    winner_withdrawn: forfeited.length,
   });
 }
 
 // Checks a finished proof against the bytes of its files. Version 1 has no `results`. `entry` may be null.
 export async function verifyDraw(proof, file, entry, results, onProgress = () => {}) {
-  const list = parseList(file, proof.protocol !== VERSION_1);
+  const list = parseList(file, proof);
   const failures = namesOf({
     commitment: (await commitmentOf(proof.secret, proof.chain_hash)) !== proof.commitment,
     list: list?.ids.length !== proof.entries || (await sha256(file)) !== proof.list_hash,
@@ -139,13 +149,14 @@ export async function verifyDraw(proof, file, entry, results, onProgress = () =>
   const own = list?.ids.indexOf(entry) ?? -1;
   const seed = failures.length ? null : await seedOf(proof.secret, proof.list_hash, proof.signature);
   const order = seed ? await drawnOrder(seed, list.ids, onProgress) : [];
-  const outcomes = seed && list.seats ? await verifiedOutcomes(proof, results, list, order) : [];
+  const forfeited = [];
+  const outcomes = seed && list.seats ? await verifiedOutcomes(proof, results, list, order, forfeited) : [];
   if (!outcomes) failures.push("winners");
   const counts = {};
   for (const outcome of outcomes ?? []) counts[outcome] = (counts[outcome] ?? 0) + 1;
   return {
     failures,
-    weaknesses: weaknessesOf(proof, counts),
+    weaknesses: weaknessesOf(proof, counts, outcomes ? forfeited : []),
     listed: own >= 0,
     seed,
     place: order.indexOf(own) + 1 || null,
