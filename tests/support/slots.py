@@ -44,3 +44,12 @@ def visit(name: str, entry: str, *tours: str, tickets: int = 1) -> dict[str, Any
     addons = [{"category": "tour", "slot": slot} for slot in tours]
     seat = {"category": "std", "timed_addons": addons} | ({"slot": entry} if entry else {})
     return {"contact": {"name": name, "email": f"{name.lower()}@example.org"}, "seats": [seat] * tickets}
+
+
+DAY_TICKETS = {
+    "starts_at": "2031-04-04T10:00",
+    "ends_at": "2031-04-05T22:00",
+    "days": {"starts_at": "2031-04-04T10:00", "ends_at": "2031-04-04T22:00", "rule": "FREQ=DAILY;COUNT=2"},
+    "pools": [{"key": "seats", "capacity": 2}],
+    "categories": [{"key": "fri", "days": ["day-1"]}, {"key": "sat", "days": ["day-2"]}],
+}

@@ -61,6 +61,7 @@ from veltrix.schemas.events import (
 )
 from veltrix.schemas.plausibility import check_plausible
 from veltrix.schemas.slots import SlotList, SlotLists
+from veltrix.schemas.unsupported_pairs import unsupported_pairs
 from veltrix.web.authentication import has_scope
 from veltrix.web.authorization import Audience
 from veltrix.web.cursors import encode_cursor, page_size, parse_cursor
@@ -417,6 +418,8 @@ class EventOperations:
             )
             faults = faults_in_body(check_taken_spots(event.spec, spec, spots, taken), merged_body)
         faults = faults or check_plausible(spec, self._clock.now_ms(), event.spec)
+        if not faults and request.organizer_key.is_member:
+            faults = [pair for pair in unsupported_pairs(spec) if pair not in unsupported_pairs(event.spec)]
         if faults:
             raise invalid_body(*faults)
         note = (

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Protocol
+from typing import Final, Protocol
+
+MEMBER_PREFIX: Final = "mem_"
 
 
 class Scope(StrEnum):
@@ -33,6 +35,11 @@ class ApiKey:
     created_ms: int
     label: str = ""
     events: frozenset[str] = frozenset()
+
+    @property
+    def is_member(self) -> bool:
+        """Whether a member acts through the console."""
+        return self.id.startswith(MEMBER_PREFIX)
 
     def sees(self, event: str) -> bool:
         """Whether an event of the organizer exists for this key."""

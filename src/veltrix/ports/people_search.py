@@ -9,10 +9,11 @@ from typing import ClassVar, Protocol
 
 from msgspec import UNSET
 
-from veltrix.domain.event import Event
+from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.journal import EntryKind
 from veltrix.domain.money.paid_elsewhere import elsewhere_refund_minor
-from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
+from veltrix.domain.registration import ACTIVE, SEATED, Registration, RegistrationStatus
+from veltrix.domain.slots.cancelled_days import seats_on_cancelled_days
 from veltrix.domain.slots.schedule import tickets_without_slot
 from veltrix.ports.queries import Filter
 
@@ -24,6 +25,7 @@ class Pending(StrEnum):
     SHORTFALL = "shortfall"
     REFUND_ELSEWHERE = "refund_elsewhere"
     SLOT = "slot"
+    CANCELLED_DAY = "cancelled_day"
 
     def applies(self, event: Event, registration: Registration) -> bool:
         if self is Pending.SLOT:
@@ -31,6 +33,9 @@ class Pending(StrEnum):
                 ticket.price_minor or ticket.arranged
                 for ticket in tickets_without_slot(event.spec, registration)
             )
+        if self is Pending.CANCELLED_DAY:
+            has_tickets = registration.status in SEATED and event.status is not EventStatus.CANCELLED
+            return has_tickets and bool(seats_on_cancelled_days(event.spec, registration))
         if self is Pending.TRANSFER:
             return registration.overdue_since_ms is not None
         if self is Pending.SHORTFALL:

@@ -96,7 +96,8 @@ SEARCHES: Final = (
         "pending",
         "`transfer`: only overdue bank transfers in their grace period. `shortfall`: only reservations that "
         "are nearly paid, and past their deadline. `refund_elsewhere`: only tickets that were paid "
-        "elsewhere, and that you have yet to refund. `slot`: only sold tickets that lack a time slot.",
+        "elsewhere, and that you have yet to refund. `slot`: only sold tickets that lack a time slot. "
+        "`cancelled_day`: only sold, unused tickets whose days are all cancelled.",
         {"type": "string", "enum": [pending.value for pending in Pending]},
     ),
     QueryParam(

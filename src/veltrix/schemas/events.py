@@ -58,6 +58,8 @@ from veltrix.schemas.payment_methods import (
 from veltrix.schemas.prices import CardBody, PriceIn, TaxPartIn, TaxPartOut
 from veltrix.schemas.registration_requests import Metadata
 from veltrix.schemas.registration_responses import Price, format_timestamp
+from veltrix.schemas.unsupported_pairs import unsupported_pairs
+from veltrix.web.problems import Explained, translate_faults
 
 Count = Annotated[int, Meta(ge=0, le=limits.CAPACITY_MAX)]
 Hours = Annotated[int, Meta(ge=1, le=limits.REMINDER_MAX_H)]
@@ -499,6 +501,7 @@ class EventOut(msgspec.Struct, kw_only=True):
     hall: str | UnsetType = UNSET
     unpaid_limit: UnpaidLimitOut | UnsetType | None = UNSET
     changes: list[AnnouncedChange] | UnsetType = UNSET
+    warnings: list[Explained] | UnsetType = UNSET
 
 
 class EventPage(msgspec.Struct):
@@ -618,6 +621,7 @@ def _with_private_fields(
     body.metadata = dict(spec.metadata)
     body.join_url = spec.join_url
     body.hall = spec.hall or UNSET
+    body.warnings = translate_faults(unsupported_pairs(spec), "en") or UNSET
     limit = spec.unpaid_limit
     body.unpaid_limit = None if limit is None else UnpaidLimitOut(limit.network_percent, limit.mailbox_seats)
     return body

@@ -55,6 +55,9 @@ class EventCauses:
             if event.status in UPCOMING and event.spec.slot_rows:
                 cases = (await index.find(PeopleQuery(Filter(event.id), pending=Pending.SLOT))).registrations
                 tasks.append(Task.of(TaskKind.MISSING_SLOTS, event.id, cases, event.spec.starts_ms()))
+            if not event.spec.archived and any(day.cancelled for day in event.spec.days):
+                unusable = await index.find(PeopleQuery(Filter(event.id), pending=Pending.CANCELLED_DAY))
+                tasks.append(Task.of(TaskKind.CANCELLED_DAY_TICKETS, event.id, unusable.registrations))
             expiries_ms = []
             if event.status in UPCOMING:
                 hours_ms = sorted(int(hour) * HOUR_MS for hour in totals.counted["transfer_hours"])

@@ -68,6 +68,10 @@ def _refusal(task: Task, fmt: Formatter) -> str:
     return describe_refusal(provider, UnpayablePrice(why, task.amount_minor, currency, int(limit_minor)), fmt)
 
 
+def _pair(task: Task, fmt: Formatter) -> str:
+    return str(texts(fmt.language, "faults")[task.values[0]]["remedy"])
+
+
 _BROKEN_MAIL: Final = TaskSpec(
     _MAIL_ACCOUNT_PAGE, Role.OWNER, urgent=True, notify=Notify.BY_WEBHOOK, for_everybody=True
 )
@@ -96,6 +100,8 @@ class TaskKind(StrEnum):
 
     APPLICATIONS = "applications", TaskSpec("/guests")
     MISSING_SLOTS = "missing_slots", TaskSpec("/people?pending=slot")
+    CANCELLED_DAY_TICKETS = "cancelled_day_tickets", TaskSpec("/people?pending=cancelled_day", urgent=True)
+    UNSUPPORTED_PAIR = "unsupported_pair", TaskSpec("/tickets", detail=_pair)
     SUSPICIOUS = "suspicious", TaskSpec("/people?suspicious=true")
     TURNED_AWAY = "turned_away", TaskSpec("/settings/unpaid")
     UPLOADS_FULL = "uploads_full", TaskSpec("/answer-files", urgent=True)

@@ -34,6 +34,7 @@ from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.records.answer_files import AnswerFileStore
 from veltrix.records.restores import RestoreStore
 from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.schemas.unsupported_pairs import unsupported_pairs
 from veltrix.tasks.kinds import PAYMENT_ACCOUNT_PAGE, Task, TaskKind
 
 UPCOMING: Final = (EventStatus.OPEN, EventStatus.CLOSED)
@@ -214,6 +215,8 @@ class OrganizationCauses:
             only_transfer = terms.transfer if terms and terms.online is None and not terms.at_door else None
             if only_transfer and costs_money(event) and not offers_transfer(spec, now_ms):
                 yield Task(TaskKind.TRANSFERS_ENDED, event.id)
+        for pair in unsupported_pairs(spec):
+            yield Task(TaskKind.UNSUPPORTED_PAIR, event.id, values=(pair.code,))
         if event.is_beacon_overdue(now_ms):
             yield Task(TaskKind.BEACON_OVERDUE, event.id)
         needs_beacon = spec.draw and spec.draw.beacon and (not event.draw or event.draw.awaited_round)

@@ -17,11 +17,12 @@ from tests.support.payments.unpaid import SALE, order
 from tests.support.restores import paused
 from tests.support.restores import restored as take_precautions
 from tests.support.site.camp import CAMP, upload
-from tests.support.slots import EXAM
+from tests.support.slots import DAY_TICKETS, EXAM
 from tests.support.spots import THEATRE
 from tests.support.tasks.stage import let_review, listed
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState
+from veltrix.domain.commands import CancelDay
 from veltrix.jobs.runner import Job
 from veltrix.notification.retry import put_back
 from veltrix.ports.documents import Document
@@ -322,6 +323,23 @@ async def missing_slots(shop):
     order = await register(shop, await shop.house.open_event(**EXAM))
     yield
     await shop.post(f"/v1/registrations/{order}/addons", seat=1, category="tour", slot="oral/1")
+
+
+async def cancelled_day_tickets(shop):
+    """The day is cancelled without its job, which leaves a ticket like those that rules 12 sold afterwards."""
+    event = await shop.house.open_event(**DAY_TICKETS)
+    await shop.house.register(event, person("Ada") | {"seats": [{"category": "fri"}]})
+    sold = await shop.house.register(event, person("Bo") | {"seats": [{"category": "sat"}]})
+    base = shop.house.service.base
+    await base.system_commands.submit_one(await base.event_cache.find(event), CancelDay("day-2", True))
+    yield
+    await shop.post(f"/v1/registrations/{sold.json()['registration']['id']}/cancel")
+
+
+async def unsupported_pair(shop):
+    event = await shop.house.open_event(**DAY_TICKETS, hall="A: 1-2")
+    yield
+    await _send(shop, "PATCH", f"/v1/events/{event}", {"hall": None})
 
 
 async def transfers_due(shop):

@@ -30,6 +30,7 @@ from veltrix.encoding.encryption import (
     members_key,
 )
 from veltrix.formatting.email_addresses import canonical_email, mailable_email
+from veltrix.ports.access import MEMBER_PREFIX
 from veltrix.ports.members import Member, Members, Role, Session, SignIn
 from veltrix.ports.system import Clock, Entropy
 from veltrix.web.requests import HttpRequest
@@ -41,7 +42,6 @@ _SEEN_EVERY_MS: Final = 5 * 60 * 1000
 _TOKEN_BYTES: Final = 32
 _AGENT_CHARS: Final = 200
 _TOKEN: Final = re.compile(r"[A-Za-z0-9_-]{43}", re.ASCII)
-_MEMBER: Final = "mem_"
 _MAILBOX: Final = "mailbox "
 """Begins the member of links that were mailed."""
 _BY: Final = " by "
@@ -109,7 +109,7 @@ class SignIns:
 
     def new_member(self, organizer: str, role: Role, profile: Profile, random_id: bytes = b"") -> Member:
         """A member who is not stored yet."""
-        member = _MEMBER + (random_id or self._entropy.token(16)).hex()
+        member = MEMBER_PREFIX + (random_id or self._entropy.token(16)).hex()
         if role is Role.OWNER:
             profile = msgspec.structs.replace(profile, notifications=Notifications(tasks=True, summary=True))
         return self.with_profile(Member(member, organizer, role, self._clock.now_ms()), profile)
@@ -163,7 +163,7 @@ class SignIns:
     async def link_by(self, maker: str, member: Member, token: str) -> None:
         """Store a link that somebody makes to hand it over. If a member made it, it ends when they are
         no owner any more: they may have kept it."""
-        await self.link(member.id + (_BY + maker if maker.startswith(_MEMBER) else ""), token=token)
+        await self.link(member.id + (_BY + maker if maker.startswith(MEMBER_PREFIX) else ""), token=token)
 
     async def of_link(self, link: SignIn) -> list[Member]:
         """The members that a link may sign in: several if it was mailed to somebody in several teams."""

@@ -1,0 +1,44 @@
+"""Finds features of an event that do not work together, although the business rules accept them.
+
+The console refuses to add such a pair. The API and stored events keep it, with a warning and a task.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import combinations
+
+from veltrix.domain.event import Category, EventSpec
+from veltrix.domain.spots.hall import hall_of
+from veltrix.web.problems import FieldFault
+
+
+def unsupported_pairs(spec: EventSpec) -> list[FieldFault]:
+    """A reserved seat is sold once for the whole event, so tickets for other times cannot share it."""
+    if not spec.has_own_schedules or (hall := hall_of(spec)) is None:
+        return []
+    areas = [[ticket for ticket in spec.categories if pool in ticket.pools] for pool in hall.capacities]
+    checks = {"hall_with_day_tickets": _have_separate_days, "hall_with_slots": _have_several_slots}
+    return [
+        FieldFault("/hall", code)
+        for code, applies in checks.items()
+        if any(applies(spec, tickets) for tickets in areas)
+    ]
+
+
+def _have_separate_days(spec: EventSpec, tickets: Sequence[Category]) -> bool:
+    schedules = {
+        frozenset(day.key for day in spec.scheduled_days() if spec.day_admits(day.key, (ticket.key,)))
+        for ticket in tickets
+    }
+    return any(first.isdisjoint(second) for first, second in combinations(filter(None, schedules), 2))
+
+
+def _have_several_slots(spec: EventSpec, tickets: Sequence[Category]) -> bool:
+    """A ticket without days is valid only in the slots of its add-ons."""
+    counts = (
+        row.count
+        for row in spec.slot_rows
+        if any(ticket.key in row.categories or ticket.valid_days == () for ticket in tickets)
+    )
+    return sum(counts) > 1

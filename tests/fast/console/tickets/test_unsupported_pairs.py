@@ -1,0 +1,58 @@
+"""The console refuses features that do not work together, and the API accepts them with a warning."""
+
+import pytest
+
+from tests.support.console.browsing import a_console
+from tests.support.console.forms import form_of
+from tests.support.slots import DAY_TICKETS
+
+HALL = {"hall": "A: 1-2"}
+PLAIN = {"pools": DAY_TICKETS["pools"], "categories": [{"key": "std"}]}
+SLOTS = {"key": "show", "minutes": 60, "count": 2, "capacity": 2, "categories": ["std"]}
+SHOWINGS = PLAIN | {"programme": [{"time": "19:00", "title": "Show", "slots": SLOTS}]}
+ONE_DAY_TICKET = DAY_TICKETS | {"categories": [{"key": "fri", "days": ["day-1"]}, {"key": "all"}]}
+NEW_SLOTS = {
+    "kind": "entry",
+    "titles": "Show",
+    "time": "19:00",
+    "until": "21:00",
+    "minutes": "60",
+    "capacity": "2",
+}
+
+
+async def submit(member, event, page, fields):
+    path = f"/console/events/{event}/{page}"
+    return await member.send(form_of(await member.open(path)) | fields, path.partition("?")[0])
+
+
+@pytest.mark.parametrize(
+    ("body", "page", "fields"),
+    [
+        (DAY_TICKETS, "seating/text", HALL),
+        (SHOWINGS, "seating/text", HALL),
+        (PLAIN | HALL, "slots/new", NEW_SLOTS),
+        (ONE_DAY_TICKET | HALL, "tickets?edit=t-all", {"t1.day.day-1": "", "t1.day.day-2": "1"}),
+    ],
+)
+async def test_the_console_refuses_a_pair_and_names_the_alternative(body, page, fields):
+    """Either feature may come second."""
+    async with a_console() as (house, member, *_):
+        event = await house.open_event(**body)
+        before = (await house.organizer.get(f"/v1/events/{event}")).json()
+        assert "warnings" not in before
+        assert "a series with one date for each" in await submit(member, event, page, fields)
+        assert (await house.organizer.get(f"/v1/events/{event}")).json() == before
+
+
+@pytest.mark.parametrize("body", [DAY_TICKETS, SHOWINGS])
+async def test_the_api_accepts_a_pair_with_a_warning_and_the_console_can_still_edit_it(body):
+    """Only the organizer sees the warning."""
+    async with a_console() as (house, member, *_):
+        event = await house.open_event(**body)
+        path = f"/v1/events/{event}"
+        (warning,) = (await house.organizer.patch(path, json=HALL)).json()["warnings"]
+        assert "use a series" in warning["remedy"]
+        assert "warnings" not in (await house.public.get(path)).json()
+        await submit(member, event, "seating/text", {"hall": "A: 1-9"})
+        assert (await house.organizer.get(path)).json()["hall"].strip() == "A: 1-9"
