@@ -75,7 +75,7 @@ class ImportRow:
     left_out: FieldFault | None = None
     warnings: list[FieldFault] = field(default_factory=list)
     arrangement: Arrangement | None = None
-    part_paid: Decimal = Decimal()
+    amount_paid: Decimal = Decimal()
 
     def body(self) -> RegisterBody:
         """The row as a registration request. Raises `Problem`."""
@@ -229,7 +229,7 @@ def _import_row(line: bytes) -> ImportRow:
     row = ImportRow(parsed.row, bytes(parsed.body), parsed.sheet_row, parsed.unknown_categories)
     row.registration, row.ended = parsed.registration, parsed.ended
     row.arrangement, row.warnings = parsed.arrangement, list(map(_field_fault, parsed.warnings))
-    row.part_paid = parsed.part_paid
+    row.amount_paid = parsed.amount_paid
     if parsed.left_out is not None:
         row.left_out = _field_fault(parsed.left_out)
     if parsed.faults:

@@ -458,9 +458,9 @@ class ImportRun:
         )  # fmt: skip
         assert isinstance(envelope.body, Register)
         envelope.body.arrangement = row.arrangement
-        if row.row.part_paid and self._may_deduct:
+        if row.row.amount_paid and self._may_deduct:
             digits = MINOR_DIGITS.get(cached_event.event.spec.categories[0].currency, 2)
-            envelope.body.covered_minor = min(int(row.row.part_paid.scaleb(digits)), limits.PRICE_MAX_MINOR)
+            envelope.body.covered_minor = min(int(row.row.amount_paid.scaleb(digits)), limits.PRICE_MAX_MINOR)
         outcome = await self._submit(envelope)
         if isinstance(outcome, QueuedCommand):
             path = self._links.decision_path(

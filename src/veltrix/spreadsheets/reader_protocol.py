@@ -144,7 +144,7 @@ class ParsedRow(msgspec.Struct):
     `row` counts from the heading, `sheet_row` from the top of the sheet. `unknown_categories`: texts that
     match no ticket category. In a re-imported export, `registration` is the row's registration id, and
     `ended` whether it was cancelled, expired or refused. `left_out`: why the row is not to be registered.
-    `part_paid`: the part of its price that was paid elsewhere, in major units.
+    `amount_paid`: what was paid elsewhere, in major units, if the list states it.
     """
 
     row: int
@@ -157,7 +157,7 @@ class ParsedRow(msgspec.Struct):
     left_out: ReaderFault | None = None
     warnings: list[ReaderFault] = []
     arrangement: Arrangement | None = None
-    part_paid: Decimal = Decimal()
+    amount_paid: Decimal = Decimal()
 
 
 class UnreadableFile(Exception):

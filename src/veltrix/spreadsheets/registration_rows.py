@@ -95,7 +95,7 @@ class RowConverter:
         """`usual`: the day and month order that the file's origin suggests. `own`: the file has the API's own
         CSV format, so names are taken as written."""
         self._columns, self._prices, layout = columns, options.prices, recognize_layout(heading)
-        self._addons = options.addons
+        self._addons, self._is_product = options.addons, bool(layout.name)
         questions = {question.key: question for question in options.questions}
         self._seat_questions = {key for key, question in questions.items() if question.of_seats}
         self._answer_columns = {
@@ -204,9 +204,12 @@ class RowConverter:
         result.left_out = rows[0].standing.left_out
         result.arrangement = Arrangement.PAID_ELSEWHERE if amounts else rows[0].standing.arrangement
         if _owes(rows[0]):
-            result.part_paid = sum((row.standing.part_paid for row in rows), Decimal())
-            result.arrangement = Arrangement.PAY_LATER if result.part_paid else rows[0].standing.arrangement
+            result.amount_paid = sum((row.standing.part_paid for row in rows), Decimal())
+            result.arrangement = Arrangement.PAY_LATER if result.amount_paid else rows[0].standing.arrangement
             amounts = [row.standing.amount for row in rows if row.standing.part_paid]
+        elif all(row.standing.full_amount for row in rows) and (len(rows) == 1 or self._is_product):
+            # An ordinary list may repeat an order's total in each of its rows.
+            result.amount_paid = sum((row.standing.full_amount for row in rows), Decimal())
         notes = {ORDER_KEY: rows[0].cells.get("order", ""), AMOUNT_KEY: " + ".join(amounts)}
         cells = {f"metadata.{key}": text[:_NOTE_CHARS] for key, text in notes.items()}
         for row in reversed(rows):
@@ -349,8 +352,9 @@ class RowConverter:
             allowed_tickets = self._addons[category]
             field = "timed_addons" if "slot" in place else "addons"
             addon = {"category": category, "slot": place["slot"]} if "slot" in place else category
+            latest_first = reversed(seats)
             for _, seat in sorted(
-                seats[::-1],
+                latest_first,
                 key=lambda ticket: (
                     ticket.number != cells["addon_to"],
                     ticket.body.get("attendee") != attendee,

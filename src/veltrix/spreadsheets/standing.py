@@ -39,12 +39,14 @@ _UNPAID: Final = (Meaning.NO, Meaning.UNPAID, Meaning.UNDECIDED)
 
 @dataclass(slots=True)
 class Standing:
-    """`left_out` says why the row is not registered. `amount` is what was paid elsewhere, as written."""
+    """`left_out` says why the row is not registered. `amount` is what was paid elsewhere, as written.
+    `full_amount` is its value, if it certainly is the row's whole payment."""
 
     tickets: int = 1
     arrangement: Arrangement | None = None
     amount: str = ""
     part_paid: Decimal = Decimal()
+    full_amount: Decimal = Decimal()
     left_out: ReaderFault | None = None
     faults: list[ReaderFault] = field(default_factory=list)
     warnings: list[ReaderFault] = field(default_factory=list)
@@ -121,6 +123,8 @@ class StandingReader:
             standing.arrangement = Arrangement.PAID_ELSEWHERE
             amounts = (cells.get(name, "") for name in ("paid", "price"))
             standing.amount = next((text for text in amounts if text != "1" and amount_in(text)), "")
+            price = amount_in(cells.get("price", "")) if standing.tickets == 1 else None
+            standing.full_amount = max(Decimal(), _amount_paid(cells) or price or Decimal())
             if _may_be_part_payment(cells, standing.tickets, price_here):
                 standing.warnings.append(_fault("paid", "part_payment", cells))
         elif payment is Meaning.FREE:

@@ -37,11 +37,11 @@ PAID = {"categories": (category("std", price_minor=5_000),), "payment": PaymentT
 BOX = sealed("cmd_" + "0" * 32)
 
 
-def published_order(entries, signature=SIGNATURE, seats=3, requests=None):
+def published_order(entries, signature=SIGNATURE, seats=3, requests=None, erased=0):
     """What anybody computes from the published files. By default, each entry asks for one seat."""
     lines = sorted(f"{draw_protocol.entry_id(entry)} {(requests or {}).get(entry, 1)}\n" for entry in entries)
     return expected_order(
-        entries, f"removed 0,0,0,0\nseats {seats}\noutside 0\n{''.join(lines)}", SECRET, signature
+        entries, f"removed 0,0,{erased},0\nseats {seats}\noutside 0\n{''.join(lines)}", SECRET, signature
     )
 
 
@@ -128,7 +128,7 @@ def test_erasing_ends_an_entry_without_seats():
     """Before closing, after it, and on the waitlist. Winners and people outside the draw stay."""
     draw = PartitionDraw(1, waitlist=Waitlist(9))
     early, *listed = (draw.enter() for _ in range(5))
-    skipped, winner, waiting, last = published_order(listed, seats=1)
+    skipped, winner, waiting, last = published_order(listed, seats=1, erased=1)
 
     def erase(entry):
         draw.ask(ask.ErasePerson(draw.partition.registration(entry).person), Actor.ORGANIZER)

@@ -8,6 +8,8 @@ from datetime import timedelta
 
 import pytest
 
+from tests.support.house import a_house
+from tests.support.imports.files import send
 from tests.support.money_stories.in_process import run_in_process
 from tests.support.money_stories.player import PRICES, Player, Setup
 from tests.support.notification.mails import CONFIRMED, event, mail_text, registration
@@ -116,3 +118,25 @@ def test_an_organizers_own_mail_does_not_call_it_free():
     seat = replace(about.seats[0], price_minor=0, arranged=Arranged(Arrangement.PAID_ELSEWHERE, 2500))
     text = mail_text(NoticeKind.CONFIRMED, replace(about, seats=(seat,)), event(), 1, "{{ seats }}")
     assert "already paid" in text and "free" not in text
+
+
+@pytest.mark.parametrize(
+    ("headings", "rows", "recorded_minor"),
+    [
+        ("Amount paid", ["55.50"], 5550),
+        ("Paid,Price", ["yes,30"], 3000),
+        ("Paid", ["yes"], 4000),
+        ("Paid,Price,Quantity", ["yes,30,2"], 8000),
+        ("Order #,Amount paid", ["7,90", "7,90"], 8000),
+    ],
+)
+async def test_an_unambiguous_amount_is_recorded_as_paid_elsewhere(headings, rows, recorded_minor):
+    """Otherwise the price here counts: an amount may be that of one ticket, or of the whole order."""
+    async with a_house() as house:
+        await house.adopted()
+        ticket = {"key": "std", "price": {"amount_minor": 4000, "currency": "EUR"}}
+        event_id = await house.open_event(categories=[ticket], payment={"at_door": True})
+        lines = [f"Name,Email,{headings}", *(f"Ada,a@example.org,{row}" for row in rows)]
+        (report,), _ = await send(house, event_id, "\n".join(lines))
+        order = await house.ledger.registration(report["registration"])
+    assert sum(seat.covered_minor for seat in order.seats) == recorded_minor

@@ -326,7 +326,7 @@ async def missing_slots(shop):
 
 
 async def cancelled_day_tickets(shop):
-    """The day is cancelled without its job, which leaves a ticket like those that rules 12 sold afterwards."""
+    """Cancelling the day without its job leaves a ticket like those that rules 12 sold afterwards."""
     event = await shop.house.open_event(**DAY_TICKETS)
     await shop.house.register(event, person("Ada") | {"seats": [{"category": "fri"}]})
     sold = await shop.house.register(event, person("Bo") | {"seats": [{"category": "sat"}]})

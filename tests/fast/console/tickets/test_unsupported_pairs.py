@@ -37,8 +37,8 @@ async def submit(member, event, page, fields):
 )
 async def test_the_console_refuses_a_pair_and_names_the_alternative(body, page, fields):
     """Either feature may come second."""
-    async with a_console() as (house, member, *_):
-        event = await house.open_event(**body)
+    async with a_console() as (house, _, browser):
+        member, event = await browser(), await house.open_event(**body)
         before = (await house.organizer.get(f"/v1/events/{event}")).json()
         assert "warnings" not in before
         assert "a series with one date for each" in await submit(member, event, page, fields)
@@ -48,8 +48,8 @@ async def test_the_console_refuses_a_pair_and_names_the_alternative(body, page, 
 @pytest.mark.parametrize("body", [DAY_TICKETS, SHOWINGS])
 async def test_the_api_accepts_a_pair_with_a_warning_and_the_console_can_still_edit_it(body):
     """Only the organizer sees the warning."""
-    async with a_console() as (house, member, *_):
-        event = await house.open_event(**body)
+    async with a_console() as (house, _, browser):
+        member, event = await browser(), await house.open_event(**body)
         path = f"/v1/events/{event}"
         (warning,) = (await house.organizer.patch(path, json=HALL)).json()["warnings"]
         assert "use a series" in warning["remedy"]

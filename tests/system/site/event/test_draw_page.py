@@ -101,3 +101,25 @@ async def test_an_open_page_follows_the_draw_and_shows_an_intervention(tmp_path)
             await tab.leave("Date.now = clock; 0")
             assert "cancelled 0 and erased 1 of the entries" in await shown(tab, "weaker")
             assert (await tab.violations(), await tab.off_screen()) == ([], [])
+
+
+async def test_the_page_shows_removals_before_closing_and_a_withdrawn_winner(tmp_path):
+    """The withdrawn entry's own check agrees with the results."""
+    async with a_house() as house, served_app(house.service.app) as url:
+        draw = await open_draw(house)
+        ada, _ = await draw.enter("Ada"), await draw.enter("Bob")
+        await house.organizer.post(f"/v1/events/{draw.event}/erasures", json={"email": "bob@example.org"})
+        await draw.close()
+        house.beacon.is_down = True
+        await house.public.post(f"/v1/registrations/{ada['link']}/cancel")
+        with browser(tmp_path) as tab:
+            await tab.look(width=320, dark=False, language="en")
+            await tab.open(f"{url}/r/{ada['link']}")
+            assert "takes effect after the draw" in await tab.run(TEXT)
+            assert (await tab.violations(), await tab.off_screen()) == ([], [])
+            house.beacon.is_down = False
+            await draw.finish()
+            await tab.open(f"{url}/r/{ada['link']}/draw")
+            text = await shown(tab, "weaker")
+            assert all(words in text for words in ("Erased: 1", "would have won", "This proof is weaker"))
+            assert (await tab.violations(), await tab.off_screen()) == ([], [])
