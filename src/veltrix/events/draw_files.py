@@ -65,7 +65,7 @@ def draw_proof(event: Event, now_ms: int, beacon_public_key: str) -> DrawProof:
         proof.round_fixed_at = rfc3339(progress.round_fixed_ms) if progress.round_fixed_ms else None
         proof.published_at = rfc3339(progress.published_ms) if progress.published_ms else None
         proof.given_up_at = rfc3339(progress.given_up_ms) if progress.given_up_ms else None
-        proof.removals = progress.removals or None
+        proof.removals = dict(progress.removals) if progress.removals else None
         proof.signature, proof.secret = progress.signature, progress.secret
     return proof
 

@@ -164,6 +164,7 @@ def build_read_options(
             for category in spec.categories
         },
         place_fields=place_fields(spec),
+        file_fields=[f"answers.{key}" for key in spec.form.file_keys],
     )
 
 

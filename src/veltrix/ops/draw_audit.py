@@ -13,7 +13,7 @@ from msgspec import UNSET
 from veltrix.domain import draw_protocol, limits
 from veltrix.domain.draws.files import hash_of_list, hash_of_results, request_of
 from veltrix.domain.event import Draw, DrawProgress, Event
-from veltrix.domain.facts import DRAWN, Fact, FactKind, NumberedFact
+from veltrix.domain.facts import DRAWN, LAPSED, Fact, FactKind, NumberedFact
 from veltrix.domain.registration import ACTIVE, SEATED, Entry, Registration, RegistrationStatus
 
 SignatureCheck = Callable[[int, str], bool]
@@ -135,9 +135,10 @@ def _read_entry(draw: _Draw | None, fact: Fact, registration: Registration) -> I
     if draw is None:
         yield f"{identity} is an entry without a draw"
         return
-    if fact.reason == DRAWN:
+    is_lapsed_winner = fact.reason == LAPSED and identity in draw.undecided
+    if fact.reason == DRAWN or is_lapsed_winner:
         yield from _check_turn(draw, registration, entry.place)
-        if entry.listed and registration.status in SEATED:
+        if entry.listed and (registration.status in SEATED or is_lapsed_winner):
             draw.seated.add(identity)
     if entry.listed and (draw.progress is None or identity in draw.listed):
         draw.listed[identity] = entry

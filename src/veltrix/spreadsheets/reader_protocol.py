@@ -66,7 +66,8 @@ class ReadOptions(msgspec.Struct):
     categories, in major units.
 
     `spots` are the keys of the seating plan. `slots` has the local start of each time slot, by category and
-    key. `place_fields` are those of `PLACE_FIELDS` that the event uses.
+    key. `place_fields` are those of `PLACE_FIELDS` that the event uses. `file_fields` are not read, because a
+    list has only the names of uploaded files.
     """
 
     categories: dict[str, list[str]]
@@ -89,6 +90,7 @@ class ReadOptions(msgspec.Struct):
     spots: list[str] = []
     slots: dict[str, dict[str, str]] = {}
     place_fields: list[str] = []
+    file_fields: list[str] = []
 
 
 class FileReport(msgspec.Struct, omit_defaults=True):

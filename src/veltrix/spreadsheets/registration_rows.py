@@ -107,7 +107,7 @@ class RowConverter:
                 usual,
             )
             for name, index in columns.fields.items()
-            if name.startswith("answers.")
+            if name.startswith("answers.") and name not in options.file_fields
         }
         self._tickets = TicketNames(options, layout)
         self._places = PlaceNames(options)

@@ -13,7 +13,7 @@ from veltrix.domain import draw_protocol, limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import judge
 from veltrix.domain.draws.files import result_lines
-from veltrix.domain.event import PoolSpec, Waitlist, Window
+from veltrix.domain.event import Day, PoolSpec, Waitlist, Window
 from veltrix.domain.facts import DRAWN, NumberedFact
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import listed_among
@@ -39,8 +39,8 @@ HALL = {
 }
 
 
-def complaints(draw):
-    """Finish the draw, and apply the simulator's laws."""
+def replayed(draw):
+    """Finish the draw, and return its event's state and all facts."""
     draw.finish()
     state = PartitionState(0, rules_version=limits.NEWEST_RULES)
     facts = [
@@ -48,7 +48,12 @@ def complaints(draw):
         for offset, (envelope, now_ms) in enumerate(draw.partition.log)
         for fact in judge(state, envelope, offset, now_ms).facts
     ]
-    event = state.events[draw.event]
+    return state.events[draw.event], facts
+
+
+def complaints(draw):
+    """Finish the draw, and apply the simulator's laws."""
+    event, facts = replayed(draw)
     results = draw_protocol.list_file(result_lines(listed_among(event.registrations.values()))).decode()
     return [
         *check_winners(facts, fixed_lists(facts)[draw.event], event.event.draw, results),
@@ -223,3 +228,20 @@ def test_a_draw_of_rules_12_finishes_by_version_2():
     assert (proof.protocol, proof.removals) == ("veltrix-draw-2", None)
     file = f"seats 4\noutside 0\n{draw_protocol.entry_id(late)} 1\n"
     assert proof.list_hash == draw_protocol.list_hash(file.encode())
+
+
+def test_the_audit_accepts_a_winner_whose_day_was_cancelled():
+    """The entry wins as the files say, and its order ends."""
+    days = tuple(Day(f"day-{day}", f"2031-04-0{day}T10:00", f"2031-04-0{day}T22:00") for day in (1, 2))
+    draw = PartitionDraw(
+        days=days,
+        starts_local=days[0].starts_local,
+        ends_local=days[1].ends_local,
+        categories=(category("std", valid_days=("day-1",)),),
+    )
+    entry = draw.enter()
+    draw.close()
+    draw.ask(ask.CancelDay("day-1", False), Actor.ORGANIZER)
+    event, facts = replayed(draw)
+    assert event.registrations[entry].status == "cancelled"
+    assert check_draws(facts, lambda _, signature: signature == SIGNATURE) == []

@@ -99,3 +99,15 @@ async def test_an_export_can_be_imported(form, by):
             assert [[seat[0] for seat in each[3]] for each in after] == [
                 [seat[0] for seat in each[3]] for each in before
             ]
+
+
+async def test_the_name_of_an_uploaded_file_does_not_make_a_row_invalid():
+    """The person is registered, and uploads the file later."""
+    question = {"key": "permit", "label": "Permit", "kind": "file", "scope": "seat", "required": True}
+    async with a_house() as house:
+        await house.adopted()
+        event = await house.open_event(form={"questions": [question]})
+        (row,), _ = await send(
+            house, event, "name,email,categories,answers.permit\nAda,a@example.org,std,a.pdf"
+        )
+    assert row["result"] == "accepted", row

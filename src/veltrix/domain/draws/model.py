@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 
@@ -87,7 +88,7 @@ class DrawProgress:
     round_fixed_ms: int | UnsetType = UNSET
     published_ms: int | UnsetType = UNSET
     results_hash: str | UnsetType = UNSET
-    removals: dict[str, int] | UnsetType = UNSET
+    removals: Mapping[str, int] | UnsetType = UNSET
     """In version 3, how often each `Removal` happened before the list was fixed."""
 
     def reserves(self, need: Need) -> bool:
