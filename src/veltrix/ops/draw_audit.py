@@ -122,7 +122,7 @@ def _check_results(draw: _Draw, progress: DrawProgress) -> Iterator[str]:
     if hashes != (progress.list_hash, progress.results_hash):
         yield "the entries do not match the published files"
     requests = {identity: request_of(entry, progress.pools) for identity, entry in draw.listed.items()}
-    withdrawn = {identity for identity, entry in draw.listed.items() if entry.withdrawn}
+    withdrawn = {identity for identity, entry in draw.listed.items() if entry.withdrew_late}
     order = (identity for identity in draw.order if draw.listed[identity].place or identity in withdrawn)
     seats = tuple(pool.seats for pool in progress.pools)
     if draw.seated != draw_protocol.winners(order, seats, requests) - withdrawn:

@@ -380,7 +380,7 @@ def registration_out(
         needs_mail_code=needs_mail_code(registration) or UNSET,
         entry=UNSET
         if entry is UNSET
-        else EntryOut(entry_id(registration.id), entry.listed, entry.place, entry.withdrawn),
+        else EntryOut(entry_id(registration.id), entry.listed, entry.place, entry.withdrew_late),
     )
 
 

@@ -132,8 +132,8 @@ class Entry:
     In version 2, a listed entry has the `need` of its tickets and later an `outcome`. Both are published, and
     stay as they are whatever happens to the registration afterwards.
 
-    In version 3, `removal` is what happened to the entry on the open list. An entry that is `withdrawn` after
-    closing still takes its turn, and is cancelled then.
+    In version 3, `removal` is what happened to the entry on the open list. One that `withdrew_late`, after
+    closing, still takes its turn, and is cancelled then.
     """
 
     mailbox: str
@@ -144,8 +144,8 @@ class Entry:
     need: Need | UnsetType = UNSET
     outcome: EntryOutcome | UnsetType = UNSET
     removal: Removal | UnsetType = UNSET
-    withdrawn: bool | UnsetType = UNSET
+    withdrew_late: bool | UnsetType = UNSET
 
     @property
     def published_outcome(self) -> EntryOutcome | UnsetType:
-        return EntryOutcome.WITHDRAWN if self.withdrawn else self.outcome
+        return EntryOutcome.WITHDRAWN if self.withdrew_late else self.outcome

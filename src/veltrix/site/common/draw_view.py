@@ -115,7 +115,7 @@ def entry_view(registration: Registration, event: Event, fmt: Formatter) -> Entr
         and not (is_winner or registration.is_passed_on),
         why_waiting=why_waiting,
         is_drawn=progress is not None and progress.revealed_ms is not None,
-        is_withdrawn=bool(entry.withdrawn),
+        is_withdrawn=bool(entry.withdrew_late),
         followed=followed_draw(event, fmt.now_ms) if registration.status in BEFORE_RESULT else None,
     )
 
@@ -154,7 +154,7 @@ def entry_status(registration: Registration, event: Event, fmt: Formatter) -> tu
         return text["mail_code_heading"], "" if draw is None else words["confirm_late"]
     if not (registration.entry and registration.entry.listed):
         return words["late"], words["late_lead"]
-    if registration.entry.withdrawn:
+    if registration.entry.withdrew_late:
         return words["withdrawn"], words["withdrawn_later"]
     if phase is DrawPhase.OPEN:
         return words["entered"], ""

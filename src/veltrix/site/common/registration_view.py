@@ -184,7 +184,7 @@ def can_change(registration: Registration, event: Event) -> bool:
     return (
         registration.status in ACTIVE
         and not over
-        and not (registration.entry and registration.entry.withdrawn)
+        and not (registration.entry and registration.entry.withdrew_late)
     )
 
 

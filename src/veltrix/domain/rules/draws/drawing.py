@@ -159,7 +159,7 @@ def _decide_next(context: Context, most: int) -> Decided:
     else:
         wins = wins_seats(event, need, turn.arrival)
     following = partial(_decide_next, context, most - 1) if most > 1 else None
-    if entry.withdrawn:  # what it has won goes to the waitlist after the draw
+    if entry.withdrew_late:  # what it has won goes to the waitlist after the draw
         (ended,) = cancel(context, Cancel(before.id)).facts
         assert ended.registration is not None
         ended.registration.entry = replace(entry, outcome=outcome)

@@ -42,7 +42,7 @@ def guard_entries(context: Context, decided: Decided) -> Decided:
             if publishes_removals and has_closed and outcome is EntryOutcome.WITHDRAWN:
                 return _defer_withdrawal(context, before, before.entry)
             after.entry = replace(
-                after.entry, listed=is_fixed, outcome=outcome if is_fixed else UNSET, withdrawn=UNSET
+                after.entry, listed=is_fixed, outcome=outcome if is_fixed else UNSET, withdrew_late=UNSET
             )
         elif reason := _why_locked(context, fact, before, after):
             return refused(Refusal.ENTRY_LOCKED, reason)
@@ -58,9 +58,9 @@ def guard_entries(context: Context, decided: Decided) -> Decided:
 
 def _defer_withdrawal(context: Context, registration: Registration, entry: Entry) -> Decided:
     """The entry keeps its turn, so that whoever has its link cannot make another entry win."""
-    if entry.withdrawn:
+    if entry.withdrew_late:
         return accepted()
-    after = next_version(context, registration, entry=replace(entry, withdrawn=True))
+    after = next_version(context, registration, entry=replace(entry, withdrew_late=True))
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=WITHDRAWAL_DEFERRED))
 
 
