@@ -6,6 +6,7 @@ import re
 
 from tests.support.docs import pages
 from tests.support.docs.log_messages import logged
+from veltrix.adapters.postgres.roles import ROLES
 from veltrix.observability.catalogue import CATALOGUE
 
 OPERATORS = pages.DOCS / "operators"
@@ -28,5 +29,5 @@ def test_named_metrics_exist():
     named = re.findall(r"`(veltrix_[a-z_]+|process_[a-z_]+)(?:\{(\w+)=|`)", text)
     assert named
     for name, label in named:
-        assert name in known, name
+        assert name in known or name in ROLES, name
         assert not label or label in known[name].labels, f"{name}{{{label}}}"

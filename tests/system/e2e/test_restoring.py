@@ -216,7 +216,7 @@ async def test_a_lost_log_is_replaced_by_a_later_one(platform: Platform, tmp_pat
     code, out = await platform.run("restore", "--new-log")
     assert (code, "belongs to this ledger" in out) == (3, True), out
     code, out = await platform.run("audit")
-    assert (code, "the log begins at" in out) == (3, True), out
+    assert (code, "lead to its checkpoint" in out) == (0, True), out
     code, out = await platform.run("backup", str(tmp_path / "backups"))
     assert (code, "VERDICT PASS" in out) == (0, True), out
     assert len(list((tmp_path / "backups").glob("*Z/backup.json"))) == 1

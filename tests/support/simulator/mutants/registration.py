@@ -4,6 +4,7 @@ from tests.support.simulator.mutants.planting import CALM, Mutant, Patch
 
 _DESK = "veltrix.commands.gateway"
 _ERASURES = "veltrix.organizers.privacy.erasures"
+_PAYLOADS = "veltrix.organizers.privacy.stored_payloads"
 _SUBMITTER = "veltrix.commands.submitter"
 _DECISIONS = "veltrix.commands.decisions"
 
@@ -117,7 +118,7 @@ MUTANTS = (
     Mutant(
         "the contact is erased with a guest",
         "an erasure covers the person, and nobody else",
-        (Patch(_ERASURES, "key_id = guest.box.key_id", "key_id = envelope.box.key_id"),),
+        (Patch(_PAYLOADS, "guest.box, guest.person", "envelope.box, guest.person"),),
         features=("guests",),
         complaint="was not erased",
         faults=CALM,
@@ -128,7 +129,7 @@ MUTANTS = (
         (
             Patch(
                 _ERASURES,
-                "            if guest is not None and guest.person == self._usual_hash:\n",
+                "            if has_usual_hash or (data is not None and self._matches(data.email)):\n",
                 "            if False:\n",
             ),
         ),
