@@ -1,4 +1,4 @@
 """Badges, certificates, lists and tickets as PDF.
 
-A separate process renders them with Typst, which supports all writing systems. It uses the system's fonts.
+A separate process renders them with Typst, which supports all writing systems.
 """

@@ -9,6 +9,7 @@ import re
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Mapping
 from functools import cache
 from importlib.resources import files
+from pathlib import PurePath
 from typing import Any, BinaryIO, Final
 
 import msgspec
@@ -25,6 +26,7 @@ from veltrix.web.requests import HttpResponse
 _log = get_logger("registration")
 
 PDF: Final = "application/pdf"
+FONTS: Final = PurePath(__file__).with_name("fonts")
 PDF_LIMITS: Final = Limits(
     limits.PDF_MEMORY_MAX_BYTES,
     limits.PDF_MAX_BYTES,
@@ -116,13 +118,21 @@ def without_emoji(data: str) -> str:
     return _EMOJI_STYLE.sub("", _EMOJI.sub(gap, data))
 
 
+def font_folders() -> list[Any]:
+    """Veltrix's fonts, and then the system's fonts for other scripts. In Typst's own order, the system's
+    version of Noto Sans would replace ours."""
+    import typst  # only the separate process needs its 60 MB
+
+    return [FONTS, *sorted({PurePath(font.path).parent for font in typst.Fonts().fonts() if font.path})]
+
+
 @cache
 def typst_compiler() -> Any:
     """The compiler of this process, which reads the fonts once. Pass `sys_inputs` with each document, or it
     keeps the previous ones."""
-    import typst  # only the separate process needs its 60 MB
+    import typst
 
-    return typst.Compiler()
+    return typst.Compiler(font_paths=font_folders(), ignore_system_fonts=True)
 
 
 def write_pdf(source: BinaryIO, target: BinaryIO, _folder: str) -> None:

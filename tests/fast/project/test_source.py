@@ -15,7 +15,7 @@ from veltrix.web.public_path import URL_ATTRIBUTES
 
 SRC = ROOT / "src"
 FILE_MAX_BYTES = 500_000
-CATALOGUE_MAX_BYTES = 1_000_000
+CATALOGUE_OR_FONT_MAX_BYTES = 1_000_000
 """A language is one file, in any script. `make lint-texts` checks that the file holds only translations."""
 SUITES = ("fast", "system")
 
@@ -215,6 +215,6 @@ def test_committed_files_are_small():
         [
             f"{name}: {size:,} bytes"
             for name, size in sizes.items()
-            if size > (CATALOGUE_MAX_BYTES if str(name).endswith(".po") else FILE_MAX_BYTES)
+            if size > (CATALOGUE_OR_FONT_MAX_BYTES if str(name).endswith((".po", ".ttf")) else FILE_MAX_BYTES)
         ]
     )

@@ -15,13 +15,14 @@ from veltrix.invoices.branding import shown_of
 from veltrix.invoices.content import InvoiceParty
 from veltrix.invoices.layout import sheet_of
 from veltrix.invoices.pdf import draw_one, template
+from veltrix.printing.typesetting import FONTS, font_folders, typst_compiler
 
 
 def drawn(buyer, *, fonts=True):
     """The PDF of an invoice for this buyer."""
     invoice, texts = any_invoice(Random(3))
     texts = structs.replace(texts, seller=SELLER, buyer=InvoiceParty(buyer, city="X", country="DE"))
-    compiler = typst.Compiler(ignore_system_fonts=not fonts)
+    compiler = typst_compiler() if fonts else typst.Compiler(font_paths=[FONTS], ignore_system_fonts=True)
     return draw_one(compiler, template(), shown_of(), sheet_of(invoice, texts))
 
 
@@ -30,7 +31,7 @@ def test_a_name_in_any_script_can_be_read(script):
     """With the fonts that docs/operators/index.md and the image install."""
     families = " ".join(typst.Fonts().families())
     if "Noto Sans Thai" not in families or not re.search("Noto Sans CJK|WenQuanYi Micro Hei", families):
-        unavailable("the fonts in docs/operators/server.md#install-fonts")
+        unavailable("Asian scripts: fonts are missing (apt-get install fonts-noto-core fonts-wqy-microhei)")
     assert NAMES[script] in words(drawn(NAMES[script]))
 
 
@@ -42,3 +43,19 @@ def test_no_character_stops_an_invoice(name):
     pdf = drawn(name, fonts=False)
     assert len(pypdfium2.PdfDocument(pdf)) >= 1
     assert "Harbour" in words(pdf)
+
+
+def test_european_names_give_the_same_invoice_without_system_fonts():
+    """Latin, Greek and Cyrillic letters come from the font that Veltrix ships."""
+    name = "Łucja Nguyễn Ελένη Їжак"
+    pdf = drawn(name, fonts=False)
+    assert pdf == drawn(name)
+    assert name in words(pdf)
+    assert set(re.findall(rb"/FontName ?/\w+\+(\w+)", pdf)) == {b"NotoSans"}
+
+
+def test_the_shipped_font_precedes_the_systems_version():
+    """Of two fonts with the same name and style, Typst uses the first."""
+    fonts = typst.Fonts(include_system_fonts=False, font_paths=font_folders()).fonts()
+    paths = [font.path for font in fonts if font.family == "Noto Sans"]
+    assert set(paths[:2]) == {str(FONTS / f"NotoSans-{weight}.ttf") for weight in ("Regular", "Bold")}

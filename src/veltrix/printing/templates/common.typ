@@ -1,9 +1,9 @@
 // What all templates share: the data, the fonts, and text that fits into a box.
 #let data = json(bytes(sys.inputs.data))
 #set document(title: data.title, date: none)
-// The first of these fonts that is installed; for other scripts, any font that has them.
+// Veltrix ships the first font, and Typst the second. Other scripts use any font of the system that has them.
 #set text(
-  font: ("Noto Sans", "DejaVu Sans", "Liberation Sans", "Arial", "Helvetica", "Libertinus Serif"),
+  font: ("Noto Sans", "Libertinus Serif"),
   lang: data.language.split("-").first(), // also sets the direction
 )
 
