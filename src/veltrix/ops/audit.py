@@ -33,7 +33,7 @@ Row = tuple[str, tuple[object, ...]]
 Step = Callable[[str, int, int], None]
 """Called with the current step, how much of it is done, and the total."""
 OnFact = Callable[[NumberedFact], None]
-_FROZEN_EVERY: Final = 20_000
+_COLLECTED_EVERY: Final = 20_000
 """Commands after which garbage is collected. What is left is the replayed ledger, and not searched again."""
 _REPORTED_EVERY: Final = 1_000
 
@@ -116,13 +116,11 @@ async def audit(log: Log, ledger: LedgerRows, step: Step, on_fact: OnFact = lamb
 def _garbage_left() -> Iterator[None]:
     """Leave it to `_replay` to collect garbage. Python would search the whole replayed ledger again and
     again, which takes a fifth of the time."""
-    frozen, collecting = gc.get_freeze_count(), gc.isenabled()
+    collecting = gc.isenabled()
     gc.disable()
     try:
         yield
     finally:
-        if gc.get_freeze_count() > frozen:
-            gc.unfreeze()
         if collecting:
             gc.enable()
 
@@ -183,7 +181,7 @@ async def _replay(
         head.rules_version,
         head.next_seq,
     )
-    frozen = head.next_offset
+    collected_at = head.next_offset
     while state.next_offset < end:
         most = min(limits.READ_BATCH_MAX, end - state.next_offset)
         records = await log.read(partition, state.next_offset, most, limits.READ_WAIT_S)
@@ -200,10 +198,9 @@ async def _replay(
             on_fact(fact)
         forget_touched(state, limits.EVENTS_CACHED)
         progress(state.next_offset)
-        if state.next_offset - frozen >= _FROZEN_EVERY:
-            frozen = state.next_offset
-            gc.collect()
-            gc.freeze()
+        if state.next_offset - collected_at >= _COLLECTED_EVERY:
+            collected_at = state.next_offset
+            gc.collect(0)  # searches only the objects that were created since the last collection
 
 
 async def _compare_all(

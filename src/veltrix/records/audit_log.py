@@ -10,7 +10,7 @@ import asyncio
 import re
 from collections import deque
 from collections.abc import Awaitable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from itertools import count
 from typing import TYPE_CHECKING, Final
 
@@ -130,7 +130,7 @@ class AuditLog:
             """Public requests, by far the most frequent, bypass the wrapper."""
             return handler(request) if request.key is None else recorded(request)
 
-        return replace(operation, handler=either)
+        return msgspec.structs.replace(operation, handler=either)
 
     def add(self, operation: str, key: ApiKey, target: str = "", event: str = "", body: bytes = b"") -> None:
         """Record a change. An empty `target` or `event` is extracted from the response `body`."""

@@ -84,7 +84,7 @@ class IdempotencyKeys:
         async def handler(request: HttpRequest) -> Sendable:
             return await self._handle(operation, request)
 
-        return replace(operation, handler=handler)
+        return msgspec.structs.replace(operation, handler=handler)
 
     async def _handle(self, operation: Operation, request: HttpRequest) -> HttpResponse:
         key = request.idempotency_key()

@@ -7,6 +7,8 @@ import re
 from dataclasses import replace
 from typing import Final
 
+import msgspec
+
 from veltrix.formatting.bank_accounts import is_iban
 from veltrix.formatting.formats import mask_iban
 from veltrix.ports.access import Scope
@@ -28,7 +30,7 @@ def with_masked_ibans(operation: Operation) -> Operation:
         assert isinstance(response, HttpResponse)
         return replace(response, body=mask_ibans_in(response.body.decode()).encode())
 
-    return replace(operation, handler=handler)
+    return msgspec.structs.replace(operation, handler=handler)
 
 
 def mask_ibans_in(text: str) -> str:

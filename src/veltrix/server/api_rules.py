@@ -9,7 +9,6 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Iterable
 from copy import copy
-from dataclasses import replace
 from typing import Any, Final
 
 import msgspec
@@ -76,7 +75,7 @@ def _with_consistency(operation: Operation, queries: Queries) -> Operation:
             await queries.barrier()
         return await operation.handler(request)
 
-    return replace(operation, handler=handler, query=(*operation.query, STRONG))
+    return msgspec.structs.replace(operation, handler=handler, query=(*operation.query, STRONG))
 
 
 def _with_paging(operation: Operation) -> Operation:
@@ -94,7 +93,7 @@ def _with_paging(operation: Operation) -> Operation:
             response.body = msgspec.json.encode(body)
         return response
 
-    return replace(
+    return msgspec.structs.replace(
         operation,
         handler=handler,
         query=(*operation.query, CURSOR, limit_param(None)),
@@ -122,7 +121,7 @@ def _with_etag(operation: Operation, edit: Operation) -> Operation:
         response.headers.append((b"etag", etag(int.from_bytes(digest.digest()) % _ETAG_VALUES)))
         return response
 
-    return replace(operation, handler=handler, etag=True)
+    return msgspec.structs.replace(operation, handler=handler, etag=True)
 
 
 def _with_if_match(change: Operation, read: Operation, locks: Locks) -> Operation:
@@ -149,7 +148,9 @@ def _with_if_match(change: Operation, read: Operation, locks: Locks) -> Operatio
                 raise Problem("unavailable").retry_after(1)
             return await change.handler(request)
 
-    return replace(change, handler=handler, if_match=True, problems=(*change.problems, *read.problems))
+    return msgspec.structs.replace(
+        change, handler=handler, if_match=True, problems=(*change.problems, *read.problems)
+    )
 
 
 async def _current_versions(read: Operation, change_request: HttpRequest) -> frozenset[int]:

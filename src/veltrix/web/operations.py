@@ -6,9 +6,11 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Awaitable, Callable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Any, Final, TypeVar
+
+import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.outcomes import Refusal
@@ -106,8 +108,7 @@ TypedHandler = Callable[..., Awaitable[Any]]
 _Method = TypeVar("_Method", bound=TypedHandler)
 
 
-@dataclass(frozen=True, slots=True)
-class Operation:
+class Operation(msgspec.Struct, frozen=True):
     """One method on one path, used as a decorator on the method that handles it.
 
     `server/api_rules.py` adds `consistency` to reads, paging to lists, and If-Match to edits and to changes
@@ -156,7 +157,7 @@ class Operation:
     example: object = None
     returns: str = ""
     query: tuple[QueryParam, ...] = ()
-    answers: Mapping[int, BodySchema | None] = field(default_factory=dict)
+    answers: Mapping[int, BodySchema | None] = msgspec.field(default_factory=dict)
     problems: tuple[str, ...] = ()
     documented: bool = True
     page: bool = False
@@ -214,6 +215,9 @@ def declared_operations(handler: object) -> Iterator[tuple[Operation, TypedHandl
     for name, method in methods:
         for operation in getattr(method, _DECLARED, ()):
             if operation.replay and isinstance(operation.replay, str):
-                yield replace(operation, replay=getattr(owner, operation.replay)), getattr(owner, name)
+                yield (
+                    msgspec.structs.replace(operation, replay=getattr(owner, operation.replay)),
+                    getattr(owner, name),
+                )
             else:
                 yield operation, getattr(owner, name)

@@ -21,7 +21,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import cache, wraps
 from types import NoneType, UnionType
 from typing import Annotated, Any, Generic, TypeAlias, TypeVar, get_args, get_origin, get_type_hints
@@ -83,10 +83,12 @@ class OperationBinder:
 
     def _bind(self, operation: Operation, method: TypedHandler) -> Operation:
         if not operation.is_typed:
-            return replace(operation, handler=operation.adapter(method) if operation.adapter else method)
+            return msgspec.structs.replace(
+                operation, handler=operation.adapter(method) if operation.adapter else method
+            )
         arguments, result = _signature(method)
         replay = operation.replay
-        return replace(
+        return msgspec.structs.replace(
             operation,
             body=operation.body or _body_schemas(arguments.get("body", NoneType), operation.example),
             answers=operation.answers or _answers(operation, result),

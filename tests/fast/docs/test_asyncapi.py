@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from functools import cache
 from typing import Any
 
 import jsonschema_rs
@@ -19,6 +20,7 @@ FILE = pages.DOCS / "api/asyncapi.yaml"
 BASE = "https://tickets.example"
 
 
+@cache
 def described() -> dict[str, Any]:
     """The document as a program reads it."""
     found: dict[str, Any] = yaml.safe_load(FILE.read_text(encoding="utf-8"))

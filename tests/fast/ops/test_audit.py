@@ -58,7 +58,7 @@ async def test_replay_and_comparison_tell_how_far_they_are(monkeypatch: pytest.M
     """Both go up to a total that they know from the start: commands, then rows of the ledger. The garbage
     collector, which leaves out what was replayed, searches everything again afterwards."""
     monkeypatch.setattr(audits, "_REPORTED_EVERY", 1)
-    monkeypatch.setattr(audits, "_FROZEN_EVERY", 1)
+    monkeypatch.setattr(audits, "_COLLECTED_EVERY", 1)
     bench = Bench()
     bench.partition.create(event_spec())
     await bench.run_until_decided(await bench.processor(), await bench.append_asked())
@@ -69,4 +69,5 @@ async def test_replay_and_comparison_tell_how_far_they_are(monkeypatch: pytest.M
     rows = sum(report.rows.values())
     assert told["Replaying"][-1] == (report.commands, report.commands)
     assert told["Comparing"] == [(done, rows) for done in range(report.partitions + 1, rows + 1)]
-    assert (gc.get_freeze_count(), gc.isenabled()) == (0, True)
+    assert gc.isenabled()
+    assert any(tracked is bench for tracked in gc.get_objects()), "frozen objects are never collected"

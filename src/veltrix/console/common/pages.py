@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import replace
 from functools import partial, wraps
 from typing import Any, Final, TypeVarTuple
 from urllib.parse import parse_qsl, quote, unquote
@@ -264,13 +263,15 @@ async def _still_open(console: ConsolePages, request: HttpRequest) -> None:
 
 def console_page(method: str, path: str, name: str, scope: Scope | None) -> Operation:
     """A page for members with this scope, or for all members. Its handler takes the `Visitor`."""
-    return replace(open_page(method, path, name, Audience.MEMBER), scope=scope, adapter=_signed_in)
+    return msgspec.structs.replace(
+        open_page(method, path, name, Audience.MEMBER), scope=scope, adapter=_signed_in
+    )
 
 
 def console_form(path: str, name: str, scope: Scope | None, max_bytes: int = 0) -> Operation:
     """The target of a form. Its handler takes the `Visitor` and the `Fields` (see `Visitor.form`)."""
     adapter = partial(_signed_in, form_max_bytes=max_bytes)
-    return replace(console_page("POST", path, name, scope), adapter=adapter)
+    return msgspec.structs.replace(console_page("POST", path, name, scope), adapter=adapter)
 
 
 def open_page(method: str, path: str, name: str, open_to: Audience) -> Operation:

@@ -6,10 +6,11 @@ The parameter `list` is the check-in list that the device has chosen. It is pass
 from __future__ import annotations
 
 import hmac
-from dataclasses import replace
 from functools import partial, wraps
 from typing import Any, Final
 from urllib.parse import urlencode
+
+import msgspec
 
 from veltrix.commands.feature_interfaces import OnlineSales
 from veltrix.console.common.pages import HTML, ConsolePages, Fields, faults_of, form_of
@@ -62,7 +63,7 @@ def _explain_missing_access(method: TypedHandler) -> Handler:
 
 def _page(method: str, path: str, name: str) -> Operation:
     page = html_page(method, "/door/{event}/box-office" + path, f"door_{name}", Audience.DOOR)
-    return replace(page, adapter=_explain_missing_access)
+    return msgspec.structs.replace(page, adapter=_explain_missing_access)
 
 
 class BoxOfficePages:
