@@ -6,7 +6,7 @@ SHELL := /bin/sh
 .NOTPARALLEL:
 .PHONY: help setup engines clients release-tools tools package release demo run test check bench bench-cluster bench-notify bench-simulate rehearse simulate mutants stories released released-rules docs pictures provisioning format format-pages lock clean \
 	lint lint-format lint-code lint-pages lint-texts lint-types lint-imports \
-	test-fast test-system test-full test-rules test-unit test-conformance test-api test-clients test-cluster test-monitoring test-outages test-e2e
+	test-quick test-fast test-system test-full test-rules test-unit test-conformance test-api test-clients test-cluster test-monitoring test-outages test-e2e
 
 BIN := .venv/bin
 RUNTIME := .venv/.installed-runtime
@@ -72,7 +72,7 @@ demo: $(RUNTIME) ## start the platform, let 10,000 browsers order at once, and c
 run: $(RUNTIME) ## start the platform with its default settings
 	@$(BIN)/veltrix serve
 
-check: lint test-rules ## before every commit: format, lint, types, import rules, project rules
+check: lint test-rules ## format, lint, types, import rules, project rules
 
 # One target a tool, so that `make -k check` shows what all of them find.
 lint: lint-format lint-code lint-pages lint-texts lint-types lint-imports
@@ -97,10 +97,14 @@ lint-types: $(DEV)
 lint-imports: $(DEV)
 	$(BIN)/lint-imports --no-logo
 
-test: test-fast test-system ## both suites, as in continuous integration (JOBS=1: in one process instead of three)
+test-quick: JOBS ?= 2
+test-quick: lint ## before every commit: lint, the rules, each package's main behaviour, one purchase (two minutes)
+	$(PYTEST) @tests/quick.txt $(ALONGSIDE) -m "not slow"
 
-test-fast: lint ## lint, types and all tests that need no browser, engine or other process
-	$(PYTEST) tests/fast $(ALONGSIDE) --durations=10 -m "not slow"
+test: ## both suites, as in continuous integration (JOBS=1: in one process instead of three)
+	@$(MAKE) --no-print-directory --keep-going lint test-unit test-system
+
+test-fast: lint test-unit ## lint, types and all tests that need no browser, engine or other process
 
 test-system: $(DEV) ## the tests that need a browser, an engine or another process; installs the engines
 	@$(MAKE) --no-print-directory tools SOME=--quick
@@ -113,7 +117,7 @@ test-rules: $(DEV) ## only the project rules
 	$(PYTEST) tests/fast/project
 
 test-unit: $(DEV) ## the fast suite without lint (HYPOTHESIS_PROFILE=thorough: more examples)
-	$(PYTEST) tests/fast $(ALONGSIDE) -m "not slow"
+	$(PYTEST) tests/fast $(ALONGSIDE) --durations=10 -m "not slow"
 
 test-conformance: engines ## one suite for each port, run on every adapter
 	$(PYTEST) tests/fast/conformance tests/system/conformance

@@ -173,9 +173,11 @@ def pytest_runtest_logreport(report: pytest.TestReport) -> None:
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """One loud line for each engine that was missing."""
-    for text in sorted(filter(None, _missing)):
-        terminalreporter.write_line(f"!!! {_NOT_TESTED}{text}", red=True, bold=True)
+    """List once what was missing, and how to get it."""
+    if missing := sorted(filter(None, _missing)):
+        terminalreporter.section("not tested, because something is missing", red=True, bold=True)
+        for text in missing:
+            terminalreporter.write_line(text)
 
 
 @pytest.fixture(scope="session")

@@ -38,6 +38,14 @@ def test_tests_mirror_the_source(suite):
     assert folders - CROSS_CUTTING - packages() == set()
 
 
+def test_the_quick_suite_covers_every_tested_package():
+    """`tests/quick.txt` names only existing paths, and at least one for each package that has fast tests."""
+    paths = (ROOT / "tests/quick.txt").read_text(encoding="utf-8").split()
+    assert [path for path in paths if not (ROOT / path).exists()] == []
+    tested = {package for package in packages() if (ROOT / "tests/fast" / package).is_dir()}
+    assert tested - {path.split("/")[2] for path in paths} == set()
+
+
 def test_the_manual_lists_every_package():
     """Each package is in the first column of a table."""
     page = (ROOT / "docs" / "contributors/packages.md").read_text(encoding="utf-8")

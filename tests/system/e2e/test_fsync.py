@@ -18,7 +18,7 @@ from tests.support.paths import SUPPORT
 @pytest.fixture(autouse=True)
 def _strace():
     if shutil.which("strace") is None:
-        unavailable("fsync before acknowledgement: strace is not installed")
+        unavailable("fsync before acknowledgement: strace is missing (apt-get install strace)")
 
 
 async def _appends(directory: Path, synchronous: str) -> tuple[int, int]:
