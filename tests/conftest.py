@@ -31,8 +31,13 @@ settings.load_profile(PROFILE)
 # Otherwise pytest-asyncio causes a default loop, which nobody closes, and whose warning fails a random test.
 asyncio.set_event_loop(None)
 
+# Each platform that a test builds has tens of thousands of objects. With Python's default thresholds, the
+# garbage collector would search them dozens of times during the construction alone.
+gc.set_threshold(200_000, 5, 10)
+
 pytest.register_assert_rewrite("tests.support")
 pytest_plugins = [
+    "tests.support.clock",
     "tests.support.engines",
     "tests.support.shared_engines",
     "tests.support.fixtures",

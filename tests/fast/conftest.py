@@ -1,4 +1,4 @@
-"""Keeps the fast suite fast: a test that starts a process or asks for an engine fails."""
+"""In the fast suite, time is virtual, and a test that starts a process or asks for an engine fails."""
 
 import os
 import subprocess
@@ -8,9 +8,14 @@ from multiprocessing.process import BaseProcess
 import pytest
 import uvloop
 
+from tests.support.clock import FastSuiteLoop
 from tests.support.shared_engines import THREAD_NAME, Engines
 
 _popen = subprocess.Popen.__init__
+
+
+def pytest_asyncio_loop_factories():
+    return {"virtual": FastSuiteLoop}
 
 
 def _refuse(*_arguments, **_options):

@@ -382,7 +382,7 @@ class Browser:
 def chromium() -> str:
     """The browser's path. Without a browser the test is skipped, or fails where engines are required."""
     program = next(filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None)
-    return program or unavailable("the pages in a browser: Chromium is not installed")
+    return program or unavailable("the pages in a browser: Chromium is missing (apt-get install chromium)")
 
 
 @contextmanager

@@ -8,6 +8,7 @@ from typing import Any
 
 import httpx
 
+from tests.support.clock import wall_clock
 from tests.support.domain.partition import NOW_MS, Partition, event_spec, under_rules
 from tests.support.house import POLL_S, House, person
 from veltrix.domain import commands, draw_protocol, limits
@@ -85,9 +86,7 @@ class HouseDraw:
         return await self._until(lambda event: event.draw_phase(0) is DrawPhase.DONE)
 
     def advance_clock(self, to_ms: int) -> None:
-        clock = self.house.clock
-        read_before, ahead_ms = clock.now_ms, max(0, to_ms - clock.now_ms())
-        clock.now_ms = lambda: read_before() + ahead_ms
+        wall_clock.advance(max(0, to_ms - self.house.clock.now_ms()))
         self.house.service.features.draw_worker.rescan()
 
     async def _until(self, condition: Any) -> Event:

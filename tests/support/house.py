@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import itertools
 import json
-import time
 from collections import Counter
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -16,6 +15,7 @@ from zoneinfo import ZoneInfo
 
 import httpx
 
+from tests.support.clock import wall_clock
 from veltrix.adapters.memory import (
     MemoryAccess,
     MemoryBeacon,
@@ -220,27 +220,18 @@ class House:
 
     async def _leave_last_millisecond(self, request: httpx.Request) -> None:
         """Give a change a later timestamp than the last response, as a network would. Whether timestamps are
-        equal then depends on the test (`freeze_clock`), and not on the machine's speed."""
-        while request.method != "GET" and time.time_ns() // 1_000_000 == self._responded_ms:
-            pass  # yielding to other tasks would change the order of concurrent requests
+        equal then depends on the test (`wall_clock.freeze`), and not on the machine's speed."""
+        if request.method != "GET" and wall_clock.now_ms() == self._responded_ms:
+            wall_clock.elapse(0.001)  # yielding to other tasks would change the order of concurrent requests
 
     async def _note_millisecond(self, _response: httpx.Response) -> None:
-        self._responded_ms = time.time_ns() // 1_000_000
+        self._responded_ms = wall_clock.now_ms()
 
     async def new_key(self, *scopes: str, organizer: str = "acme") -> str:
         """A new API key."""
         key, text = new_api_key(organizer, [Scope(scope) for scope in scopes], self.entropy, self.clock)
         await self.access.add(key)
         return text
-
-    def freeze_clock(self) -> None:
-        """Stop the time of day, so that everything from now on has the same timestamp."""
-        now_ms = self.clock.now_ms()
-        self.clock.now_ms = lambda: now_ms
-
-    def thaw_clock(self) -> None:
-        """Return to the real time of day."""
-        del self.clock.now_ms
 
     async def decide(self) -> None:
         """Begin to decide commands."""

@@ -8,6 +8,7 @@ import io
 import re
 import zipfile
 
+from tests.support.clock import wall_clock
 from tests.support.house import POLL_S, a_house, quick
 from tests.support.series.bookings import book, booking
 from tests.support.series.series import a_series, dates, jump
@@ -33,8 +34,7 @@ async def order(house, event, *seats, **more):
 
 async def files_after(house, hours):
     """The number of stored files, after the cleanup at that later time."""
-    now_ms = house.clock.now_ms
-    house.clock.now_ms = lambda: now_ms() + hours * 3_600_000
+    wall_clock.advance(hours * 3_600_000)
     while await house.service.features.answer_files.cleanup.work.run_round():
         pass
     return len(

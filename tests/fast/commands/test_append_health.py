@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.support.house import a_house, quick
-from tests.support.processing.bench import HandClock
+from tests.support.manual_clock import ManualClock
 from veltrix.commands.append_health import AppendHealth
 from veltrix.domain.limits import APPENDS_FAIL_S, APPENDS_RETRY_S
 from veltrix.observability.logging import captured
@@ -13,17 +13,17 @@ from veltrix.ports.errors import Unavailable
 
 
 @pytest.fixture
-def clock() -> HandClock:
+def clock() -> ManualClock:
     """A clock that the test moves."""
-    return HandClock()
+    return ManualClock()
 
 
-def later(clock: HandClock, seconds: float) -> None:
+def later(clock: ManualClock, seconds: float) -> None:
     """Let time pass."""
     clock.ms += round(seconds * 1000)
 
 
-def test_one_slow_append_changes_nothing(clock: HandClock):
+def test_one_slow_append_changes_nothing(clock: ManualClock):
     """Failures that are over before the limit, and failures of one partition while others accept, keep the
     process ready: a load balancer must not remove it for a leader that is being replaced."""
     health = AppendHealth(clock)
@@ -40,7 +40,7 @@ def test_one_slow_append_changes_nothing(clock: HandClock):
     assert health.can_append, "two failures that are far apart are no outage"
 
 
-def test_appends_that_keep_failing_make_it_unready_until_they_may_work(clock: HandClock):
+def test_appends_that_keep_failing_make_it_unready_until_they_may_work(clock: ManualClock):
     """It is unready after the limit. As no request comes then, it is ready again once the log has looked
     usable for a while; the next failure makes it unready at once, and a success ends all doubt."""
     health = AppendHealth(clock)
@@ -61,7 +61,7 @@ def test_appends_that_keep_failing_make_it_unready_until_they_may_work(clock: Ha
     assert health.can_append
 
 
-def test_one_partition_that_fails_alone_leaves_the_process_ready(clock: HandClock):
+def test_one_partition_that_fails_alone_leaves_the_process_ready(clock: ManualClock):
     """Its events get 503 from every process. If that made them all unready, nobody could register for any
     other event. Two partitions that fail, and none that works, are the whole log."""
     health = AppendHealth(clock, partitions=12)
@@ -75,7 +75,7 @@ def test_one_partition_that_fails_alone_leaves_the_process_ready(clock: HandCloc
     assert not health.can_append
 
 
-def test_a_log_that_cannot_be_used_is_noticed_without_requests(clock: HandClock):
+def test_a_log_that_cannot_be_used_is_noticed_without_requests(clock: ManualClock):
     """The check of the log alone makes the process unready after the limit, and ready again at once; an
     append that succeeds all the same proves more than the check."""
     health = AppendHealth(clock)
@@ -105,7 +105,7 @@ async def test_readyz_says_why_nothing_is_accepted_and_what_to_do():
         assert "no partition for replies is free" in problem["problem"]
         assert "kafka.reply_partitions" in problem["remedy"]
         health = house.service.base.submitter.gateway.appends
-        health.clock = HandClock()
+        health.clock = ManualClock()
         health.record_check("the disk of /data is full")
         later(health.clock, APPENDS_FAIL_S)
         refused = await house.public.get("/readyz")

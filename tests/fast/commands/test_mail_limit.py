@@ -6,6 +6,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.console.browsing import mails as direct_mails
 from tests.support.draws import open_draw
 from tests.support.house import a_house, person, quick, strong_key
@@ -43,7 +44,7 @@ def refusals(responses):
 
 def advance(house, by_ms):
     now_ms = house.clock.now_ms() + by_ms
-    house.clock.now_ms = lambda: now_ms
+    wall_clock.freeze(now_ms)
 
 
 async def delivered(house, event):

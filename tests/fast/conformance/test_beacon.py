@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.support.conformance.adapters import HandClock
 from tests.support.drand import PUBLIC_KEY, Fault, drand_double
+from tests.support.manual_clock import ManualClock
 from veltrix.adapters.drand.relays import DrandRelays
 from veltrix.adapters.memory import MemoryBeacon
 from veltrix.domain.draw_protocol import round_time_ms
@@ -17,7 +17,7 @@ ROUND = 40_000_000
 @pytest.fixture(params=["memory", "drand"])
 def source(request):
     """A `beacon`, its `clock` at the time of `ROUND`, and `set_down`."""
-    clock = HandClock(round_time_ms(ROUND))
+    clock = ManualClock(round_time_ms(ROUND))
     if request.param == "memory":
         beacon = MemoryBeacon(clock)
         yield SimpleNamespace(

@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 import icalendar
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.house import EVENT, a_house, person, strong_key
 from tests.support.invoices import business
 from tests.support.payments.refunds import BO, give_back, paid, refund_recorded
@@ -39,7 +40,7 @@ def evening(date, starts="18:00", ends="20:00", **more):
 
 def set_clock(house, date):
     now_ms = round(datetime.fromisoformat(f"2031-{date}T12:00Z").timestamp() * 1000)
-    house.clock.now_ms = lambda: now_ms
+    wall_clock.freeze(now_ms)
 
 
 def faults(response):

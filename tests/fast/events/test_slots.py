@@ -10,6 +10,7 @@ import icalendar
 import msgspec
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.house import EVENT, a_house, notices_of, person, strong_key
 from tests.support.payments.refunds import paid
 from tests.support.payments.shop import a_shop, eventually
@@ -27,7 +28,7 @@ FESTIVAL = EVENING | {
 
 
 def set_clock(house, local):
-    house.clock.now_ms = lambda: round(datetime.fromisoformat(f"2031-10-{local}+02:00").timestamp() * 1000)
+    wall_clock.freeze(round(datetime.fromisoformat(f"2031-10-{local}+02:00").timestamp() * 1000))
 
 
 def outcome(response):

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.house import a_house, strong_key
 from tests.support.invoices.bookings import a_course, at_the_door, invoices
 from tests.support.invoices.business import COMPANY, SELLER, sheets_of_month
@@ -232,8 +233,7 @@ async def corrected_later(house, first):
         return any(each["outdated"] for each in (await house.organizer.get(path)).json()["items"])
 
     async def corrected():
-        now_ms = house.clock.now_ms
-        house.clock.now_ms = lambda: now_ms() + 60_000
+        wall_clock.advance(60_000)
         return not await outdated()
 
     assert await outdated()
@@ -305,14 +305,13 @@ async def test_a_date_is_corrected_long_after_the_last_one():
         await house.organizer.post(
             f"/v1/registrations/{first}/dates/payments", json={"amount_minor": 3 * CARD}
         )
-        now_ms = house.clock.now_ms
-        house.clock.now_ms = lambda: now_ms() + 20 * 365 * limits.DAY_MS
+        wall_clock.advance(20 * 365 * limits.DAY_MS)
 
         async def rests():
             return not await house.documents.due("invoice_check", 2**52, 1)
 
         await eventually(rests)
-        house.clock.now_ms = now_ms
+        wall_clock.advance(-20 * 365 * limits.DAY_MS)
         await house.organizer.post(f"/v1/registrations/{second}/money-returns", json={"percent": 20})
 
         async def corrected():

@@ -12,6 +12,7 @@ import pypdfium2
 import pytest
 from python_calamine import CalamineWorkbook
 
+from tests.support.clock import wall_clock
 from tests.support.house import a_house, local_today, person, strong_key
 from tests.support.invoices.business import (
     ADDRESS,
@@ -187,7 +188,7 @@ async def test_an_erased_person_keeps_invoices_until_the_law_allows(monkeypatch)
         _, [payment], *_ = await sheets_of_month(house)
         assert payment[2] == "Erased person"
         now_ms = SystemClock().now_ms()
-        monkeypatch.setattr(SystemClock, "now_ms", lambda _: now_ms + 9 * 366 * 86_400_000)
+        wall_clock.freeze(now_ms + 9 * 366 * 86_400_000)
         assert await house.service.features.invoices.keys.work.run_round() == 1
 
         async def is_gone():
@@ -223,7 +224,7 @@ async def test_nobody_is_sent_to_the_door_of_an_event_that_is_over(monkeypatch):
         assert "to pay at the door" in (await house.public.get(f"/r/{made['link']}")).text
         entry = await house.service.base.event_cache.latest(event)
         later_ms = entry.event.spec.ends_ms() + 86_400_000
-        monkeypatch.setattr(SystemClock, "now_ms", lambda _: later_ms)
+        wall_clock.freeze(later_ms)
         assert "to pay at the door" not in (await house.public.get(f"/r/{made['link']}")).text
         await invoiced(house, made["link"])
         found = await house.service.base.ports.queries.registration(made["registration"]["id"])
@@ -926,7 +927,7 @@ async def test_people_ask_until_six_months_after_the_event(monkeypatch):
         ends = datetime(2031, 11, 2, tzinfo=ZoneInfo("Europe/Berlin"))
         for seconds, is_over in ((-1, False), (1, True)):
             now_ms = round(ends.timestamp() + seconds) * 1000
-            monkeypatch.setattr(SystemClock, "now_ms", lambda _, now_ms=now_ms: now_ms)
+            wall_clock.freeze(now_ms)
             page = (await house.public.get(f"/r/{link}/invoice")).text
             assert ("Create invoice" not in page, "please ask the organizer" in page) == (is_over, is_over)
 
@@ -935,12 +936,12 @@ async def test_money_of_one_millisecond_is_booked_in_its_order():
     """A payment that follows a refund is no second sale, even if both have the same timestamp."""
     async with a_business(payment={"transfer": BANK}) as (house, event):
         registration, _ = await registered(house, event, "Bo")
-        house.freeze_clock()
+        wall_clock.freeze()
         await paid(house, registration, 11900)
         await house.organizer.post(f"/v1/registrations/{registration}/cancel")
         await paid(house, registration, -11900)
         await paid(house, registration, 11900)
-        house.thaw_clock()
+        wall_clock.resume()
         month = local_today().strftime("%Y-%m")
         with zipfile.ZipFile(io.BytesIO(await books(house, month))) as archive:
             sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))

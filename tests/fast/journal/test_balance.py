@@ -7,8 +7,8 @@ import pytest
 
 from tests.support.house import until
 from tests.support.journal import Observer, Sale, a_journal
+from tests.support.manual_clock import ManualClock
 from tests.support.observability.samples import total
-from tests.support.processing.bench import HandClock
 from veltrix.adapters.memory import MemoryJournal
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, LeaveOccurrence
@@ -114,7 +114,7 @@ async def test_a_check_waits_for_the_store_and_ignores_a_rebuild():
 async def test_the_lag_lasts_until_the_rows_are_stored(monkeypatch):
     """Retries do not reset it."""
     monkeypatch.setattr(limits, "JOURNAL_DELAY_S", 0.001)
-    sale, clock, observer = Sale(), HandClock(), Observer()
+    sale, clock, observer = Sale(), ManualClock(), Observer()
     sale.register("std")
     journal, attempts = a_journal(sale.ledger, MemoryJournal(), observer=observer, clock=clock), []
 

@@ -9,6 +9,7 @@ from functools import cache
 import jsonschema_rs
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.docs.asyncapi import document
 from tests.support.house import a_house, person
 from tests.support.invoices.business import COMPANY, SELLER
@@ -122,8 +123,7 @@ async def reported(house, payment, condition):
 
 
 def later(house, seconds):
-    now_ms = house.clock.now_ms
-    house.clock.now_ms = lambda: now_ms() + seconds * 1000
+    wall_clock.advance(seconds * 1000)
 
 
 @pytest.mark.parametrize("ordered", [False, True])

@@ -6,6 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.house import a_house
 from tests.support.messaging.office import NOW, WORDS, Office, an_office
 from veltrix.domain import limits
@@ -58,14 +59,14 @@ async def test_a_message_chooses_its_people_when_it_is_sent(monkeypatch):
     monkeypatch.setattr(limits, "MESSAGE_LOOK_S", 0.01)
     async with an_office() as office:
         ada, _ = await office.register("Ada"), await office.register("Bob")
-        office.house.freeze_clock()
+        wall_clock.freeze()
         soon = datetime.now(UTC) + timedelta(seconds=0.1)
         time = soon.isoformat(timespec="milliseconds")
         made = await office.write(send={"when": "at", "time": time})
         assert made["message"]["status"] == "scheduled"
         await office.house.organizer.post(f"/v1/registrations/{ada}/cancel")
         await office.register("Eve")
-        office.house.thaw_clock()
+        wall_clock.resume()
         found = await office.ended(made["message"]["id"])
         assert office.told().keys() == {"bob", "eve"}
         assert found["message"]["began_at"] >= made["message"]["sends_at"]
@@ -125,11 +126,11 @@ async def test_a_cancellation_stops_only_earlier_messages(monkeypatch):
     monkeypatch.setattr(limits, "MESSAGE_LOOK_S", 0.01)
     async with an_office() as office:
         await office.register("Ada")
-        office.house.freeze_clock()
+        wall_clock.freeze()
         earlier = await office.write(send={"when": "after_end", "hours": 1})
         await office.house.organizer.post(f"/v1/events/{office.event}/cancel")
         later = await office.write(send=NOW)
-        office.house.thaw_clock()
+        wall_clock.resume()
         stopped = (await office.ended(earlier["message"]["id"]))["message"]
         assert (stopped["status"], stopped["reason"]) == ("stopped", "cancelled")
         assert (await office.ended(later["message"]["id"]))["message"]["status"] == "sent"
@@ -145,12 +146,12 @@ async def test_a_message_whose_job_ended_says_so():
         await organizer.delete(f"/v1/jobs/{job['id']}")
         found = (await organizer.get(f"{office.path}/{planned['message']['id']}")).json()["message"]
         assert (found["status"], found["reason"]) == ("stopped", None)
-        office.house.freeze_clock()
+        wall_clock.freeze()
         soon = (datetime.now(UTC) + timedelta(seconds=0.1)).isoformat(timespec="milliseconds")
         made = await office.write(to={"answer": "diet:"}, send={"when": "at", "time": soon})
         nothing = {"form": {"version": 2, "questions": []}}
         assert (await organizer.patch(f"/v1/events/{office.event}", json=nothing)).status_code == 200
-        office.house.thaw_clock()
+        wall_clock.resume()
         ended = await office.ended(made["message"]["id"])
         assert (ended["message"]["status"], ended["message"]["reason"]) == ("stopped", "failed")
 

@@ -8,6 +8,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.house import a_house
 from veltrix.adapters.webhook import WebhookDestinations
 from veltrix.domain import limits
@@ -252,14 +253,13 @@ async def test_an_endpoint_changes_over_between_key_pairs(house):
     assert {secret.scheme.value for secret in stored} == {"v1a"}
 
 
-async def test_the_scheme_is_that_of_the_secret_that_lasts(house, monkeypatch):
+async def test_the_scheme_is_that_of_the_secret_that_lasts(house):
     """Also where two secrets were made in one millisecond, or a clock was set back between them."""
-    now_ms = house.clock.now_ms()
-    monkeypatch.setattr(type(house.clock), "now_ms", lambda clock: now_ms)
+    wall_clock.freeze()
     for name in "abcdefgh":  # ids follow from it, so that no order of ids tells the newer one
         path = f"/v1/endpoints/{(await made(house, name))['endpoint']['id']}/secrets"
         await house.organizer.post(path, json={"scheme": "v1a", "overlap_s": 60})
-        now_ms -= 1
+        wall_clock.advance(-1)
         again = await house.organizer.post(path, json={"overlap_s": 0})
         assert [each["scheme"] for each in again.json()["endpoint"]["secrets"]] == ["v1a"]
 

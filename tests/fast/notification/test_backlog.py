@@ -6,7 +6,8 @@ from collections.abc import Mapping
 
 import pytest
 
-from tests.support.notification.stage import NOW_MS, StillClock
+from tests.support.manual_clock import ManualClock
+from tests.support.notification.stage import NOW_MS
 from veltrix.adapters.memory import MemoryNotices
 from veltrix.notification.metrics import BacklogGauges, NoMetrics
 from veltrix.ports.notification.notices import Notice, Planned
@@ -36,10 +37,10 @@ class Told(NoMetrics):
 @pytest.mark.parametrize("held", [False, True])
 async def test_held_notices_are_looked_for_only_if_there_can_be_some(held: bool) -> None:
     """The search reads every notice that was ever sent, and no request is answered meanwhile."""
-    notices, told = Counted(clock=StillClock()), Told()
+    notices, told = Counted(clock=ManualClock()), Told()
     notice = Notice("ntc_1", "org_1", "evt_1", 0, 1, "confirmed", "reg_1", "p", "spool", "key_1", NOW_MS)
     await notices.record(0, 0, 1, Planned([notice]))
     if held:
         await notices.hold(0, 1)
-    await BacklogGauges(notices, notices, StillClock(), told).update(NOW_MS, None)
+    await BacklogGauges(notices, notices, ManualClock(), told).update(NOW_MS, None)
     assert (told.held, notices.looked) == (held, held)

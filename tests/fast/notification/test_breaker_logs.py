@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from tests.support.notification.stage import StillClock
+from tests.support.manual_clock import ManualClock
 from tests.support.notification.webhooks import DOWN, OK, WebhookStage, endpoint
 from veltrix.adapters.memory import MemoryNotices
 from veltrix.domain import limits
@@ -34,7 +34,7 @@ def said(lines: list[dict[str, Any]]) -> list[tuple[str, str, str]]:
 async def test_each_change_of_a_breaker_is_one_line_with_its_reason():
     """Of two workers who both see an endpoint fail, one says that its breaker opened; failures and successes
     that change nothing are not told."""
-    hook, store, clock = await a_webhook(), MemoryNotices(), StillClock()
+    hook, store, clock = await a_webhook(), MemoryNotices(), ManualClock()
     workers = [CircuitBreakers(store, store, clock), CircuitBreakers(store, store, clock)]
     with captured() as lines:
         for _ in range(limits.BREAKER_FAILURES):
@@ -69,7 +69,7 @@ async def test_what_is_seen_while_a_target_is_written_counts():
     """An attempt that ends just then is written the next time: an endpoint that is gone is disabled."""
     hook = await a_webhook()
     store = Slow()
-    breakers = CircuitBreakers(store, store, StillClock())
+    breakers = CircuitBreakers(store, store, ManualClock())
     store.meanwhile = lambda: breakers.record(hook, GONE, 0.1)
     breakers.record(hook, DOWN, 0.1)
     await breakers.flush()

@@ -10,8 +10,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from tests.support.manual_clock import ManualClock
 from tests.support.notification.mails import opened
-from tests.support.notification.stage import Dice, Stage, StillClock, event_spec
+from tests.support.notification.stage import Dice, Stage, event_spec
 from veltrix.adapters.memory import MemoryMailbox, MemoryNotices
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Cancel, CancelEvent, ChangeEvent, ExpireHold, Move
@@ -587,7 +588,7 @@ async def test_nor_where_its_clock_is_ahead(stage, monkeypatch):
     await stage.publish()
     await stage.parts().plan()
     cut_off, other = stage.parts(), stage.parts()
-    behind = Stage(clock=StillClock(stage.clock.ms))
+    behind = Stage(clock=ManualClock(stage.clock.ms))
     other.dispatcher.clock = SharedClock(behind.clock, behind.now_ms)
 
     async def away(partition, after_seq, limit):
@@ -612,7 +613,7 @@ async def test_a_clock_that_is_ahead_takes_nothing_from_others(stage):
     await stage.parts().plan()
     assert len(await stage.notices.claim(stage.clock.ms, 10, 60_000)) == 1
     ahead = stage.parts()
-    ahead.dispatcher.clock = SharedClock(StillClock(stage.clock.ms + 120_000), stage.now_ms)
+    ahead.dispatcher.clock = SharedClock(ManualClock(stage.clock.ms + 120_000), stage.now_ms)
     await ahead.dispatch()
     assert stage.mails() == []
     stage.clock.ms += 60_000

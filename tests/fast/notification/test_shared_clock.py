@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.notification.stage import NOW_MS, StillClock
+from tests.support.manual_clock import ManualClock
+from tests.support.notification.stage import NOW_MS
 from veltrix.domain import limits
 from veltrix.notification.shared_clock import SharedClock
 from veltrix.ports.errors import Unavailable
@@ -18,7 +19,7 @@ class Store:
     """A store whose clock is `ahead_ms` of the process' own; its answers take a while each way."""
 
     def __init__(self, ahead_ms: int = 0) -> None:
-        self.own = StillClock()
+        self.own = ManualClock()
         self.ahead_ms = ahead_ms
         self.ways_ms = (0, 0)
         self.away = False

@@ -8,7 +8,8 @@ from dataclasses import replace
 import msgspec
 import pytest
 
-from tests.support.notification.stage import SIGNER, StillClock
+from tests.support.manual_clock import ManualClock
+from tests.support.notification.stage import SIGNER
 from tests.support.notification.webhooks import DOWN, OK, WebhookStage, endpoint
 from veltrix.adapters.memory import MemoryMailbox, MemoryNotices, MemoryNotificationSettings
 from veltrix.domain import limits
@@ -230,7 +231,7 @@ async def test_a_slow_endpoint_does_not_slow_the_others():
 async def test_who_answers_quickly_gets_more_at_once(latency_s: float, most: int):
     """The limit of an endpoint depends on how fast it answers, minus what is in flight."""
     store = MemoryNotices()
-    breakers = CircuitBreakers(store, store, StillClock())
+    breakers = CircuitBreakers(store, store, ManualClock())
     webhooks = await WebhookStage.build(lambda post: OK, endpoint())
     await webhooks.register(1)
     [hook] = await webhooks.hooks()
@@ -270,7 +271,7 @@ async def test_a_relay_that_takes_mails_at_once_gets_more(latency_s: float, hold
 
 async def test_of_two_workers_who_saw_failures_both_count():
     """The second of two workers that change a target reads it again and adds its changes."""
-    store, clock = MemoryNotices(), StillClock()
+    store, clock = MemoryNotices(), ManualClock()
     webhooks = await WebhookStage.build(lambda post: OK, endpoint())
     await webhooks.register(1)
     [hook] = await webhooks.hooks()

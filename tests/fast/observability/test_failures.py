@@ -21,12 +21,13 @@ from typing import Any
 import pytest
 
 from tests.support.house import a_house, quick
+from tests.support.manual_clock import ManualClock
 from tests.support.preflight.fitting import configured
 from tests.support.preflight.kafka import cluster_of
 from tests.support.preflight.kafka import judged as kafka_judged
 from tests.support.preflight.postgres import FLAWLESS, STANDBY
 from tests.support.preflight.postgres import judged as postgres_judged
-from tests.support.processing.bench import Bench, HandClock
+from tests.support.processing.bench import Bench
 from veltrix.adapters.etcd.inspection import Inspection, Server
 from veltrix.adapters.kafka import KafkaLog, KafkaSettings
 from veltrix.adapters.kafka.inspection import Cluster
@@ -126,7 +127,7 @@ async def a_shortage() -> str:
 
 async def a_wait() -> StartupWait:
     """A process that waits for Kafka, just before it gives up."""
-    wait = StartupWait(HandClock(), 0.0)
+    wait = StartupWait(ManualClock(), 0.0)
 
     async def attempt() -> None:
         raise Unavailable("no broker answers (refused); check that Kafka runs")
@@ -258,7 +259,7 @@ async def answer(failure: Failure) -> tuple[int, dict[str, Any]]:
         ready_checks={"reply_slot_held": lambda: not failure.no_slot},
     )
     async with a_house(settings) as house:
-        gateway, clock = house.service.base.submitter.gateway, HandClock()
+        gateway, clock = house.service.base.submitter.gateway, ManualClock()
         gateway.appends.clock = clock
         gateway.appends.record_check(problem)
         clock.ms += round(limits.APPENDS_FAIL_S * 1000)

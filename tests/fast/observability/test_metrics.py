@@ -16,6 +16,7 @@ from prometheus_client.openmetrics.exposition import generate_latest as generate
 from prometheus_client.openmetrics.parser import text_string_to_metric_families as parse_openmetrics
 from prometheus_client.parser import text_string_to_metric_families as parse_text
 
+from tests.support.clock import wall_clock
 from tests.support.observability.samples import CLIENT, samples, value
 from tests.support.paths import ROOT
 from veltrix import __version__
@@ -341,10 +342,7 @@ async def test_event_loop_lag_is_measured():
 
     watching = asyncio.create_task(watch_event_loop(observe, interval_s=0.001))
     await measured.wait()
-    loop = asyncio.get_running_loop()
-    end_s = loop.time() + 0.03
-    while loop.time() < end_s:
-        pass
+    wall_clock.elapse(0.03)
     measured.clear()
     await measured.wait()
     watching.cancel()

@@ -6,11 +6,12 @@ from dataclasses import dataclass
 
 from tests.payment_doubles.double import Refused
 from tests.payment_doubles.stripe import KEY
+from tests.support.clock import wall_clock
 from tests.support.house import House, a_house, strong_key
+from tests.support.manual_clock import ManualClock
 from tests.support.observability.samples import total
 from tests.support.observability.troubles import TroubledStripe
 from tests.support.payments.shop import TERMS, begun, bought, came, eventually
-from tests.support.processing.bench import HandClock
 from veltrix.adapters.payment_providers.stripe import Stripe
 from veltrix.cli.top.scraping import Page, parsed
 from veltrix.cli.top.view import View
@@ -65,8 +66,7 @@ class Shop:
         return checkout["id"]
 
     def skip(self, seconds):
-        now_ms = self.house.clock.now_ms
-        self.house.clock.now_ms = lambda: now_ms() + seconds * 1000
+        wall_clock.advance(seconds * 1000)
 
     async def value(self, name, **labels):
         await self.house.service.monitor.measure()
@@ -152,7 +152,7 @@ async def test_refused_webhooks_are_counted_and_logged_once():
     async with a_shop() as shop:
         checkouts = [(await shop.checkout(name))[1] for name in ("Ada", "Bob", "Cy")]
         shop.stripe.signing_secret = "whsec_other"
-        shop.house.freeze_clock()
+        wall_clock.freeze()
         with captured() as lines:
             assert [await shop.pay(checkout) for checkout in checkouts] == [404] * 3
         (line,) = [line for line in lines if line["message"] == "provider_webhook_refused"]
@@ -274,7 +274,7 @@ async def test_a_refused_job_counts_as_failed_and_a_retried_one_as_stalled():
 
 def test_a_provider_without_further_requests_stops_failing():
     """Another process may have seen it recover."""
-    clock = HandClock()
+    clock = ManualClock()
     metrics = Metrics(monotonic_s=clock.monotonic_s)
     for _ in range(limits.PROVIDER_FAILING_AFTER):
         assert total(metrics, "veltrix_provider_failing") == 0

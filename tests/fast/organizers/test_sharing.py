@@ -10,6 +10,7 @@ import pytest
 from PIL import Image
 from pypdfium2.raw import FPDF_PAGEOBJ_IMAGE
 
+from tests.support.clock import wall_clock
 from tests.support.console.browsing import a_console
 from tests.support.house import EVENT, a_house
 from veltrix.domain import limits
@@ -41,13 +42,12 @@ async def test_the_word_chosen_last_is_the_short_address(step_ms):
     """Also within one millisecond, or if the clock of the next process is behind."""
     async with a_house() as house:
         event = await house.open_event()
-        now_ms = house.clock.now_ms()
-        house.clock.now_ms = lambda: now_ms
+        wall_clock.freeze()
         for word in ("party", "fest", "ball", "party", "fest"):
             assert (await choose(house.organizer, event, word)).status_code == 200
             shown = await house.organizer.get(f"/v1/events/{event}/short-address")
             assert shown.json()["word"] == word
-            now_ms += step_ms
+            wall_clock.advance(step_ms)
 
 
 async def test_nobody_takes_a_word_that_is_in_use():

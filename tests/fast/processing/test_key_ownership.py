@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.house import person, strong_key
 from tests.support.invoices.business import ADDRESS, SELLER, a_business, invoiced, registered
 from tests.support.processing.keys import erase, swept_keys, vault_audit, wait_for_relay
@@ -91,28 +92,29 @@ async def test_a_requested_invoice_belongs_to_the_buyer_after_a_transfer(erased,
         assert (await vault_audit(house).run()).losses == []
 
 
-async def run_retention(house, monkeypatch, event):
+async def run_retention(house, event):
     """Go to the time when the only invoice key is due, and return whether it survives."""
     [record] = await house.documents.due("invoice_key", 2**52, 9)
-    monkeypatch.setattr(type(house.clock), "now_ms", lambda _: record.due_ms + 1)
+    ahead_ms = record.due_ms + 1 - wall_clock.now_ms()
+    wall_clock.advance(ahead_ms)
     await house.service.features.invoices.keys.work.run_round()
-    monkeypatch.undo()
+    wall_clock.advance(-ahead_ms)
     await wait_for_relay(house, event)
     return bool(await house.vault.existing([record.id]))
 
 
-async def test_a_requested_invoice_follows_a_postponed_event(monkeypatch):
+async def test_a_requested_invoice_follows_a_postponed_event():
     """Its key lasts until some months after the new date."""
     async with a_business(RECEIPTS) as (house, event):
         await ordered_with_invoice(house, event)
         year = int((await house.ledger.event(event)).event.spec.starts_local[:4]) + 2
         later = {"starts_at": f"{year}-05-01T19:00", "ends_at": f"{year}-05-01T22:00"}
         assert (await house.organizer.patch(f"/v1/events/{event}", json=later)).is_success
-        assert await run_retention(house, monkeypatch, event)
-        assert not await run_retention(house, monkeypatch, event)
+        assert await run_retention(house, event)
+        assert not await run_retention(house, event)
 
 
-async def test_an_invoice_key_lasts_for_the_credit_note_of_a_transferred_ticket(monkeypatch):
+async def test_an_invoice_key_lasts_for_the_credit_note_of_a_transferred_ticket():
     """Rules 10 store it in another registration, here a year later."""
     async with a_business(rules_version=10) as (house, event):
         registration, link = await registered(house, event, seats=2)
@@ -120,8 +122,8 @@ async def test_an_invoice_key_lasts_for_the_credit_note_of_a_transferred_ticket(
         seat = (await house.ledger.registration(registration)).seats[1].number
         await transfer(house, registration, seat=seat)
         next_year_ms = house.clock.now_ms() + 366 * limits.DAY_MS
-        monkeypatch.setattr(type(house.clock), "now_ms", lambda _: next_year_ms)
+        wall_clock.freeze(next_year_ms)
         path = f"/v1/registrations/{received_id(registration, seat)}/cancel"
         assert (await house.organizer.post(path)).is_success
-        assert await run_retention(house, monkeypatch, event)
-        assert not await run_retention(house, monkeypatch, event)
+        assert await run_retention(house, event)
+        assert not await run_retention(house, event)

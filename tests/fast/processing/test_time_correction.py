@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from tests.support.domain.partition import NOW_MS, event_spec
-from tests.support.processing.bench import Bench, HandClock
+from tests.support.manual_clock import ManualClock
+from tests.support.processing.bench import Bench
 from tests.support.processing.ticker import decide, status
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
@@ -22,7 +23,7 @@ DAY_MS = 24 * 3600 * 1000
 class Wrong:
     """Another clock than the bench's, which is off by `by_ms`."""
 
-    def __init__(self, clock: HandClock, by_ms: int = 0) -> None:
+    def __init__(self, clock: ManualClock, by_ms: int = 0) -> None:
         self.clock, self.by_ms = clock, by_ms
 
     def now_ms(self) -> int:

@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.house import a_house, person
 from tests.support.registrations.history import mail
 from veltrix.ports.notification.notice_partitions import follow_up_partition
@@ -97,7 +98,7 @@ async def test_a_reminder_to_pay_is_only_shown_while_something_is_due(paid):
 async def test_facts_of_one_millisecond_keep_their_order():
     """The history follows the order of the decisions where timestamps are equal."""
     async with a_house() as house:
-        house.freeze_clock()
+        wall_clock.freeze()
         made = (await house.register(await house.open_event())).json()
         assert (await house.public.post(f"/v1/registrations/{made['link']}/cancel")).status_code == 200
         await mail(house)

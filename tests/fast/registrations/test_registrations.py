@@ -7,6 +7,7 @@ import json
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.house import a_house, person, quick, strong_key
 from veltrix.domain.identifiers import raw_of
 
@@ -392,7 +393,7 @@ async def test_a_change_of_personal_data_is_made_from_what_still_stands():
     """It is sealed anew as a whole: what was decided since it was read would be undone. The refusal is
     reported even if it has the same timestamp as the transfer."""
     async with a_house() as house:
-        house.freeze_clock()
+        wall_clock.freeze()
         event = await house.open_event()
         made = (await house.register(event)).json()
         path, at_once = f"/v1/registrations/{made['registration']['id']}", {"prefer": "respond-async"}
@@ -466,7 +467,7 @@ async def test_a_new_holder_s_receipt_stays_valid(frozen):
     all decisions have the same timestamp."""
     async with a_house() as house:
         if frozen:
-            house.freeze_clock()
+            wall_clock.freeze()
         made = await registered(house, await house.open_event(holds={"ttl_s": 600}))
         await house.public.post(f"/v1/registrations/{made['link']}/confirm")
         mary, eve = ({"contact": person(name)["contact"]} for name in ("Mary", "Eve"))

@@ -7,6 +7,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.house import EVENT, a_house, person
 from tests.support.invoices.business import SELLER
 from tests.support.payments.shop import TERMS as ONLINE
@@ -219,13 +220,9 @@ async def test_it_is_too_late_or_not_allowed(hours):
         series, events = await a_course(house)
         if hours is None:
             await house.organizer.patch(f"/v1/series/{series}", json={"changeable_until": None})
-        else:
-            now_ms = house.clock.now_ms
-            begins_ms = 1_931_594_400_000  # some hours before the first date
-            ahead_ms = begins_ms - now_ms()
         link = (await house.register(events[0], person("Ada"))).json()["link"]
         if hours is not None:
-            house.clock.now_ms = lambda: now_ms() + ahead_ms
+            wall_clock.move_to(1_931_594_400_000)  # some hours before the first date
         assert not re.search("Change date|Choose another date", (await house.public.get(f"/r/{link}")).text)
         refused = await take(house, link, events[1])
         assert refused.status_code == 409

@@ -7,10 +7,10 @@ from __future__ import annotations
 import re
 from datetime import datetime
 from itertools import pairwise
-from zoneinfo import ZoneInfo
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.house import a_house, person, strong_key
 from tests.support.payments.shop import a_shop, noticed
 from tests.support.payments.shop import begun as begun_payment
@@ -29,13 +29,10 @@ class Calendar:
 
     def __init__(self, house):
         self._house = house
-        self._real_ms = house.clock.now_ms
 
     async def turn(self, local):
         """Let it be this time in Berlin, and let the platform look at its series."""
-        there = datetime.fromisoformat(local).replace(tzinfo=ZoneInfo("Europe/Berlin"))
-        ahead_ms = round(there.timestamp() * 1000) - self._real_ms()
-        self._house.clock.now_ms = lambda: self._real_ms() + ahead_ms
+        wall_clock.move_to(local)
         await self._house.service.features.series.generator.work.run_round()
 
 

@@ -9,6 +9,7 @@ from datetime import datetime, timedelta
 import pytest
 from python_calamine import CalamineWorkbook
 
+from tests.support.clock import wall_clock
 from tests.support.house import a_house, person
 from tests.support.payments.shop import eventually
 from tests.support.series.series import TUESDAYS, a_series, dates, settled
@@ -190,9 +191,7 @@ async def test_a_series_without_an_end_goes_on():
         series = await a_series(house, rule="FREQ=MONTHLY", event=await house.open_event(
             slug="meetup", starts_at="2031-01-01T10:00", ends_at="2031-01-01T12:00"))  # fmt: skip
         first = await dates(house, series)
-        now_ms = house.clock.now_ms
-        ahead_ms = round(datetime.fromisoformat("2031-01-15T00:00+01:00").timestamp() * 1000) - now_ms()
-        house.clock.now_ms = lambda: now_ms() + ahead_ms
+        wall_clock.move_to("2031-01-15T00:00")
         await asyncio.gather(
             house.service.features.series.generator.work.run_round(),
             house.service.features.series.generator.work.run_round(),
@@ -364,18 +363,19 @@ async def test_a_series_is_looked_at_when_a_warning_is_due():
         await house.register(first)
 
         async def next_look_ms(now_ms):
-            house.clock.now_ms = lambda: now_ms
+            wall_clock.freeze(now_ms)
             await maker.reconcile(await maker.store.find("acme", series))
             return (await maker.store.find("acme", series)).document.due_ms
 
-        real, due_ms = house.clock.now_ms, instant_ms("2031-03-15T19:00", ZONE)
+        today_ms, due_ms = wall_clock.now_ms(), instant_ms("2031-03-15T19:00", ZONE)
         assert await next_look_ms(due_ms - 60_000) == due_ms
         assert await next_look_ms(due_ms) == due_ms + limits.SERIES_AGAIN_MS
-        house.clock.now_ms = real
+        wall_clock.move_to(today_ms)
+        wall_clock.resume()
         assert (
             await house.organizer.patch(f"/v1/events/{first}", json={"starts_at": "2031-03-18T18:00"})
         ).is_success
-        assert (await maker.store.find("acme", series)).document.due_ms <= real()
+        assert (await maker.store.find("acme", series)).document.due_ms <= wall_clock.now_ms()
 
 
 @pytest.mark.parametrize("days", ["13;BYDAY=FR", "7;BYDAY=1MO", "-1;BYDAY=-1SU", "22;BYDAY=-1MO"])

@@ -10,6 +10,7 @@ import httpx
 import msgspec
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.draws import open_draw
 from tests.support.house import EVENT, House, a_house, person, quick, strong_key
 from tests.support.invoices.business import SELLER, TAXED, invoiced
@@ -136,11 +137,11 @@ async def event_cancelled(house):
 
 
 async def event_ended(house):
-    house.freeze_clock()
+    wall_clock.freeze()
     end = datetime.now(UTC) + timedelta(seconds=1)
     times = {"starts_at": "2026-01-01T10:00", "ends_at": f"{end:%Y-%m-%dT%H:%M:%S}"}
     event = await house.open_event(time_zone="UTC", **times)
-    house.thaw_clock()
+    wall_clock.resume()
     answer = await house.register(event)
     while answer.json().get("refusal") != "event_ended":  # the ticker ends it in its next round
         answer = await house.register(event, person("Ada", 3))

@@ -176,21 +176,6 @@ def params(registry: dict[str, Entry[Any]], *, lasting: bool = False) -> list[An
     return [pytest.param(entry, id=name) for name, entry in registry.items() if entry.lasting or not lasting]
 
 
-@dataclass
-class HandClock:
-    """A clock that a test moves by hand."""
-
-    ms: int = 1_800_000_000_000
-
-    def now_ms(self) -> int:
-        """What the test says."""
-        return self.ms
-
-    def monotonic_s(self) -> float:
-        """The same in seconds."""
-        return self.ms / 1000
-
-
 def _in_memory(make: Callable[..., Port]) -> Entry[Port]:
     async def open_it(_: Path, **options: Any) -> Port:
         return make(**options)

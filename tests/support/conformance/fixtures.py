@@ -27,7 +27,6 @@ from tests.support.conformance.adapters import (
     REPLIES,
     VAULTS,
     Entry,
-    HandClock,
     Subject,
     WholeLedger,
     WholeNotices,
@@ -36,6 +35,7 @@ from tests.support.conformance.adapters import (
 )
 from tests.support.conformance.at_providers import AtProvider
 from tests.support.conformance.on_simulation import ENGINE, Worlds, simulated_loop
+from tests.support.manual_clock import ManualClock
 from veltrix.ports.access import Access
 from veltrix.ports.coordinator import Coordinator
 from veltrix.ports.documents import Documents
@@ -68,13 +68,13 @@ def simulated_engines() -> Worlds:
 
 
 @pytest.fixture
-def clock() -> HandClock:
+def clock() -> ManualClock:
     """A clock that stands still until the test moves it."""
-    return HandClock()
+    return ManualClock()
 
 
 @pytest.fixture(params=params(LOGS))
-async def log(request, tmp_path: Path, clock: HandClock) -> AsyncIterator[Subject[Log]]:
+async def log(request, tmp_path: Path, clock: ManualClock) -> AsyncIterator[Subject[Log]]:
     """A log of two partitions."""
     subject = await opened(request, tmp_path, partitions=2, clock=clock)
     yield subject
@@ -90,7 +90,7 @@ async def lasting_log(request, tmp_path: Path) -> AsyncIterator[Subject[Log]]:
 
 
 @pytest.fixture(params=params(LEDGERS))
-async def ledger(request, tmp_path: Path, clock: HandClock) -> AsyncIterator[Subject[WholeLedger]]:
+async def ledger(request, tmp_path: Path, clock: ManualClock) -> AsyncIterator[Subject[WholeLedger]]:
     """A ledger."""
     subject = await opened(request, tmp_path, clock=clock)
     yield subject

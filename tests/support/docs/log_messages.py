@@ -21,7 +21,8 @@ def logged() -> dict[str, str]:
     """Every message that a logger of ours is given as a literal, with its level."""
     found: dict[str, str] = {}
     for path in sorted((ROOT / "src" / "veltrix").rglob("*.py")):
-        for node in ast.walk(ast.parse(pages.read(path))):
+        source = pages.read(path)
+        for node in ast.walk(ast.parse(source)) if "_log." in source else ():
             if not (isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and node.args):
                 continue
             logger, message = node.func.value, node.args[0]

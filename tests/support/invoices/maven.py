@@ -14,7 +14,7 @@ def jars_of(project):
     jars = ROOT / ".engines" / f"{project.name}-{crc32(pom.read_bytes()):08x}"
     if not jars.exists():
         if not shutil.which("mvn"):
-            unavailable(f"{project.name}: that needs Maven")
+            unavailable(f"{project.name}: that needs Maven (apt-get install maven)")
         new = jars.with_suffix(".new")
         copy = ["mvn", "--batch-mode", "--quiet", f"--file={pom}", "dependency:copy-dependencies"]
         subprocess.run([*copy, f"-DoutputDirectory={new}"], check=True, timeout=600)

@@ -10,6 +10,7 @@ from typing import TypeVar
 
 from tests.payment_doubles.mollie import MollieDouble
 from tests.payment_doubles.stripe import StripeDouble
+from tests.support.clock import wall_clock
 from tests.support.house import House, quick
 from tests.support.money_stories.transport import Response, Transport
 from tests.support.notification.stage import stores_of
@@ -44,7 +45,7 @@ class VirtualClock:
         self.monotonic_s = loop.time
 
     def now_s(self) -> float:
-        return START.timestamp() + self.monotonic_s()
+        return START.timestamp() + self.monotonic_s() + wall_clock.advanced_ms / 1000
 
     def now_ms(self) -> int:
         return int(self.now_s() * 1000)

@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from tests.support.manual_clock import ManualClock
 from veltrix.adapters.memory import (
     MemoryFeed,
     MemoryLedger,
@@ -96,22 +97,6 @@ def event_spec(**changes: Any) -> EventSpec:
 HOLDS = Holds(900)
 
 
-@dataclass(slots=True)
-class StillClock:
-    """A clock that a test moves; the time of day may be wrong."""
-
-    ms: int = NOW_MS
-    wrong_ms: int = 0
-
-    def now_ms(self) -> int:
-        """The time that the test set."""
-        return self.ms + self.wrong_ms
-
-    def monotonic_s(self) -> float:
-        """The same, in seconds."""
-        return self.ms / 1000
-
-
 class Dice:
     """Random numbers from a fixed seed."""
 
@@ -175,7 +160,7 @@ def stores_of(notices: Any) -> NotificationStores:
 class Stage:
     """A partition that decides, with everything that notification reads and writes."""
 
-    clock: StillClock = field(default_factory=StillClock)
+    clock: ManualClock = field(default_factory=ManualClock)
     notices: Notices = field(default_factory=MemoryNotices)
     mailbox: MailTransport = field(default_factory=MemoryMailbox)
     ledger: MemoryLedger = field(default_factory=MemoryLedger)

@@ -9,7 +9,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from tests.support.domain.partition import NOW_MS, Partition
+from tests.support.domain.partition import Partition
+from tests.support.manual_clock import ManualClock
 from veltrix.adapters.memory import (
     MemoryCluster,
     MemoryCoordinator,
@@ -34,22 +35,6 @@ from veltrix.processing.ticker import Ticker
 
 PATIENCE_S = 20.0
 """How long a test waits for a signal before it fails: never for as long as things work."""
-
-
-class HandClock:
-    """A clock that moves when a test moves it; the time of day may be wrong."""
-
-    def __init__(self) -> None:
-        self.ms = NOW_MS
-        self.wrong_ms = 0
-
-    def now_ms(self) -> int:
-        """Milliseconds since the epoch."""
-        return self.ms + self.wrong_ms
-
-    def monotonic_s(self) -> float:
-        """Seconds for measuring spans."""
-        return self.ms / 1000
 
 
 class Signals(NullMetrics):
@@ -119,7 +104,7 @@ class Signals(NullMetrics):
 class ShakyLedger(MemoryLedger):
     """A ledger whose next commits end as `script` says: an error before or after the rows are written."""
 
-    def __init__(self, clock: HandClock) -> None:
+    def __init__(self, clock: ManualClock) -> None:
         super().__init__(clock=clock)
         self.script: deque[tuple[str, Exception] | None] = deque()
         self.refuse: Callable[[Changes], Exception | None] = lambda _: None
@@ -182,7 +167,7 @@ class Bench:
     """All that processing needs, and a partition for which commands are made up."""
 
     partitions: int = 1
-    clock: HandClock = field(default_factory=HandClock)
+    clock: ManualClock = field(default_factory=ManualClock)
     signals: Signals = field(default_factory=Signals)
     partition: Partition = field(default_factory=Partition)
     cluster: MemoryCluster = field(default_factory=MemoryCluster)

@@ -3,6 +3,7 @@
 import asyncio
 from datetime import timedelta
 
+from tests.support.clock import wall_clock
 from tests.support.house import POLL_S
 from tests.support.processing.keys import wait_for_relay
 
@@ -10,9 +11,9 @@ from tests.support.processing.keys import wait_for_relay
 async def after(house, days):
     """Let it be so many days after the end of the house's event."""
     event_ends_ms = 1_935_417_600_000  # 1 May 2031, 18:00 in Berlin
-    ahead_ms = event_ends_ms + round(timedelta(days=days).total_seconds() * 1000) - house.clock.now_ms()
-    now_ms = house.clock.now_ms
-    house.clock.now_ms = lambda: now_ms() + ahead_ms
+    wall_clock.advance(
+        event_ends_ms + timedelta(days=days) // timedelta(milliseconds=1) - house.clock.now_ms()
+    )
 
 
 async def finished(house, event):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
+from tests.support.clock import wall_clock
 from tests.support.house import POLL_S
 from veltrix.domain.events.local_times import instant_ms
 
@@ -42,6 +43,4 @@ async def dates(house, series, **query):
 
 def jump(house, local):
     """Let it be that time."""
-    now_ms = house.clock.now_ms
-    ahead_ms = instant_ms(local, "Europe/Berlin") - now_ms()
-    house.clock.now_ms = lambda: now_ms() + ahead_ms
+    wall_clock.advance(instant_ms(local, "Europe/Berlin") - house.clock.now_ms())

@@ -6,6 +6,7 @@ import asyncio
 from datetime import UTC, datetime
 from typing import Any
 
+from tests.support.clock import wall_clock
 from tests.support.house import POLL_S, House, person, strong_key
 
 HOUR_MS = 3_600_000
@@ -39,8 +40,7 @@ async def entered(house: House, event: str, name: str) -> str:
 
 async def pass_time(house: House, event: str, until: str) -> None:
     """Skip an hour, and wait until the draw's progress has the field `until` in the cache of pages."""
-    now_ms = house.clock.now_ms
-    house.clock.now_ms = lambda: now_ms() + HOUR_MS
+    wall_clock.advance(HOUR_MS)
     woken = await house.organizer.patch(f"/v1/events/{event}", json={"description": strong_key()})
     assert woken.is_success, woken.text
     cache = house.service.base.event_cache

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import json
-from datetime import UTC, datetime, timedelta
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import rsa
 from cryptography.x509.oid import NameOID
 
+from tests.support.clock import VALID_FROM, VALID_UNTIL
 from veltrix.app.service_settings import registration_settings
 from veltrix.config import load
 from veltrix.observability.metrics import Metrics
@@ -25,15 +25,14 @@ def a_key():
 def certificate(names, key, issuer, issuer_key, *, authority):
     """A certificate in PEM."""
     subject = x509.Name([x509.NameAttribute(name, value) for name, value in names.items()])
-    now = datetime.now(UTC)
     made = (
         x509.CertificateBuilder()
         .subject_name(subject)
         .issuer_name(issuer or subject)
         .public_key(key.public_key())
         .serial_number(x509.random_serial_number())
-        .not_valid_before(now - timedelta(days=1))
-        .not_valid_after(now + timedelta(days=9))
+        .not_valid_before(VALID_FROM)
+        .not_valid_after(VALID_UNTIL)
         .add_extension(x509.BasicConstraints(authority, None), critical=True)
         .sign(issuer_key, hashes.SHA256())
     )

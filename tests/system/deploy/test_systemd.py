@@ -20,7 +20,7 @@ EXPOSURE_MAX = 2.0  # of 10, as systemd counts
 def analyze():
     """Runs systemd-analyze; its output."""
     if shutil.which("systemd-analyze") is None:
-        unavailable("the systemd units: there is no systemd-analyze")
+        unavailable("the systemd units: there is no systemd-analyze (apt-get install systemd)")
 
     def run(*arguments):
         done = subprocess.run(["systemd-analyze", *arguments], capture_output=True, text=True, check=False)

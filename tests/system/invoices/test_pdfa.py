@@ -26,7 +26,7 @@ EACH = 4
 def broken_rules(files):
     """What veraPDF says about these files."""
     if not shutil.which("javac"):
-        unavailable("veraPDF: that needs a JDK")
+        unavailable("veraPDF: that needs a JDK (apt-get install default-jdk-headless)")
     java = ["java", "-cp", f"{jars_of(HERE)}/*", str(HERE / "CheckPdfA.java"), *map(str, files)]
     said = subprocess.run(java, check=True, capture_output=True, text=True, timeout=600).stdout.splitlines()
     assert said[-1] == str(len(files))

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tests.support.conformance.adapters import HandClock
 from tests.support.conformance.batches import gateway
 from tests.support.domain.partition import event_spec
+from tests.support.manual_clock import ManualClock
 from veltrix.adapters.sqlite import SqliteLedger
 from veltrix.domain.event import Holds
 
 DAY_MS = 24 * 3600 * 1000
 
 
-class Wrong(HandClock):
+class Wrong(ManualClock):
     """A clock whose time of day is wrong, while its seconds go by as they should."""
 
     wrong_ms = 0

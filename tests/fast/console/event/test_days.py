@@ -5,6 +5,7 @@ from html import unescape
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.console.browsing import a_console
 from tests.support.console.forms import form_of
 from tests.support.house import person
@@ -95,7 +96,7 @@ async def test_each_day_of_a_running_course_has_its_own_check_in(monkeypatch):
     monkeypatch.setattr(day_pages, "_ATTENDANCE_ROWS", 1)
     async with a_console() as (house, _, browser):
         today = datetime.now(UTC).replace(hour=12, minute=0, second=0)
-        house.clock.now_ms = lambda: round(today.timestamp() * 1000)
+        wall_clock.freeze(round(today.timestamp() * 1000))
         times = {"starts_at": f"{today:%Y-%m-%d}T13:00", "ends_at": f"{today:%Y-%m-%d}T15:00"}
         span = times | {"ends_at": f"{today + timedelta(weeks=2):%Y-%m-%d}T15:00"}
         event = await house.open_event(**span, time_zone="UTC", days=times | {"rule": "FREQ=WEEKLY;COUNT=3"})
@@ -111,8 +112,10 @@ async def test_each_day_of_a_running_course_has_its_own_check_in(monkeypatch):
         cursor = unescape(table.partition('href="?cursor=')[2].partition('"')[0])
         assert ">Bo<" in await ada.open(f"/console/events/{event}/attendance?cursor={cursor}")
         today += timedelta(days=3)
+        wall_clock.move_to(round(today.timestamp() * 1000))
         assert (await house.public.get(order)).status_code == 200, "between days, the order comes first"
         today += timedelta(days=4)
+        wall_clock.move_to(round(today.timestamp() * 1000))
         tickets = await house.public.get(order, follow_redirects=True)
         assert tickets.url.path.endswith("/tickets") and "data-used" not in tickets.text
         assert f'datetime="{today:%Y-%m-%d}"' in tickets.text

@@ -8,6 +8,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.console.browsing import a_console
 from tests.support.draws import OPEN_FOR_MS, draw_body, open_draw
 from tests.support.house import EVENT, QUICK
@@ -230,8 +231,7 @@ async def test_a_draft_opens_only_with_time_to_enter_its_draw(reason):
         opens_at = rfc3339((house.clock.now_ms() + 2 * OPEN_FOR_MS) // 1000 * 1000)
         event = await a_draft(house, **({} if reason == "passed" else {"windows": [{"opens_at": opens_at}]}))
         if reason == "passed":
-            now_ms = house.clock.now_ms
-            house.clock.now_ms = lambda: now_ms() + OPEN_FOR_MS
+            wall_clock.advance(OPEN_FOR_MS)
         base, ada = f"/console/events/{event}", await browser()
         for path in f"{base}/opening", base:
             assert "Nobody could enter" in await ada.open(base)

@@ -4,12 +4,12 @@ import re
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.console.browsing import a_console
 from tests.support.console.jobs import figures, finished
 from tests.support.house import local_today, person
 from tests.support.invoices.business import SELLER, TAXED, paid
 from tests.support.registrations.history import mail
-from veltrix.adapters.system import SystemClock
 from veltrix.console.common.sessions import Profile, SignIns
 from veltrix.console.people.person_dialogs import DIALOGS
 from veltrix.domain.facts import FactKind
@@ -524,7 +524,7 @@ async def test_what_was_not_paid_at_the_door_is_asked_for_afterwards(monkeypatch
         ada, path = await browser(), f"/console/events/{event}/people/{made}"
         assert "Send a reminder" not in await ada.open(path)
         ends_ms = (await house.service.base.event_cache.latest(event)).event.spec.ends_ms()
-        monkeypatch.setattr(SystemClock, "now_ms", lambda _: ends_ms)
+        wall_clock.freeze(ends_ms)
         ada = await browser()
         assert "Send a reminder" in await ada.open(path)
         await ada.send({"action": "remind"}, path)

@@ -4,6 +4,7 @@ import re
 from datetime import UTC, datetime, timedelta
 from html import unescape
 
+from tests.support.clock import wall_clock
 from tests.support.console.browsing import a_console, mails
 from tests.support.console.opening import PAID, SELLER
 from tests.support.house import person
@@ -170,9 +171,7 @@ async def test_the_page_of_a_series_has_all_dates_and_lists_have_one_line():
         assert f"/console/series/{series}" in await ada.open(f"/console/events/{second}")
         for query in ("month=0000-01", "from=2031-03-01", "when=x"):  # of earlier releases, or cut off
             assert second in await ada.open(f"/console/series/{series}?{query}"), query
-        now_ms = house.clock.now_ms
-        ahead_ms = round(datetime(2031, 6, 1, tzinfo=UTC).timestamp() * 1000) - now_ms()
-        house.clock.now_ms = lambda: now_ms() + ahead_ms
+        wall_clock.move_to(round(datetime(2031, 6, 1, tzinfo=UTC).timestamp() * 1000))
         later = await browser(Role.MANAGER)
         assert second in await later.open(f"/console/series/{series}"), (
             "when it is over, all dates are listed"

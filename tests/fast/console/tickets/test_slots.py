@@ -7,12 +7,12 @@ from html import unescape
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.console.browsing import a_console
 from tests.support.console.forms import form_of
 from tests.support.payments.shop import eventually
 from tests.support.series.series import a_series, settled
 from tests.support.slots import EVENING, EXAM, MUSEUM, visit
-from veltrix.domain.events.local_times import instant_ms
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 TALKS = {"kind": "only", "titles": "Maths, Room 12\nArt", "minutes": "10", "capacity": "1", "once": "1"}
@@ -80,7 +80,7 @@ async def test_a_typed_ticket_code_is_compared_with_its_entry_time(time, heading
         placed = (await house.register(event, visit("Bo", "entry/2", "tour/3"))).json()
         page = await house.public.get(f"/r/{placed['link']}")
         code = re.findall(r"\bT1[A-Z0-9]{23}\b", page.text)[0]
-        house.clock.now_ms = lambda: instant_ms(f"2031-10-04T{time}", "Europe/Berlin")
+        wall_clock.freeze(f"2031-10-04T{time}")
         ada, path = await browser(), f"/console/events/{event}/door"
         result = await submit(ada, f"{path}?show=ticket", {"ticket": code})
         assert f"<h2>{heading}" in result
@@ -170,7 +170,7 @@ async def test_a_museum_sells_entry_times_on_all_its_dates():
         await house.public.post(path, data=form_of(page) | {"name": "Cy", "email": "cy@example.org"})
         slots = (await house.public.get(f"/v1/events/{last['event']}/slots")).json()["items"]
         assert [slot["taken"] for slot in slots[:4]] == [0, 0, 2, 1]
-        house.clock.now_ms = lambda: instant_ms("2031-10-04T20:10", "Europe/Berlin")
+        wall_clock.freeze("2031-10-04T20:10")
         assert first in (await house.public.get(f"/e/acme/{series}", follow_redirects=True)).text
         assert re.findall(r'value="entry/(\d)', (await house.public.get(f"/e/{first}")).text) == list("56789")
 

@@ -7,11 +7,14 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import grpc
+import pytest
 
 from tests.support.preflight.fitting import codes, configured
 from veltrix.adapters.etcd import EtcdSettings, rpc_pb2
 from veltrix.adapters.etcd.inspection import inspect_etcd
 from veltrix.ops.preflight.etcd import judge_etcd
+
+pytestmark = pytest.mark.machine_date
 
 
 @contextmanager

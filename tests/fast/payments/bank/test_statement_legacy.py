@@ -7,6 +7,7 @@ import io
 import msgspec
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.house import a_house, local_today
 from tests.support.payments.questions import Treasurer
 from tests.support.payments.transfers import TERMS, paid_by_transfer
@@ -97,8 +98,7 @@ async def test_a_transfer_after_the_day_of_the_import_is_another_one(treasurer):
     row = f"{year + 1}-{{}},25.00,{ADA},{ada['payment']['reference']}"
     await treasurer.results(row.format("04-05"))
     await as_left_by_0_7(house)
-    now_ms = house.clock.now_ms
-    house.clock.now_ms = lambda: now_ms() + 500 * limits.DAY_MS
+    wall_clock.advance(500 * limits.DAY_MS)
     assert await treasurer.results(row.format("05-04")) == ["recorded_before"]
 
 

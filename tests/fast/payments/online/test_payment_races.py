@@ -1,5 +1,6 @@
 """Payments while something else happens to them. The simulator found each of these."""
 
+from tests.support.clock import wall_clock
 from tests.support.payments.shop import a_shop, begun, bought, eventually, noticed
 from veltrix.payments.online import purchases
 
@@ -33,6 +34,7 @@ async def test_places_stay_held_while_the_provider_fails(monkeypatch):
         payment = await begun(house, link)
         service, deadlines = house.service.features.online_payments, []
         for _ in range(2):
+            wall_clock.advance(2)
             await service.advance(await service.records.get("acme", payment["id"]))
             shown = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
             deadlines.append(shown["hold_deadline"])

@@ -4,6 +4,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.house import a_house
 from tests.support.payments.shop import TERMS, a_shop, begun, bought, came, eventually, noticed
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
@@ -38,8 +39,8 @@ async def test_a_webhook_during_a_poll_is_followed(is_recorded):
         provider.pay(payment)
         if is_recorded:
             await house.public.get(f"/r/{link}/paid")
-        look, now_ms = provider.look, house.clock.now_ms
-        house.clock.now_ms = lambda: now_ms() + 10_000
+        look = provider.look
+        wall_clock.advance(10_000)
 
         async def look_before_dispute(account, provider_id):
             provider.look = look
@@ -63,7 +64,7 @@ async def test_in_a_rush_a_paid_payment_is_polled_after_those_who_wait(monkeypat
         payments = house.service.features.online_payments
         await payments.advance(await payments.records.get("acme", payment))
         monkeypatch.setattr(ProviderThrottle, "wait_s", 600)
-        house.freeze_clock()
+        wall_clock.freeze()
         await noticed(house, payment)
         record = await payments.records.get("acme", payment)
         assert (record.document.due_ms - house.clock.now_ms(), record.value.looked_ms) == (600_000, 0)

@@ -5,7 +5,8 @@ from collections import Counter, defaultdict, deque
 
 import pytest
 
-from tests.support.conformance.adapters import HandClock
+from tests.support.clock import wall_clock
+from tests.support.manual_clock import ManualClock
 from tests.support.money_stories.in_process import VirtualClock
 from tests.support.outages import a_simulated_house, in_simulated_time
 from tests.support.payments.shop import TERMS, a_shop, begun, bought, noticed, status
@@ -73,7 +74,7 @@ async def test_processes_come_to_equal_shares(processes):
 
 def test_simultaneous_refusals_slow_down_once_and_not_for_long():
     """A minute later, the process has its full rate again."""
-    clock = HandClock()
+    clock = ManualClock()
     throttle = ProviderThrottle(clock)
     full = throttle.per_s
     throttle.slow_down()
@@ -108,7 +109,7 @@ async def test_a_buyer_who_has_paid_does_not_wait_behind_checkouts():
 
 def test_everybody_in_line_knows_how_long_it_takes():
     """As long as the provider needs for those before them. On a slow machine it is what it took lately."""
-    clock = HandClock()
+    clock = ManualClock()
     pace = ProviderThrottle(clock)
     each_s = 1 / RateLimit().buyers_per_s
     told_s = [pace.joined(f"pay_{number}") for number in range(100)]
@@ -129,7 +130,7 @@ async def test_the_line_keeps_payments_that_are_not_due_yet(monkeypatch):
     async with a_shop() as (house, _, event):
         payments = house.service.features.online_payments
         links = [(await bought(house, event, name))[1] for name in ("Ada", "Bo")]
-        house.freeze_clock()
+        wall_clock.freeze()
         monkeypatch.setattr(ProviderThrottle, "wait_s", 600)
         first, second = [await waiting_payment(house, link) for link in links]
         await payments.work.run_round()

@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.console.browsing import a_console, mails
 from tests.support.house import a_house, strong_key
 from tests.support.invoices.business import sheets_of_month, words
@@ -160,9 +161,7 @@ async def test_a_transfer_has_the_day_of_the_bank(text):
     """Also if it needs a decision: the books of a month have what came in it."""
     async with a_school() as house:
         own, ids, desk = await booked(house)
-        now_ms = house.clock.now_ms
-        ahead_ms = instant_ms("2031-02-02T12:00", "Europe/Berlin") - now_ms()
-        house.clock.now_ms = lambda: now_ms() + ahead_ms
+        wall_clock.move_to("2031-02-02T12:00")
         await desk.send(text.format(reference=reference_on((await house.public.get(own)).text)) + ";150,00")
         for question in await desk.questions():
             assert (await desk.answer(question)).is_success
@@ -209,6 +208,6 @@ async def test_a_course_that_nobody_can_pay_for_has_no_button():
     async with a_house() as house:
         series, _ = await a_course(house, payment={"transfer": ACCOUNT | {"ends_days": 3}})
         assert "Book the course" in (await house.public.get(f"/e/acme/{series}")).text
-        house.clock.now_ms = lambda: instant_ms(TIMES["starts_at"], "Europe/Berlin") - limits.DAY_MS
+        wall_clock.freeze(instant_ms(TIMES["starts_at"], "Europe/Berlin") - limits.DAY_MS)
         page = (await house.public.get(f"/e/acme/{series}")).text
         assert ("Book the course" in page, "please contact the organizer" in page) == (False, True)

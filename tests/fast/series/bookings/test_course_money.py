@@ -5,6 +5,7 @@ from datetime import date
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.console.browsing import a_console, mails
 from tests.support.house import strong_key
 from tests.support.invoices.bookings import a_course, invoices
@@ -15,7 +16,6 @@ from tests.support.series.priced_dates import PRICED
 from tests.support.series.series import jump
 from tests.support.site.order_page import give_back_offer, sums, words_on
 from veltrix.domain import limits
-from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.money.orders import order_of
 from veltrix.formatting.formatter import Formatter
 from veltrix.ports.members import Role
@@ -92,8 +92,7 @@ async def test_what_is_kept_names_the_days_that_somebody_had(monkeypatch):
             ).is_outdated()
 
         async def is_corrected():
-            later_ms = house.clock.now_ms
-            house.clock.now_ms = lambda: later_ms() + 60_000
+            wall_clock.advance(60_000)
             return not await is_outdated()
 
         await eventually(is_corrected)
@@ -167,14 +166,14 @@ async def test_a_date_that_stays_leads_to_the_cancelled_ones_and_their_money():
     """The organizer cancels the others after the first evening, refunds them, and finds the bank file."""
     async with a_console() as (house, _, browser):
         own, ids, _, _ = await paid(house, 150)
-        ada, now_ms = await browser(), house.clock.now_ms
+        ada, now_ms = await browser(), wall_clock.now_ms()
         jump(house, "2031-03-20T12:00")
         await house.organizer.post(f"/v1/registrations/{ids[0]}/dates/cancel")
         page = (await house.public.get(f"{own}?all=1")).text
         gone = page.partition("Cancelled dates")[2].partition("</section>")[0]
         assert (gone.count('href="/r/'), sums(gone)) == (5, {"Not decided yet": "€125.00"})
         assert (await house.organizer.post(f"/v1/registrations/{ids[1]}/dates/money-returns")).is_success
-        house.clock.now_ms = now_ms  # her session would be over
+        wall_clock.move_to(now_ms)  # her session would be over
         second = (await house.service.base.ports.queries.registration(ids[1])).event
         page = await ada.open(f"/console/events/{second}/people/{ids[1]}")
         (link,) = re.findall(r'href="([^"]+/payments/refunds)"', page)
@@ -303,8 +302,6 @@ async def test_dates_that_are_over_are_not_offered_for_cancelling():
         _, ids, desk = await booked(house)
         path = f"/console/events/{desk.event}/people/{ids[0]}"
         assert "Cancel all dates" in await (await browser()).open(path)
-        now_ms = house.clock.now_ms
-        ahead_ms = instant_ms("2031-06-01T12:00", "UTC") - now_ms()
-        house.clock.now_ms = lambda: now_ms() + ahead_ms
+        wall_clock.move_to("2031-06-01T12:00", "UTC")
         page = await (await browser(Role.MANAGER)).open(path)
         assert ("Ada Lovelace" in page, "Cancel all dates" in page) == (True, False)

@@ -6,6 +6,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.console.browsing import mails
 from tests.support.house import EVENT, a_house, notices_of, strong_key
 from tests.support.payments.shop import a_shop, begun, eventually, noticed
@@ -16,7 +17,6 @@ from tests.support.series.priced_dates import PRICED, TIMES
 from tests.support.series.series import a_series, settled
 from tests.support.series.series import dates as dates_of
 from tests.support.site.order_page import give_back_offer, read, sums, words_on
-from veltrix.domain.events.local_times import instant_ms
 from veltrix.ports.errors import OutcomeUnknown
 from veltrix.ports.payment_provider import ProviderRefund, RefundState
 
@@ -273,9 +273,7 @@ async def test_refunds_for_a_course_count_from_its_first_date():
             f"/v1/registrations/{ids[0]}/dates/payments", json={"amount_minor": 15000}
         )
         assert paid.is_success, paid.text
-        now_ms = house.clock.now_ms
-        ahead_ms = instant_ms("2031-03-15T19:00", "UTC") - now_ms()
-        house.clock.now_ms = lambda: now_ms() + ahead_ms
+        wall_clock.move_to("2031-03-15T19:00", "UTC")
         assert (await give_back_offer(house, f"/r/{links[-1]}"))["You get back"] == "€75.00"
 
 
@@ -367,9 +365,7 @@ async def test_people_give_back_only_the_dates_that_the_page_names():
     """Not one that has begun."""
     async with a_house() as house:
         _, links = await a_season(house)
-        now_ms = house.clock.now_ms
-        ahead_ms = instant_ms("2031-03-18T19:30", "Europe/Berlin") - now_ms()
-        house.clock.now_ms = lambda: now_ms() + ahead_ms
+        wall_clock.move_to("2031-03-18T19:30")
         gone = await house.public.post(f"/r/{links[1]}/dates/cancel", data={"key": strong_key()})
         assert gone.status_code == 303, gone.text
         found = [(await registration(house, each))["status"] for each in links]
@@ -416,9 +412,7 @@ async def test_whoever_drops_out_keeps_the_dates_that_are_over():
         _, events = await a_course(house)
         made = (await book(house, booking(events, payment="at_door"))).json()["dates"]
         path = f"/v1/registrations/{(await registration(house, made[1]['link']))['id']}/dates"
-        now_ms = house.clock.now_ms
-        ahead_ms = instant_ms("2031-03-20T12:00", "Europe/Berlin") - now_ms()
-        house.clock.now_ms = lambda: now_ms() + ahead_ms
+        wall_clock.move_to("2031-03-20T12:00")
         left = await house.organizer.post(f"{path}/cancel", json={})
         assert left.is_success, left.text
         found = [(await registration(house, each["link"]))["status"] for each in made]

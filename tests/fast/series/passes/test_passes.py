@@ -7,6 +7,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.console.browsing import mails
 from tests.support.house import EVENT, a_house, notices_of, person, strong_key
 from tests.support.invoices.business import SELLER, invoiced, words
@@ -17,7 +18,6 @@ from tests.support.series.series import a_series, settled
 from tests.support.series.series import dates as dates_of
 from tests.support.site.order_page import read
 from veltrix.domain import limits
-from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.texts import LANGUAGES, texts
 
@@ -285,15 +285,13 @@ async def test_a_card_promises_no_more_dates_than_there_are():
         link, page = await a_card(house, sale), f"/e/acme/{series}"
         assert "Dates still planned" not in (await house.public.get(page)).text
         visit = (await book(house, link, (await dates_of(house, series))[0]["event"])).json()["link"]
-        now_ms = house.clock.now_ms
-        ahead_ms = instant_ms("2031-04-10T12:00", "UTC") - now_ms()
-        house.clock.now_ms = lambda: now_ms() + ahead_ms
+        wall_clock.move_to("2031-04-10T12:00", "UTC")
         assert "Only 2 more dates are planned" in (await house.public.get(page)).text
-        ahead_ms += 20 * limits.DAY_MS
+        wall_clock.advance(20 * limits.DAY_MS)
         shown = (await house.public.get(f"/r/{link}")).text
         assert ("No further dates are planned" in shown, 'name="event"' in shown) == (True, False)
         assert "This event is over" in (await house.public.get(f"/r/{visit}")).text
-        ahead_ms += 60 * 31 * limits.DAY_MS
+        wall_clock.advance(60 * 31 * limits.DAY_MS)
         assert (await house.organizer.get(f"/v1/series/{series}/cards")).json()["left"] == 0
 
 

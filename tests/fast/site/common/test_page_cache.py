@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.house import a_house, person, quick
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import ADA, registrations
@@ -31,7 +32,7 @@ async def test_a_page_is_rendered_once_for_each_change(monkeypatch):
     monkeypatch.setattr(Pages, "page", lambda *args, **more: rendered.append(1) or render(*args, **more))
     async with a_house() as house:
         event = await house.open_event()
-        house.freeze_clock()
+        wall_clock.freeze()
         forged = {"host": "evil.example", "x-forwarded-host": "evil.example", "cookie": "a=b"}
         first = await house.public.get(
             f"/e/{event}?utm_source=a", headers=forged | {"accept-language": "de-DE,de;q=0.9,en;q=0.8"}
@@ -51,7 +52,7 @@ async def test_an_order_renders_pages_again_only_if_they_count_the_seats(query, 
     monkeypatch.setattr(Pages, "page", lambda *args, **more: rendered.append(1) or render(*args, **more))
     async with a_house() as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": limits.FEW_TICKETS_LEFT + 3}])
-        house.freeze_clock()
+        wall_clock.freeze()
         counts = []
         for number in range(5):
             await house.public.get(f"/e/{event}")  # reads the ledger, which the details do once a second
@@ -70,7 +71,7 @@ async def test_no_page_is_kept_past_the_opening_or_closing_of_a_sale(edge):
         for path in (f"/e/{event}", "/e/acme"):
             pages = []
             for before_ms in (60_000, 2_500, 900, 0):
-                house.clock.now_ms = lambda before_ms=before_ms: at_s * 1000 - before_ms
+                wall_clock.freeze(at_s * 1000 - before_ms)
                 pages.append(await house.public.get(path))
             assert [page.headers["cache-control"].rpartition("=")[2] for page in pages] == list("3103")
             assert pages[2].text != pages[3].text

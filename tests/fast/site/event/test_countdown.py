@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.house import a_house
 from veltrix.domain import limits
 
@@ -23,7 +24,7 @@ def refresh_s(page):
 async def test_the_time_is_exact_and_never_cached():
     """Whole seconds would put some visitors a second behind others."""
     async with a_house() as house:
-        house.freeze_clock()
+        wall_clock.freeze()
         answer = await house.public.get("/time")
         assert answer.json() == {"now_ms": house.clock.now_ms()}
         assert answer.headers["cache-control"] == "no-store"
@@ -34,7 +35,7 @@ async def test_a_page_without_tickets_reloads_in_time_without_javascript(left_s)
     """Even if it has been in both caches as long as it can."""
     async with a_house() as house:
         event = await house.open_event(categories=[{"key": "std", "opens_at": after(house, left_s)}])
-        house.freeze_clock()
+        wall_clock.freeze()
         page = (await house.public.get(f"/e/{event}")).text
         assert "data-fetches" in page
         assert 1 <= refresh_s(page) <= max(1, left_s - limits.EVENT_PAGE_FRESH_S - limits.PAGE_SHARED_S)

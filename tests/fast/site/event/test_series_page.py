@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import re
-from datetime import datetime
 
 import icalendar
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.house import a_house, person
 from tests.support.series.priced_dates import TIMES
 from tests.support.series.series import a_series, dates
@@ -69,9 +69,7 @@ async def test_a_postponed_date_is_offered_until_it_begins():
         found = [each["event"] for each in await dates(house, series)]
         times = {"starts_at": "2031-04-03T19:00", "ends_at": "2031-04-03T21:00"}
         assert (await house.organizer.patch(f"/v1/events/{found[1]}", json=times)).is_success
-        now_ms = house.clock.now_ms
-        ahead_ms = round(datetime.fromisoformat("2031-03-27T12:00+01:00").timestamp() * 1000) - now_ms()
-        house.clock.now_ms = lambda: now_ms() + ahead_ms
+        wall_clock.move_to("2031-03-27T12:00")
         page = (await house.public.get(f"/e/acme/{series}")).text.split('id="month"')[0]
         assert re.findall(r'href="/e/(evt_\w+)', page) == [found[2], found[1]]
         assert (await house.organizer.get(f"/v1/series/{series}")).json()["coming"] == 2

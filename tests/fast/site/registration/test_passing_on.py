@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.house import strong_key
 from tests.support.invoices.business import ADDRESS
 from tests.support.payments.shop import eventually
@@ -257,7 +258,7 @@ async def test_the_deletion_of_answers_takes_those_of_a_previous_holder_and_keep
         await scene.pay(registration, 4000)
         await scene.pass_on("all", registration)
         ends_ms = (await house.ledger.event(scene.event)).event.spec.ends_ms()
-        house.clock.now_ms = lambda: ends_ms + 2 * limits.DAY_MS
+        wall_clock.freeze(ends_ms + 2 * limits.DAY_MS)
         await house.service.features.answer_deletion.start_due_jobs()
 
         async def has_ended():

@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.house import a_house, person, strong_key
 from tests.support.payments.shop import TERMS as ONLINE
 from tests.support.payments.shop import a_shop, begun, bought, eventually, noticed
@@ -17,7 +18,6 @@ from tests.support.series.priced_dates import PRICED, TIMES
 from tests.support.series.series import a_series, dates
 from tests.support.site.order_page import sums
 from veltrix.commands.booked_occurrences import decrypt_contact
-from veltrix.domain.events.local_times import instant_ms
 from veltrix.encoding.encryption import DateBefore
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -30,7 +30,7 @@ async def read(house, path):
 
 def wait_until(house, local):
     """Let the clock show a local time."""
-    house.clock.now_ms = lambda: instant_ms(local, "Europe/Berlin")
+    wall_clock.freeze(local)
 
 
 async def single_dates(house, **changes):

@@ -15,9 +15,10 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from tests.support.conformance.adapters import LEDGERS, HandClock, WholeLedger
+from tests.support.conformance.adapters import LEDGERS, WholeLedger
 from tests.support.conformance.any_record import letters
 from tests.support.domain.partition import ORGANIZER, Partition, event_spec, sealed
+from tests.support.manual_clock import ManualClock
 from tests.support.processing.replaying import Replay
 from tests.support.wire.examples import BODIES
 from veltrix.adapters.memory import MemoryCoordinator, MemoryFeed, MemoryLog, MemoryReplies, MemoryVault
@@ -151,7 +152,7 @@ class Committed(NullMetrics):
             self.all.set()
 
 
-async def decide(ledger: WholeLedger, clock: HandClock, values: Sequence[bytes]) -> None:
+async def decide(ledger: WholeLedger, clock: ManualClock, values: Sequence[bytes]) -> None:
     """Decide records as processing does, and publish their facts; it must reach the end."""
     log, coordinator, metrics = MemoryLog(clock=clock), MemoryCoordinator(), Committed(len(values))
     for value in values:
@@ -207,7 +208,7 @@ def test_any_value_in_any_field_is_decided(open_ledger: Opener, rules: int, data
     values += scene.last()
 
     async def check(directory: Path) -> None:
-        clock = HandClock()
+        clock = ManualClock()
         ledger = await open_ledger(directory, clock=clock)
         try:
             await decide(ledger, clock, values)
@@ -236,7 +237,7 @@ async def test_extreme_values_in_all_fields_are_decided(
     for number, value in enumerate(values):
         for kind in sorted(KINDS.keys() - {"adopt_rules"}):
             records.append(json.dumps(with_all(scene.command(kind, number), kinds, value)).encode())
-    clock = HandClock()
+    clock = ManualClock()
     ledger = await open_ledger(tmp_path, clock=clock)
     try:
         right = encode_command(scene.envelope(ask.CorrectTime(clock.ms), "right"))
@@ -250,7 +251,7 @@ async def test_extreme_values_in_all_fields_are_decided(
 
 async def test_an_operator_skips_the_next_record(open_ledger: Opener, tmp_path: Path):
     """The owner is fenced, the next one continues after the record, and a replay makes the same decision."""
-    clock, values = HandClock(), Scene(1).values
+    clock, values = ManualClock(), Scene(1).values
     log = MemoryLog(clock=clock)
     for value in values:
         await log.append(0, Record(value))
@@ -292,7 +293,7 @@ async def test_a_person_of_6000_letters_stops_nobody(open_ledger: Opener, tmp_pa
     aside where it cannot be stored."""
     scene = Scene(rules)
     record = json.dumps(with_value(scene.command("register"), ("body", "person"), letters(6_000))).encode()
-    clock = HandClock()
+    clock = ManualClock()
     ledger = await open_ledger(tmp_path, clock=clock)
     try:
         await decide(ledger, clock, [*scene.values, record, *scene.last()])

@@ -13,10 +13,11 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from tests.support.conformance.adapters import LEDGERS, HandClock, WholeLedger
+from tests.support.conformance.adapters import LEDGERS, WholeLedger
 from tests.support.conformance.batches import LOG, TERM, in_batches, rows
 from tests.support.domain.asking import Asker, any_intent, any_spec
 from tests.support.domain.partition import Partition
+from tests.support.manual_clock import ManualClock
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, CreateEvent, Envelope, OpenEvent
 from veltrix.domain.decider import NEWEST_RULES
@@ -129,7 +130,7 @@ def test_all_adapters_hold_the_same(
     partition = played(random, length)
 
     async def compare(directory: Path) -> None:
-        clock = HandClock()
+        clock = ManualClock()
         memory = await LEDGERS["memory"].open(directory, clock=clock)
         other = await open_other(directory, clock=clock)
         try:

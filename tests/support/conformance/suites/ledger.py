@@ -7,11 +7,12 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.conformance.adapters import HandClock, Subject, WholeLedger
+from tests.support.conformance.adapters import Subject, WholeLedger
 from tests.support.conformance.batches import LOG, TERM, CommandGateway, by_hand, gateway, rows
 from tests.support.conformance.ledger_examples import decision
 from tests.support.domain.partition import ORGANIZER, category, event_spec, sealed, with_capacity
 from tests.support.draws import OPEN_FOR_MS, SECRET, draw_spec
+from tests.support.manual_clock import ManualClock
 from tests.support.processing.keys import swept_keys
 from tests.support.rules_versions import APPROVAL, VERSION_7
 from veltrix.domain import limits
@@ -620,7 +621,7 @@ async def test_the_relay_never_moves_back(ledger: Subject[WholeLedger]):
 
 
 async def test_it_is_kept_when_decisions_were_committed_and_facts_published(
-    ledger: Subject[WholeLedger], clock: HandClock
+    ledger: Subject[WholeLedger], clock: ManualClock
 ):
     """The time of a decision's batch, and of the first publishing that went as far as a fact; what was
     published without a time has none, also beside facts that have one. The rows of an audit know no time."""
@@ -651,7 +652,9 @@ async def test_it_is_kept_when_decisions_were_committed_and_facts_published(
     assert await ledger.it.times(1, 2, seqs[0]) == (None, None)
 
 
-async def test_holds_are_due_when_their_full_time_has_passed(ledger: Subject[WholeLedger], clock: HandClock):
+async def test_holds_are_due_when_their_full_time_has_passed(
+    ledger: Subject[WholeLedger], clock: ManualClock
+):
     """Due is a hold past its deadline whose time has also passed since its commit, by the ledger's clock."""
     at = await gateway(ledger.it)
     event = await at.create(event_spec(holds=Holds(60)))
@@ -685,7 +688,7 @@ async def test_holds_of_a_later_time_are_found(ledger: Subject[WholeLedger]):
     assert await ledger.it.holds_after(0, at.now_ms, 10) == await ledger.it.holds_after(1, now_ms, 10) == []
 
 
-async def test_an_extended_hold_is_due_later(ledger: Subject[WholeLedger], clock: HandClock):
+async def test_an_extended_hold_is_due_later(ledger: Subject[WholeLedger], clock: ManualClock):
     """An extension counts from its own commit; what is confirmed or cancelled is never due."""
     at = await gateway(ledger.it)
     event = await at.create(event_spec(holds=Holds(60)))
@@ -716,7 +719,9 @@ async def test_events_are_due_once_they_ended(ledger: Subject[WholeLedger]):
     ]
 
 
-async def test_holds_that_outlast_their_event_are_due_with_it(ledger: Subject[WholeLedger], clock: HandClock):
+async def test_holds_that_outlast_their_event_are_due_with_it(
+    ledger: Subject[WholeLedger], clock: ManualClock
+):
     """Asked for, they come before their event, so that a page that is full keeps the event waiting and not
     them; a hold of an event that goes on, and what is confirmed, is not due."""
     at = await gateway(ledger.it)

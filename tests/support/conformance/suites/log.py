@@ -7,14 +7,15 @@ import time
 
 import pytest
 
-from tests.support.conformance.adapters import HandClock, Subject
+from tests.support.conformance.adapters import Subject
 from tests.support.conformance.log_examples import records, values
+from tests.support.manual_clock import ManualClock
 from veltrix.domain import limits
 from veltrix.ports.errors import LogBehind, Mismatch, Rejected, Unavailable
 from veltrix.ports.log import Log, Record
 
 
-async def test_records_come_back_as_they_were_appended(log: Subject[Log], clock: HandClock):
+async def test_records_come_back_as_they_were_appended(log: Subject[Log], clock: ManualClock):
     """Offsets start at 0 and rise by one; value, trace, reply address and append time come back."""
     first = await log.it.append(0, Record(b"\x00one", "trace", "somebody"))
     clock.ms += 5

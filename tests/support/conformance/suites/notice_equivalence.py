@@ -19,7 +19,8 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from tests.support.conformance.adapters import DELIVERIES, HandClock, WholeNotices
+from tests.support.conformance.adapters import DELIVERIES, WholeNotices
+from tests.support.manual_clock import ManualClock
 from veltrix.domain import circuit_breakers
 from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.domain.identifiers import notice_id
@@ -242,7 +243,7 @@ def test_all_stores_of_notices_do_the_same(
     """After every step the answers are equal, and so is all that a store tells of its notices."""
 
     async def compare(directory: Path) -> None:
-        memory = await DELIVERIES["memory"].open(directory, clock=HandClock())
+        memory = await DELIVERIES["memory"].open(directory, clock=ManualClock())
         other = await open_other(directory)
         try:
             play = Play((memory, other), random, lines)

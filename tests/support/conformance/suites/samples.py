@@ -12,13 +12,13 @@ from typing import Any
 
 import pytest
 
-from tests.support.conformance.adapters import HandClock
 from tests.support.conformance.batches import CommandGateway, gateway
 from tests.support.conformance.on_postgres import opened_server, settings_of
 from tests.support.conformance.postgres_faults import superuser
 from tests.support.conformance.ticketing_examples import conference, registered, ticketing
 from tests.support.domain.partition import event_spec
 from tests.support.engines import PostgresServer
+from tests.support.manual_clock import ManualClock
 from veltrix.adapters.memory import MemoryCoordinator, MemoryNotices
 from veltrix.adapters.memory.coordinator import MemoryCluster
 from veltrix.adapters.postgres import Postgres, PostgresLedger
@@ -312,7 +312,7 @@ async def test_a_large_event_is_counted_seldom(looked: Looked, monkeypatch: pyte
     """So that the cost does not grow with events: after many seats were counted, the next rounds rest."""
     await sold(looked)
     monkeypatch.setattr(limits, "CHECK_SEATS_PER_S", 0.01)
-    checker, clock = looked.checker(), HandClock()
+    checker, clock = looked.checker(), ManualClock()
     checker.clock = clock
     await checker.round()
     await looked.plant("UPDATE pools SET taken = taken + 1")

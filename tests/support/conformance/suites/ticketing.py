@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from tests.support.conformance.adapters import HandClock, Subject, WholeLedger
+from tests.support.conformance.adapters import Subject, WholeLedger
 from tests.support.conformance.batches import rows
 from tests.support.conformance.ticketing_examples import asking, conference, registered, ticketing, with_guest
 from tests.support.domain.partition import sealed
+from tests.support.manual_clock import ManualClock
 from tests.support.processing.keys import swept_keys
 from veltrix.domain.commands import (
     Cancel,
@@ -106,7 +107,7 @@ async def test_addons_do_not_count_towards_a_persons_limit(ledger: Subject[Whole
 
 
 async def test_held_addons_are_due_when_their_full_time_has_passed(
-    ledger: Subject[WholeLedger], clock: HandClock
+    ledger: Subject[WholeLedger], clock: ManualClock
 ):
     """An add-on that is not paid in time is due though its registration is confirmed, its time counts from
     the commit, and a payment or its end settles it."""
@@ -140,7 +141,7 @@ async def test_held_addons_are_due_when_their_full_time_has_passed(
     ]
 
 
-async def test_held_addons_end_with_their_event(ledger: Subject[WholeLedger], clock: HandClock):
+async def test_held_addons_end_with_their_event(ledger: Subject[WholeLedger], clock: ManualClock):
     """They are due before an event that ended earlier than planned, when holds that outlast it are wanted."""
     at = await ticketing(ledger.it)
     payment = PaymentTerms(transfer=BankTransfer("Conference", "DE02120300000000202051", days=60))

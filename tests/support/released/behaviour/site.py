@@ -23,7 +23,7 @@ import httpx
 from tests.payment_doubles.stripe import StripeDouble
 from tests.support.filling.streams import FirstEventOnly
 from tests.support.released.behaviour.transcript import STEP_S, Transcript
-from tests.support.released.behaviour.virtual_time import VirtualLoop
+from tests.support.released.behaviour.virtual_time import StoryLoop
 from veltrix import cli
 from veltrix.app.embedded import embedded
 from veltrix.config import Config, load
@@ -67,7 +67,7 @@ class Memory:
 class Site:
     """`front` has the site's public address. `outside` receives its webhooks and its requests to Stripe."""
 
-    loop: VirtualLoop
+    loop: StoryLoop
     directory: Path
     front: socket.socket
     outside: socket.socket

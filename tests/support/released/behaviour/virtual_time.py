@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import selectors
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
@@ -11,39 +10,18 @@ from datetime import UTC, datetime
 from random import Random
 from unittest.mock import patch
 
+from tests.support.virtual_loop import VirtualLoop
 from veltrix.adapters.memory import MemoryIsolation
 from veltrix.app.embedded import registration_settings
 
 START = datetime(2031, 3, 4, 8, tzinfo=UTC)
 
 
-class _SkippingSelector(selectors.DefaultSelector):
-    """Advances the time instead of waiting."""
-
-    elapsed_s = 0.0
-
-    def select(self, timeout=None):
-        ready = super().select(0 if timeout is not None else None)
-        if timeout and not ready:
-            self.elapsed_s += timeout + 1e-6  # rounding must not leave a timer just short of due
-        return ready
-
-
-class VirtualLoop(asyncio.SelectorEventLoop):
-    """Time advances only while nothing is ready to run. Both ends of a socket must be in this loop."""
-
-    def __init__(self) -> None:
-        super().__init__(_SkippingSelector())
-
-    def time(self) -> float:
-        return self._selector.elapsed_s
+class StoryLoop(VirtualLoop):
+    """A virtual loop without threads. Both ends of each socket must be in this loop."""
 
     def now_s(self) -> float:
         return START.timestamp() + self.time()
-
-    def skip(self, seconds: float) -> None:
-        """Like a machine that was suspended: overdue timers fire once."""
-        self._selector.elapsed_s += seconds
 
     def run_in_executor(self, executor, function, *arguments):
         async def call():
@@ -53,12 +31,12 @@ class VirtualLoop(asyncio.SelectorEventLoop):
 
 
 @contextmanager
-def virtual_time() -> Iterator[VirtualLoop]:
+def virtual_time() -> Iterator[StoryLoop]:
     """Yield a loop whose time the whole process has. The work of threads and child processes moves into it.
 
     The patched names must exist in every version that is compared.
     """
-    loop = VirtualLoop()
+    loop = StoryLoop()
 
     def commit_at_once(writer, job, done) -> None:
         asyncio.get_running_loop().call_soon(done, job())

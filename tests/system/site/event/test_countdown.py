@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 import pytest
 
 from tests.support.browser import browser
+from tests.support.clock import wall_clock
 from tests.support.house import a_house
 from tests.support.serving import served_app
 
@@ -48,8 +49,7 @@ def in_two_hours(house):
 
 async def sleep_through(house, tab, duration_ms):
     """Time passes for the server and the phone, but not for the phone's timers."""
-    now_ms = house.clock.now_ms
-    house.clock.now_ms = lambda: now_ms() + duration_ms
+    wall_clock.advance(duration_ms)
     await tab.shift_clock(duration_ms)
     await tab.run(COMES_BACK)
 

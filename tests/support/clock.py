@@ -1,0 +1,138 @@
+"""The time of a test, for the whole process. Tests change the date through `wall_clock`.
+
+Each fast test begins at `START`. An async fast test runs on virtual time until it starts a thread or uses a
+socket, because the event loop cannot know when those will answer.
+"""
+
+from __future__ import annotations
+
+import inspect
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from datetime import UTC, datetime
+from time import monotonic as real_monotonic
+from unittest.mock import patch
+from zoneinfo import ZoneInfo
+
+import pytest
+import time_machine
+
+from tests.support.paths import ROOT
+from tests.support.virtual_loop import VirtualLoop
+from veltrix.adapters.system import SystemClock
+
+START = datetime(2027, 1, 13, 10, tzinfo=UTC)
+VALID_FROM, VALID_UNTIL = datetime(2020, 1, 1, tzinfo=UTC), datetime(2120, 1, 1, tzinfo=UTC)
+"""The validity of test certificates. OpenSSL checks it against the machine's date, not the test's."""
+_FAST_SUITE = ROOT / "tests" / "fast"
+_start_thread = threading.Thread.start
+
+
+class WallClock:
+    """The date and the time of day. Changing them fires no timer: `asyncio.sleep` does that."""
+
+    def __init__(self) -> None:
+        self.is_virtual = False
+        self.advanced_ms = 0
+        """The sum of this test's calls of `advance`, which the clocks of simulated loops follow too."""
+        self._is_frozen = False
+        self._monotonic_base_s = 0.0
+        self._travel = ExitStack()
+        self._traveller: time_machine.Traveller | None = None
+
+    def now_ms(self) -> int:
+        return time.time_ns() // 1_000_000
+
+    def move_to(self, moment: int | str, time_zone: str = "Europe/Berlin") -> None:
+        """Set the clock to milliseconds since the epoch, or to a local time such as "2031-05-01T10:00"."""
+        if isinstance(moment, str):
+            moment = round(
+                datetime.fromisoformat(moment).replace(tzinfo=ZoneInfo(time_zone)).timestamp() * 1000
+            )
+        seconds = moment / 1000 + 1e-6  # rounding must not give the previous millisecond
+        self._traveller = self._traveller or self._travel.enter_context(time_machine.travel(seconds))
+        self._traveller.move_to(seconds, tick=not (self.is_virtual or self._is_frozen))
+
+    def advance(self, milliseconds: int) -> None:
+        self.advanced_ms += milliseconds
+        self.move_to(self.now_ms() + milliseconds)
+
+    def freeze(self, moment: int | str | None = None) -> None:
+        """Stop the clock now or at another moment, so that everything gets the same timestamp."""
+        self._is_frozen = True
+        self.move_to(self.now_ms() if moment is None else moment)
+
+    def resume(self) -> None:
+        self._is_frozen = False
+        self.advance(1)
+
+    def monotonic_s(self) -> float:
+        return self._monotonic_base_s + (0 if self.is_virtual else real_monotonic())
+
+    def elapse(self, seconds: float) -> None:
+        """Let time pass without yielding to other tasks."""
+        if not self.is_virtual:
+            time.sleep(seconds)
+            return
+        self._monotonic_base_s += seconds
+        if not self._is_frozen:
+            self._traveller.shift(seconds)
+
+    def use_real_speed(self) -> None:
+        """End virtual time for the rest of the test. The date stays."""
+        if self.is_virtual:
+            self._monotonic_base_s -= real_monotonic()
+            self.is_virtual = False
+            self.advance(0)
+
+    @contextmanager
+    def for_test(self, *, fixed_date: bool, virtual: bool) -> Iterator[None]:
+        """Give one test its own time, and return to the machine's time afterwards."""
+        if virtual:
+            self._monotonic_base_s, self.is_virtual = int(self.monotonic_s()) + 1.0, True
+        with self._travel, patch.object(threading.Thread, "start", _start_thread_in_real_time):
+            if fixed_date:
+                self.move_to(round(START.timestamp() * 1000))
+            try:
+                yield
+            finally:
+                self.use_real_speed()
+                self._traveller, self._is_frozen, self.advanced_ms = None, False, 0
+
+
+wall_clock = WallClock()
+
+
+def _start_thread_in_real_time(thread: threading.Thread) -> None:
+    wall_clock.use_real_speed()
+    _start_thread(thread)
+
+
+class FastSuiteLoop(VirtualLoop):
+    """The event loop of the fast suite, which shares its time with `wall_clock`."""
+
+    def time(self) -> float:
+        return wall_clock.monotonic_s()
+
+    def skip(self, seconds: float) -> None:
+        wall_clock.elapse(seconds)
+
+    def run_forever(self) -> None:
+        with patch.object(time, "monotonic", self.time), patch.object(SystemClock, "monotonic_s", self.time):
+            super().run_forever()
+
+    def _skip_wait(self, seconds: float) -> bool:
+        if len(self._selector.get_map()) > 1:  # every loop has one socket of its own
+            wall_clock.use_real_speed()
+        return wall_clock.is_virtual and super()._skip_wait(seconds)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol(item: pytest.Function):
+    """Set the time before any fixture of a test runs."""
+    fixed_date = item.path.is_relative_to(_FAST_SUITE) and not item.get_closest_marker("machine_date")
+    virtual = fixed_date and inspect.iscoroutinefunction(item.function)
+    with wall_clock.for_test(fixed_date=fixed_date, virtual=virtual):
+        return (yield)
