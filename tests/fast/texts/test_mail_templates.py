@@ -82,6 +82,7 @@ EXAMPLES = [
     replace(CONFIRMED, calendar=[CalendarEntry(event(), "uid", 0)]),
     replace(CONFIRMED, card=CARD._replace(dates=[ListedDate(DAY, URL, TITLE)]), bank_transfer=None),
     booking.BookingHeldMail("en", TITLE, COURSE, DAY, AMOUNT, URL),
+    booking.BookingHeldMail("en", TITLE, COURSE, DAY, AMOUNT, URL, TRANSFER),
     booking.BookingLinksMail("en", TITLE, [LINK, LINK._replace(is_pass=True)]),
     booking.BookingRefundDecidedMail("en", TITLE, REFUND, URL),
     booking.BookingRefundDecidedMail("en", TITLE, booking.RefundSummary(AMOUNT), URL),
