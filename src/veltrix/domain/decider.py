@@ -356,7 +356,8 @@ def _promote(
 ) -> list[Fact]:
     if event is None or not event.waiting.parties or not most:
         return []
-    if event.settled and not offering and not (rules.ends_lapsed and event.first_lapsed(now_ms)):
+    may_lapse = rules.ends_lapsed and event.lapses.are_possible
+    if event.settled and not offering and not (may_lapse and event.first_lapsed(now_ms)):
         return []
     promoted: list[Fact] = []
     while facts := rules.promotions(event, now_ms, most - len(promoted), offering=offering):

@@ -57,7 +57,10 @@ def _fits(event: EventState, need: Need) -> bool:
 
 def could_ever_fit(event: EventState, need: Need) -> bool:
     """Whether the party would fit into the empty event."""
-    return all(event.pools[pool].capacity >= count for pool, count in need)
+    for pool, count in need:  # noqa: SIM110 - `all` is slower, and every order asks once an event is full
+        if event.pools[pool].capacity < count:
+            return False
+    return True
 
 
 def has_room(free: Mapping[str, int], need: Need) -> bool:
@@ -283,7 +286,8 @@ def _may_promote(event: EventState, now_ms: int) -> bool:
 def give_seats(event: EventState, after: Registration, now_ms: int, *, has_waited: bool = True) -> None:
     """Hold or confirm a registration whose tickets fit. An occurrence of a booking is always held at first,
     until the others have seats too."""
-    after.status = RegistrationStatus.CONFIRMED
+    if has_waited:  # a new registration begins as confirmed
+        after.status = RegistrationStatus.CONFIRMED
     ttl_s = first_hold_s(event, after, promoted=has_waited)
     if ttl_s is None and after.booking is not UNSET and not has_waited:
         ttl_s = limits.BOOKING_HOLD_S

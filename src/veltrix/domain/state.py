@@ -123,7 +123,7 @@ class EventState:
 
     def first_lapsed(self, now_ms: int) -> Registration | None:
         """The next order with a seat that waits in vain."""
-        return self.lapses.first_lapsed(self.registrations, now_ms) if self.lapses.are_possible else None
+        return self.lapses.first_lapsed(self.registrations, now_ms)
 
     @property
     def locked(self) -> frozenset[str]:

@@ -8,7 +8,7 @@ from veltrix.domain.event import EventSpec
 
 def offers_transfer(spec: EventSpec, now_ms: int) -> bool:
     transfer = spec.payment.transfer if spec.payment else None
-    if transfer is None or not transfer.offered(now_ms, spec.starts_ms()):
+    if transfer is None or (transfer.ends_days and not transfer.offered(now_ms, spec.starts_ms())):
         return False
     return not spec.transfers_in_time or now_ms + limits.TRANSFER_TAKES_MS <= _needed_ms(spec, now_ms)
 

@@ -111,7 +111,7 @@ def _codes_have_uses_left(event: EventState, order: Registration) -> bool:
 def promotions(event: EventState, now_ms: int, most: int, *, offering: bool) -> list[Fact]:
     """The waitlist's next facts. Lapsed seats leave it first, so that they block nobody."""
     is_running = event.event.status in (EventStatus.OPEN, EventStatus.CLOSED)
-    if is_running and (order := event.first_lapsed(now_ms)):
+    if is_running and event.lapses.are_possible and (order := event.first_lapsed(now_ms)):
         return [_leave_waitlist(event, order, now_ms)]
     return seating.promotions(
         event,

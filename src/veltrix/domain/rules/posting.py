@@ -30,7 +30,7 @@ def complete_fact(version: int, event: EventState, fact: Fact, now_ms: int) -> N
     after = fact.registration
     if after is None:
         return
-    if after.hold_deadline_ms and version >= Fix.ONE_ADMISSION.since and event.lapses.are_possible:
+    if event.lapses.are_possible and after.hold_deadline_ms and version >= Fix.ONE_ADMISSION.since:
         limit_holds(event, after, now_ms)
     spec, before = event.event.spec, event.registrations.get(after.id)
     if event.occupancy is not None:

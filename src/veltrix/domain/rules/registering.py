@@ -98,8 +98,9 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
     if context.event.has_slots or body.slots is not UNSET:
         timed = with_chosen_slots(context, body)
         body, slot_refusal = (body, timed) if isinstance(timed, Decided) else (timed, None)
+    closed = closed_refusal(context)
     refusal = (
-        (None if _is_added_while_closed(context, body) else closed_refusal(context))
+        (None if closed and _is_added_while_closed(context, body) else closed)
         or code_refusal(context, body)
         or invitation_refusal(context, body)
         or form_refusal(context, body.form_version)
