@@ -56,7 +56,7 @@ class LateJoin:
     """When a ticket gained its place after its order was placed, and the keys of the days that remained."""
 
     at_ms: int
-    days: tuple[str, ...]
+    days: tuple[str, ...] = ()
 
 
 class PaymentState(StrEnum):
