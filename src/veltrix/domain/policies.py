@@ -82,7 +82,7 @@ OVERRIDES: Final[dict[SalesChannel, frozenset[Policy]]] = {
     SalesChannel.ORGANIZER: _CONDITIONS_OF_SALE | {Policy.BEGUN_SLOT, Policy.PAST_PERIOD},
     SalesChannel.WAITLIST: _CONDITIONS_OF_SALE,
     SalesChannel.RESERVATION: _CONDITIONS_OF_SALE | {Policy.BEGUN_SLOT, Policy.LATE_JOINER_PRICE},
-    SalesChannel.PASS: frozenset({Policy.CATEGORY_WINDOW, Policy.ACCESS_CODE}),
+    SalesChannel.PASS: frozenset({Policy.CATEGORY_WINDOW, Policy.WITHDRAWAL, Policy.ACCESS_CODE}),
     SalesChannel.REBOOKING: _CONDITIONS_OF_SALE | {Policy.OPEN_SALE, Policy.TICKET_LIMITS},
 }
 
