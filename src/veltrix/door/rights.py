@@ -35,12 +35,15 @@ class DoorRights:
         """Whether one of the lists is for a ticket, given with its add-ons. Unlike a check-in, this holds
         for cancelled tickets and days too, whose buyers come for refunds."""
         categories = [seat.category for seat in seats]
-        slot_days = {slot.row.day for seat in seats if (slot := find_slot(spec, seat.slot))}
+        rows = [slot.row for seat in seats if (slot := find_slot(spec, seat.slot))]
+        slot_days = {row.day for row in rows}
         has_entry_time = bool(seats[0].slot)
 
         def is_on(key: str) -> bool:
             if spec.day(key):
                 return key in slot_days or (not has_entry_time and spec.day_admits(key, categories))
+            if rows and any(row.key == key for row in spec.slot_rows):  # rows can share a category
+                return any(row.key == key for row in rows)
             check_in_list = spec.check_in_list(key)
             return check_in_list is not None and check_in_list.admits(categories)
 

@@ -137,3 +137,20 @@ async def test_a_type_that_is_taken_off_sale_is_not_sold_until_it_is_put_back(ru
             )
             assert ("dinner" in await main.offers()) == bool(await main.sell("dinner")) == is_sold
             assert await main.sell("presale")
+
+
+async def test_a_workshops_link_handles_no_other_workshop_of_the_same_price():
+    """Such workshops share a category, and differ only in their slots."""
+    categories = [ticket("std"), ticket("class", addon_to=["std"])]
+    slots = {"minutes": 30, "count": 1, "capacity": 5, "categories": ["class"]}
+    programme = [{"time": "14:00", "title": key, "slots": slots | {"key": key}} for key in ("fiddle", "harp")]
+    times = {"starts_at": DAYS["starts_at"], "ends_at": DAYS["ends_at"]}
+    async with a_console() as (house, _, _):
+        event, main = await a_box_office(house, categories=categories, programme=programme, **times)
+        helper = await Cashier.join(house, event, lists=["fiddle"])
+        assert await helper.offers() == ["std", "class"]
+        for slot, is_allowed in ("fiddle/1", True), ("harp/1", False):
+            sale = {"n.std": "1", "n.class": "1", "slot.class": slot, "action": "at_door"}
+            assert await helper.post("", sale) == is_allowed, slot
+            assert await main.post("", sale)
+            assert await helper.refund(re.findall("<code>(.+)</code>", main.page.text)[0]) == is_allowed
