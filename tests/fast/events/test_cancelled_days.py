@@ -94,3 +94,24 @@ def test_a_late_payment_brings_back_no_ticket_for_a_cancelled_day():
     partition.ask(CancelDay("day-2"), event)
     assert partition.ask(RecordPayment(held.id, held.person, 3000), event).facts
     assert partition.registration(held.id).status == "expired"
+
+
+async def test_the_impact_of_a_day_includes_its_time_slots():
+    """The preview names the amount that the cancellation then refunds."""
+    workshop = {"key": "workshop", "addon_to": [], "pools": ["main"], "price": {"amount_minor": 1000}}
+    slots = {"minutes": 30, "count": 1, "capacity": 5, "categories": ["workshop"]}
+    programme = [
+        {"day": day, "time": "20:00", "title": key, "slots": slots | {"key": key}}
+        for day, key in ((1, "fiddle"), (2, "banjo"))
+    ]
+    addons = [{"category": "workshop", "slot": slot} for slot in ("fiddle/1", "banjo/1")]
+    async with a_house() as house:
+        await house.adopted()
+        event = await house.open_event(
+            **FESTIVAL | {"categories": [*FESTIVAL["categories"], workshop], "programme": programme}
+        )
+        body = person("Ada") | {"seats": [{"category": "pass", "timed_addons": addons}]}
+        ada = (await house.register(event, body)).json()["registration"]
+        await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 7000})
+        impact = (await house.organizer.get(f"/v1/events/{event}/days/day-2/impact")).json()
+    assert impact["refund_minor"] == 2500 + 1000

@@ -26,7 +26,8 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import ACTIVE, Registration
 from veltrix.domain.rules.events import with_changed_day
 from veltrix.domain.slots.cancelled_days import seats_on_refunded_days
-from veltrix.domain.slots.schedule import attends_day
+from veltrix.domain.slots.schedule import attends_day, seats_in_slots
+from veltrix.domain.slots.timetable import find_slot
 from veltrix.domain.statement import if_changed, remaining_days_minor, statement_of
 from veltrix.events.operations import load_own_event
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
@@ -263,7 +264,9 @@ def _count(impact: DayImpact, event: Event, day: Day, registration: Registration
     impact.people += len(everyone(registration, NoticeKind.DAY_CANCELLED))
     impact.paid_elsewhere += registration.has_paid_elsewhere()
     spec = event.spec.with_days(day if other.key == day.key else other for other in event.spec.days)
-    numbers = seats_on_refunded_days(spec, registration)
+    slots = (find_slot(event.spec, seat.slot) for seat in registration.seats)
+    day_slots = {slot.key for slot in slots if slot and slot.row.day == day.key}
+    numbers = seats_on_refunded_days(spec, registration) | seats_in_slots(registration, day_slots)
     in_full = {
         seat.number: seat.price_minor
         for seat in registration.seats
