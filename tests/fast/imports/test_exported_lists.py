@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.support.house import a_house, person
-from tests.support.imports.files import send
+from tests.support.imports.files import preview, report_of, send
 from tests.support.imports.sheets import XLSX
 
 EVENT = {
@@ -111,3 +111,24 @@ async def test_the_name_of_an_uploaded_file_does_not_make_a_row_invalid():
             house, event, "name,email,categories,answers.permit\nAda,a@example.org,std,a.pdf"
         )
     assert row["result"] == "accepted", row
+
+
+@pytest.mark.parametrize("language", ["en", "de", "fr"])
+@pytest.mark.parametrize("by", ["registration", "seat"])
+async def test_a_readable_export_keeps_unpaid_orders_and_bills_no_settled_one(by, language):
+    """The organizer keeps the suggested columns, and says that people without a remark paid elsewhere."""
+    ticket = {"key": "std", "price": {"amount_minor": 4000, "currency": "EUR"}}
+    async with a_house() as house:
+        await house.adopted()
+        event, copy = [
+            await house.open_event(slug=slug, categories=[ticket], payment={"at_door": True})
+            for slug in ("first", "copy")
+        ]
+        await send(house, event, "Name,Email,Paid\nAda,a@example.org,yes\nBo,b@example.org,no\n")
+        path = f"/v1/events/{event}/export?format=readable&by={by}"
+        exported = (await house.organizer.get(path, headers={"accept-language": language})).content
+        _, job = await preview(house, copy, exported, XLSX, arrangement="paid_elsewhere")
+        settled, unpaid = await report_of(house, job)
+    assert settled["person"]["arrangement"] in ("paid_elsewhere", "free"), settled
+    assert unpaid["result"] == settled["result"], unpaid
+    assert not unpaid["person"].get("arrangement"), unpaid
