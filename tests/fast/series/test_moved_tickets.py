@@ -5,6 +5,7 @@ from random import Random
 
 import pytest
 
+from tests.support.clock import wall_clock
 from tests.support.house import a_house, person
 from tests.support.series.date_changes import registration
 from tests.support.series.passes import act
@@ -28,11 +29,6 @@ DIET = {"key": "diet", "label": "Diet", "required": True, "scope": "seat"}
 
 def seeds(quick, full):
     return [pytest.param(seed, marks=[pytest.mark.slow] * (seed >= quick)) for seed in range(full)]
-
-
-def skip_to(house, moment_ms):
-    now_ms, skipped_ms = house.clock.now_ms, moment_ms - house.clock.now_ms()
-    house.clock.now_ms = lambda: now_ms() + skipped_ms
 
 
 async def move(house, link, event):
@@ -82,7 +78,7 @@ async def test_moving_does_not_change_what_returning_refunds(seed):
                 categories = [ticket_type("std", random.choice([3000, 4000, 5000]))]
                 await change_event(house, event, categories=categories, **random_terms(random))
         first_ms = (await house.ledger.event(events[0])).event.spec.starts_ms()
-        skip_to(house, first_ms - random.choice([3, 50, 200, 900]) * 3_600_000)
+        wall_clock.move_to(first_ms - random.choice([3, 50, 200, 900]) * 3_600_000)
         for target in targets:
             moves = accepted(await as_staff(house, moves, "other-dates", event=target))["link"]
         indexes = random.sample(range(count), count)
@@ -99,7 +95,7 @@ async def test_refund_deadlines_of_the_purchase_count_from_the_new_date():
         for event in events[0], events[2]:
             await change_event(house, event, refund_steps=[{"hours": 24, "percent": 50}])
         link = await move(house, link, events[2])
-        skip_to(house, (await house.ledger.event(events[1])).event.spec.starts_ms())
+        wall_clock.move_to((await house.ledger.event(events[1])).event.spec.starts_ms())
         assert await refunds_of_returning(house, link, [0]) == [(4000, 0)]
 
 

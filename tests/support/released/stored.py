@@ -251,6 +251,12 @@ NEW_IN_TEMPLATES = Corrected(
 )
 CORRECTED = [
     NEW_IN_TEMPLATES,
+    Corrected(
+        "Staff may move an order to a date that its buyer already has.",
+        r"/v1/registrations/reg_\w+/other-dates.*",
+        r"items\[\]",
+        None,
+    ),
     *(
         Corrected(
             "A refund that came back vanished from the list.", r"/v1/events/\w+/payments\?.*", *difference
