@@ -284,7 +284,7 @@ class BookingLookup:
         return record
 
     async def settle_after_payment(self, paid: Registration, shares: Iterable[DecidedCommand]) -> None:
-        """Make an unconfirmed booking due once all shares of a payment are recorded. One that was released is
+        """Make an unfinished booking due once all shares of a payment are recorded. One that was released is
         opened again if the payment has reinstated occurrences, so that it ends with all or none."""
         organizer = (await self._event_cache.find(paid.event)).event.organizer
         confirmed = {
@@ -294,7 +294,8 @@ class BookingLookup:
         }
         while paid.booking is not UNSET and (record := await self._bookings.get(organizer, paid.booking)):
             booking = record.value
-            if booking.stage is BookingStage.CONFIRMED or not (record.document.due_ms or confirmed):
+            is_final = booking.stage is BookingStage.CONFIRMED and not booking.announced
+            if is_final or not (record.document.due_ms or confirmed):
                 return
             stage = BookingStage.RELEASING if booking.stage is BookingStage.RELEASED else booking.stage
             booking = replace(booking, stage=stage, paid=sorted({*booking.paid, *confirmed}))

@@ -56,8 +56,9 @@ class Booking(msgspec.Struct):
     A booking that found no room, or was abandoned, is either `retried` by another one for the same request,
     or has the events that were `sold_out` as its final result.
 
-    `paid` has the registrations that a payment confirmed before the booking was confirmed.
-    `payment_requested`: the mail that asks to pay is queued.
+    `paid` has the registrations that a payment has confirmed. `payment_requested`: the mail that asks to pay
+    is queued. A bank transfer can arrive in parts: `announced` has the registrations of such a booking whose
+    confirmation is queued.
     """
 
     dates: list[BookingEntry]
@@ -69,6 +70,7 @@ class Booking(msgspec.Struct):
     sold_out: list[str] = []
     paid: list[str] = []
     payment_requested: bool = False
+    announced: list[str] = []
 
     def registrations(self) -> list[BookingEntry]:
         """The entries that have a registration."""

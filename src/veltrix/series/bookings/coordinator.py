@@ -27,7 +27,7 @@ from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.bookings import awaits_payment, is_held_until_paid, is_incomplete
 from veltrix.domain.notices import payment_request_ms
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.registration import PaymentMethod, Registration, RegistrationStatus, Source
+from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus, Source
 from veltrix.domain.rules.billing import wished_order
 from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.stalls import WorkKind
@@ -140,11 +140,16 @@ class BookingCoordinator:
             if booking.stage is stage:
                 break
         confirms = booking.stage is BookingStage.CONFIRMED and booking.stage is not record.value.stage
-        notifies = confirms or booking.payment_requested != record.value.payment_requested
-        if notifies:  # before saving, so that a crash cannot lose the mail
-            await self._mails.notify_booked(record.document.organizer, record.id, booking)
+        if booking.announced:
+            booking.announced = sorted({*booking.announced, *booking.paid})
+            confirms = booking.announced != record.value.announced
+        requests_payment = booking.payment_requested != record.value.payment_requested
+        if requests_payment:  # before saving, so that a crash cannot lose the mails
+            await self._mails.request_payment(record.document.organizer, record.id, booking)
+        if confirms:
+            await self._mails.notify_confirmed(record.document.organizer, record.id, booking)
         changed = await self.records.change(record, booking, due_ms=due_ms)
-        if notifies:
+        if requests_payment or confirms:
             await self._invoices.issue_wished(booking.dates[0].registration)
         return changed or await self.reload(record)
 
@@ -247,6 +252,8 @@ class BookingCoordinator:
                 record, registration, ConfirmHold(registration.id)
             ):
                 return now_ms + _RETRY_MS
+            elif registration.status in ACTIVE:
+                booking.announced.append(registration.id)
         if deadlines_ms:
             booking.payment_requested = True
             return min(now_ms + _TRANSFER_CHECK_MS, *deadlines_ms)

@@ -86,9 +86,25 @@ class BookingMails:
         self._deliverability = deliverability
         self._mailer = mailer
 
-    async def notify_booked(self, organizer: str, booking_id: str, booking: Booking) -> None:
-        """Send the payment request if the booking is unpaid, else the confirmation, each once. A
-        confirmed booking of one occurrence gets the ordinary confirmation instead."""
+    async def request_payment(self, organizer: str, booking_id: str, booking: Booking) -> None:
+        """Send the payment request once, unless the booking is paid."""
+        booked = await self._active_dates(booking)
+        if any(is_held_until_paid(registration) for registration, _ in booked):
+            once = f"{booking_id} held"
+            await self._send(organizer, booked, self._payment_request_mail, once, NoticeKind.HELD)
+
+    async def notify_confirmed(self, organizer: str, booking_id: str, booking: Booking) -> None:
+        """Send the confirmation of the dates that wait for no payment, once for each part of a bank transfer.
+        A booking of one occurrence gets the ordinary confirmation instead."""
+        booked = [pair for pair in await self._active_dates(booking) if not is_held_until_paid(pair[0])]
+        if booked and len(booking.dates) > _SINGLE:
+            # More dates may have been paid since the booking was checked.
+            confirmed = {*booking.announced, *(registration.id for registration, _ in booked)}
+            once = f"{booking_id} dates {len(confirmed)}" if booking.announced else f"{booking_id} dates"
+            await self._send(organizer, booked, self._confirmation_mail, once, NoticeKind.CONFIRMED)
+
+    async def _active_dates(self, booking: Booking) -> BookedRegistrations:
+        """The active registrations that the buyer still holds, for dates that take place."""
         loaded = [await self._queries.registration(occurrence.registration) for occurrence in booking.dates]
         registrations = [
             registration
@@ -101,21 +117,10 @@ class BookingMails:
             for registration in registrations
             if await is_same_person(self._vault, registrations[0], registration)
         ]
-        unpaid = [registration for registration in registrations if is_held_until_paid(registration)]
-        if not registrations or (not unpaid and len(booking.dates) <= _SINGLE):
-            return
         specs = [
             (await self._event_cache.find(registration.event)).event.spec for registration in registrations
         ]
-        booked = sorted(zip(registrations, specs, strict=True), key=lambda pair: pair[1].starts_ms())
-        if unpaid:
-            await self._send(
-                organizer, booked, self._payment_request_mail, f"{booking_id} held", NoticeKind.HELD
-            )
-        else:
-            await self._send(
-                organizer, booked, self._confirmation_mail, f"{booking_id} dates", NoticeKind.CONFIRMED
-            )
+        return sorted(zip(registrations, specs, strict=True), key=lambda pair: pair[1].starts_ms())
 
     async def notify_released(
         self, organizer: str, booking_id: str, registrations: Sequence[Registration]

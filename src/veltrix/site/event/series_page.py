@@ -406,6 +406,11 @@ class SeriesPages:
         view = None if occurrence.left_out else await self._load_event(occurrence)
         return view if view is not None and view.event.status is not EventStatus.DRAFT else None
 
+    def forget(self, events: Sequence[str]) -> None:
+        """Drop cached events that have proved to be outdated."""
+        for event in events:
+            self._event_cache.pop(event, None)
+
     async def _load_event(self, occurrence: Occurrence) -> EventView | None:
         """The event of an occurrence, cached for a second because many visitors open the page
         concurrently."""

@@ -149,10 +149,20 @@ class BookingPages:
                 values["again"] = "yes"  # this notice already asks for confirmation
                 feedback = Feedback(409, "sent_before")
             elif problem.code == "dates_refused" and problem.errors:
-                reasons = (form_error(fault, self._pages.language(request)) for fault in problem.errors)
-                feedback = Feedback(409, obstacle=" ".join(reasons))
+                feedback = await self._explain_refusal(request, values, problem)
             return await self._render(request, values, feedback)
         return await self._redirect_to_order(request, values, booking)
+
+    async def _explain_refusal(
+        self, request: HttpRequest, values: dict[str, str], problem: Problem
+    ) -> Feedback:
+        """Offer the dates at their new prices if they are still available, or else name the refused ones."""
+        self._series_pages.forget(chosen_events(values))
+        basket, _ = await self._basket(request, values)
+        if not (basket.obstacle or basket.is_as_shown):
+            return Feedback(409, "several_changed")
+        reasons = (form_error(fault, self._pages.language(request)) for fault in problem.errors)
+        return Feedback(409, obstacle=" ".join(reasons))
 
     async def _objection(self, request: HttpRequest, values: dict[str, str]) -> Feedback | None:
         """Why the visitor must see the form again before anything is booked."""

@@ -39,6 +39,13 @@ def subjects(house):
     return [mail["subject"].partition(":")[0] for _, mail in mails(house)]
 
 
+def calendar_sizes(house):
+    """The number of confirmed dates in each calendar file that was mailed."""
+    parts = (part for _, mail in mails(house) for part in mail.walk())
+    calendars = (part.get_content() for part in parts if part.get_content_type() == "text/calendar")
+    return sorted(calendar.count("STATUS:CONFIRMED") for calendar in calendars)
+
+
 async def test_page_mail_and_invoice_ask_for_one_transfer():
     """The dates have no other payment method."""
     async with a_school() as house:
@@ -88,6 +95,25 @@ def test_paid_dates_are_confirmed_and_unpaid_dates_expire(hours, euros, expected
         await asyncio.sleep(60)
         assert await statuses(house, events) == expected
         assert sorted(subjects(house)) == sorted([REQUEST, *mailed])
+
+    simulate(scenario)
+
+
+@pytest.mark.parametrize("hours", [3, DEADLINE_HOURS + 1])
+def test_each_part_of_a_transfer_is_followed_by_the_confirmation_of_its_dates(hours):
+    """A paid date may take place before the others are paid, in time or after they have expired."""
+
+    async def scenario(platform):
+        house = platform.house
+        events, _, reference = await held_dates(house)
+        await Desk(house, events[0]).send(f"{reference};25,00")
+        await asyncio.sleep(60)
+        assert calendar_sizes(house) == [1]
+        await platform.wait_hours(hours)
+        await Desk(house, events[0]).send(f"{reference};50,00")
+        await asyncio.sleep(60)
+        assert await statuses(house, events) == ["confirmed"] * 3
+        assert calendar_sizes(house) == [1, 3]
 
     simulate(scenario)
 

@@ -168,6 +168,21 @@ async def test_a_price_that_rises_after_the_page_checked_it_books_nothing(monkey
         assert (await submit(house, path, refused.text)).status_code == 303
 
 
+async def test_a_buyer_who_just_misses_the_early_price_sees_the_new_total(monkeypatch):
+    """The cached dates still have the last early ticket."""
+    early = STANDARD | {"key": "early", "pools": ["main", "early"], "price": {"amount_minor": 1500}}
+    pools = [{"key": "main", "capacity": 9}, {"key": "early", "capacity": 1}]
+    async with a_house() as house:
+        path, _ = await three_dates(house, pools=pools, categories=[early, STANDARD | {"after": "early"}])
+        monkeypatch.setattr("veltrix.site.event.series_page._CACHE_TTL_S", 60)
+        faster, slower = [await details_page(house, path, {"n.early": 1}) for _ in range(2)]
+        await submit(house, path, faster, {"email": "bo@example.org"})
+        refused = await submit(house, path, slower)
+        assert "Total €60.00" in words_on(refused.text)
+        assert "prices have changed" in words_on(refused.text)
+        assert (await submit(house, path, refused.text)).status_code == 303
+
+
 @pytest.mark.parametrize("opens_map", [False, True])
 async def test_a_subscriber_gets_the_same_seat_on_every_date(opens_map):
     """Row A is taken on one date, and row B on another."""
