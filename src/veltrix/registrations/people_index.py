@@ -241,7 +241,7 @@ class PeopleIndex:
             await self._catch_up(event, index)
         elif index.loading is not None:
             await asyncio.wait([index.loading], timeout=limits.SEARCH_WAIT_S)
-            complete = index.loading.done()
+            complete = index.loading.done() and not index.loading.cancelled()
             if complete:
                 index.loading.result()  # re-raises the load's error
         return index, complete
@@ -254,8 +254,8 @@ class PeopleIndex:
             index.loading = asyncio.create_task(self._load(event, index), name="people/load")
             while len(self._events) > self._events_max:
                 _, oldest = self._events.popitem(last=False)
-                if oldest.loading is not None:
-                    oldest.loading.cancel()
+                if oldest.loading is not None:  # requests may still be waiting for it
+                    asyncio.get_running_loop().call_later(limits.SEARCH_WAIT_S, oldest.loading.cancel)
         self._events.move_to_end(event)
         return index
 

@@ -1,5 +1,7 @@
 """Searching people by whatever is remembered of them."""
 
+import asyncio
+
 import pytest
 
 from tests.support.house import a_house, person
@@ -276,3 +278,12 @@ async def test_people_whose_mail_came_back_are_found():
         assert await found(house, event, "", mail="returned") == ["Ada"]
         summary = (await house.organizer.get(f"/v1/events/{event}/summary")).json()
         assert summary["returned_mails"] == 1
+
+
+async def test_concurrent_searches_in_more_events_than_are_cached_all_succeed():
+    """An index that is evicted while it loads still answers the request that waits for it."""
+    async with a_house() as house:
+        events = [await house.open_event() for _ in range(3)]
+        index = PeopleIndex(house.ledger, house.vault, events_max=1)
+        guest_lists = await asyncio.gather(*map(index.guest_list, events))
+        assert [guests.complete for guests in guest_lists] == [True] * 3
