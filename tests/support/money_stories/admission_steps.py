@@ -2,6 +2,7 @@
 
 import re
 from datetime import timedelta
+from urllib.parse import urlencode
 
 from tests.support.money_stories.player import DRAW_DAYS, Actor, Player
 from tests.support.money_stories.previews import amount_in, compare
@@ -17,13 +18,17 @@ async def order_party(player: Player, choose: Chooser):
     event, name = player.events[0], choose(player.world.unused_names()[:1])
     require(not event.cancelled)
     tickets, method = choose(PARTIES).split(), choose(["online", "transfer", "transfer", "at_door"])
-    with_invoice = choose.chance(3)
+    with_invoice, entry_time = choose.chance(3), player.entry_time(choose)
     buyer = player.world.add_person(name)
     buyer.purchase.invoice_requested = with_invoice
-    query = "&".join(f"n.{key}={tickets.count(key)}" for key in dict.fromkeys(tickets))
+    query = urlencode({f"n.{key}": tickets.count(key) for key in tickets} | entry_time)
     page = await player.request(buyer, "GET", f"/e/{event.id}?{query}&step=details")
     player.say(f"{buyer} orders {', '.join(tickets)}, to pay {method}{', with an invoice' * with_invoice}.")
-    body = {"contact": buyer.contact, "payment": method, "seats": [{"category": key} for key in tickets]}
+    body = {
+        "contact": buyer.contact,
+        "payment": method,
+        "seats": [{"category": key} | entry_time for key in tickets],
+    }
     body |= {"invoice": buyer.company} if with_invoice else {}
     response = await player.act(buyer, f"/v1/events/{event.id}/registrations", body)
     if not response.ok:
@@ -57,9 +62,7 @@ async def await_draw(player: Player, _choose: Chooser):
 async def add_seats(player: Player, _choose: Chooser):
     require(_with_status(player, "waitlisted"))
     player.say("The organizer adds seats for the waitlist.")
-    await player.act(
-        None, f"/v1/events/{player.events[0].id}", {"pools": [{"key": "room", "capacity": 99}]}, "PATCH"
-    )
+    await player.act(None, f"/v1/events/{player.events[0].id}", player.capacity_settings(99), "PATCH")
 
 
 async def pass_week(player: Player, _choose: Chooser):

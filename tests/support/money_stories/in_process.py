@@ -13,7 +13,7 @@ from tests.payment_doubles.stripe import StripeDouble
 from tests.support.clock import wall_clock
 from tests.support.house import House, quick
 from tests.support.money_stories.transport import Response, Transport
-from tests.support.notification.stage import stores_of
+from tests.support.notification.stage import NoPoster
 from veltrix.adapters.memory import MemoryLog, MemoryMailbox
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
@@ -21,6 +21,7 @@ from veltrix.domain import limits
 from veltrix.lab.simulator.loop import SimulatedLoop
 from veltrix.notification.config import NotificationConfig
 from veltrix.notification.service import NotificationService
+from veltrix.notification.stores import NotificationStores
 
 START = datetime(2031, 3, 4, 10, tzinfo=UTC)
 """Day and month of 4 March can be mistaken for those of 3 April, where stories continue."""
@@ -93,7 +94,9 @@ class InProcess:
             queries=house.ledger,
             feed=house.feed,
             vault=house.vault,
-            stores=stores_of(house.notices),
+            stores=NotificationStores(
+                house.notification_settings, house.notices, house.notices, NoPoster(), b"t" * 32
+            ),
             mail=[self._mailbox],
             clock=clock,
             entropy=house.entropy,

@@ -14,6 +14,8 @@ from datetime import UTC, datetime, timedelta
 from enum import StrEnum
 
 from tests.support.money_stories.player import (
+    LIMITED_PRICE,
+    LIMITED_USES,
     LINK,
     ORDER_LINK,
     PASS_PRICE,
@@ -58,6 +60,8 @@ class Law(StrEnum):
     PREVIEWS = "an action moves exactly the amount that its preview showed"
     RETURNS = "only a buyer's return reprices, and it raises neither total nor amount due"
     VISITS = "a pass's visits are conserved"
+    PLACES = "each seat and each place in a slot is free, or has one ticket"
+    CODES = "a code pays for no more tickets than it has uses"
     DISPUTES = "a chargeback is booked as the provider has it, and never refunded"
     BALANCE = "the provider's balance equals the books'"
 
@@ -347,6 +351,26 @@ def _may_be_forfeited(player: Player, visits: list[Registration]) -> int:
     return sum(player.occurrence_start(visit.event) < deadline for visit in cancelled)
 
 
+def places_have_one_ticket(player: Player) -> Violations:
+    for event in (event for event in player.occurrences if not event.cancelled):
+        orders = [entry for entry in player.snapshot.registrations if entry.event is event]
+        spots = [ticket.get("spot") for order in orders for ticket in order.tickets]
+        if "seats" in player.setup.venue and len(set(spots) - {None}) < len(spots):
+            yield Violation(Law.PLACES, "a ticket has no seat of its own", f"{event}: {spots}")
+        booked = Counter(seat.get("slot") for order in orders for seat in order.seats)
+        for slot in player.snapshot.slots.get(event, ()):
+            count = booked[slot["key"]]
+            if count != slot["taken"] or count > (0 if slot["cancelled"] else slot["capacity"]):
+                yield Violation(Law.PLACES, "a slot is overbooked or miscounted", f"{count} in {slot}")
+
+
+def codes_keep_their_limit(player: Player) -> Violations:
+    """Wherever the tickets have been transferred or rebooked to."""
+    tickets = [ticket for entry in player.snapshot.registrations for ticket in entry.tickets]
+    if (count := sum(ticket["price"]["amount_minor"] == LIMITED_PRICE for ticket in tickets)) > LIMITED_USES:
+        yield Violation(Law.CODES, "a code is used too often", f"{count} tickets")
+
+
 def paid_elsewhere_is_not_ours(player: Player) -> Violations:
     """It is not charged again, wherever the ticket goes. The other laws see to it that it is neither counted
     nor refunded, because the world has no such money."""
@@ -403,6 +427,8 @@ STANDING_LAWS = (
     chargebacks_follow_the_provider,
     nobody_sees_others,
     visits_are_conserved,
+    places_have_one_ticket,
+    codes_keep_their_limit,
     paid_elsewhere_is_not_ours,
 )
 

@@ -14,7 +14,6 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import reduce
-from itertools import chain
 from types import CodeType
 
 from tests.support.money_stories.in_process import run_in_process
@@ -22,7 +21,8 @@ from tests.support.money_stories.laws import Law
 from tests.support.money_stories.story import Story, play
 from tests.support.simulator.mutants.planting import Patch
 
-SEEDS_SEARCHED = range(1, 501)
+SEEDS_SEARCHED = 500
+"""From a bug's present seed on."""
 
 
 @dataclass(frozen=True)
@@ -203,6 +203,22 @@ MUTANTS = (
             "    after.card = UNSET\n    contact_tickets = {",
         ),
     ),
+    MoneyMutant(
+        "only new orders get seats",
+        Law.PLACES,
+        1013,
+        Patch(
+            "veltrix.domain.rules.spots.assigning",
+            "if occupancy and tickets:",
+            "if occupancy and tickets and not before:",
+        ),
+    ),
+    MoneyMutant(
+        "a rebooking frees its code",
+        Law.CODES,
+        1309,
+        Patch("veltrix.domain.codes", "if seat.rebooked]", "if False]"),
+    ),
 )
 
 
@@ -241,6 +257,6 @@ def _code_of(qualified_name: str, code: CodeType) -> CodeType:
 
 if __name__ == "__main__":
     for mutant in MUTANTS:
-        seeds = chain([mutant.seed], SEEDS_SEARCHED)
+        seeds = range(mutant.seed, mutant.seed + SEEDS_SEARCHED)
         seed = next((seed for seed in seeds if mutant.is_found_in(mutant.story(seed))), None)
         sys.stdout.write(f"{mutant.name}: {seed}\n")

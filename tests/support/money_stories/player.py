@@ -7,6 +7,7 @@ import json
 import re
 import uuid
 from collections import Counter
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from random import Random
@@ -22,6 +23,11 @@ TICKETS, ADDONS = ("std", "vip", "kid"), ("meal", "parking")
 REFUND_PERCENT = {"100 % refund": 100, "50 % refund": 50, "no refund terms": 0, "not returnable": 0}
 REFUND_HOURS = 24
 DISCOUNT_CODE = "SPRING-SALE"
+LIMITED_CODE, LIMITED_USES, LIMITED_PRICE = "FIRST-TWO", 2, 1111
+"""No other discount gives this price."""
+VENUE_FEATURES = ("seats", "slots", "limited code", "box office")
+HALL_SEATS, SLOT_CAPACITY, TOUR_PRICE = 6, 4, 1200
+SLOTS = {"entry": ("entry/1", "entry/2"), "tour": ("tour/1", "tour/2")}
 OCCURRENCES = 3
 DAYS = 7
 ADMISSIONS = ("open", "open", "approval", "draw", "waitlist")
@@ -47,7 +53,8 @@ class ServerError(Exception):
 @dataclass(frozen=True)
 class Setup:
     """`kind` is event, series, course or pass. `terms` is a key of `REFUND_PERCENT`. `admission` is one of
-    `ADMISSIONS` in stories that also have quantity discounts, late joiners and grace periods."""
+    `ADMISSIONS` in stories that also have quantity discounts, late joiners and grace periods. `venue` has
+    some of `VENUE_FEATURES`."""
 
     kind: str
     terms: str
@@ -55,12 +62,14 @@ class Setup:
     transfer_days: int
     has_days: bool = False
     admission: str = ""
+    venue: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         return (
             f"{self.kind}{' with days' * self.has_days}, {self.terms}, starts in {self.starts_in_days} days, "
             f"{self.transfer_days} days for bank transfers"
             f"{f', admission: {self.admission}' * bool(self.admission)}"
+            f"{''.join(f', {feature}' for feature in self.venue)}"
         )
 
 
@@ -147,6 +156,10 @@ class Player:
 
     def say(self, line: str) -> None:
         self.lines.append(line)
+
+    def entry_time(self, choose: Callable[[Iterable[str]], str]) -> Json:
+        """The field that a new ticket needs in a story with slots."""
+        return {"slot": choose(SLOTS["entry"])} if "slots" in self.setup.venue else {}
 
     # Requests
 
@@ -290,7 +303,7 @@ class Player:
         self.say(f"-- The organizer has an account at {self.world.provider.name.title()}.")
         await self.require("PUT", "/v1/payment-account", self.world.provider.account)
         await self.require("PUT", "/v1/invoice-details", SELLER)
-        first = (await self.require("POST", "/v1/events", self._event_body())).json["id"]
+        first = (await self.require("POST", "/v1/events", self._with_venue(self._event_body()))).json["id"]
         await self.require("POST", f"/v1/events/{first}/open")
         if self.setup.kind == "event":
             self.events = [Event(first, "the event")]
@@ -338,6 +351,36 @@ class Player:
             "returning": self.setup.terms != "not returnable",
             "refund_steps": [{"hours": REFUND_HOURS, "percent": percent}] if percent else [],
         } | self._admission_settings()
+
+    def _with_venue(self, event: Json) -> Json:
+        if "limited code" in self.setup.venue:
+            code = {"code": LIMITED_CODE, "uses": LIMITED_USES, "categories": ["std"], "locks": False}
+            event["access_codes"].append(code | {"discount": {"price_minor": LIMITED_PRICE}})
+        if "slots" in self.setup.venue:
+            tour = {"key": "tour", "price": {"amount_minor": TOUR_PRICE}, "tax_percent": 7, "addon_to": []}
+            event["categories"].append(tour | {"pools": ["room"]})
+            row = {"minutes": 30, "count": 2, "capacity": SLOT_CAPACITY} | (
+                {"day": "day-2"} if self.setup.has_days else {}
+            )
+            event["programme"] = [
+                {"time": time, "title": key, "slots": row | {"key": key, "categories": categories}}
+                for key, time, categories in (("entry", "19:00", TICKETS), ("tour", "20:00", ["tour"]))
+            ]
+        if "seats" in self.setup.venue:
+            event |= self.capacity_settings(min(HALL_SEATS, event["pools"][0]["capacity"]))
+            for category in event["categories"]:
+                category["pools"] = ["extras" if "addon_to" in category else "room"]
+        return event
+
+    def capacity_settings(self, seats: int) -> Json:
+        room = {"key": "room", "capacity": seats}
+        if "seats" not in self.setup.venue:
+            return {"pools": [room]}
+        return {
+            "pools": [room, {"key": "extras", "capacity": 99}],
+            "hall": f"[room]\nA: 1-{seats}",
+            "choose_spots": True,
+        }
 
     def _admission_settings(self) -> Json:
         if not self.setup.admission:

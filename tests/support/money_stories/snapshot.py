@@ -86,6 +86,7 @@ class Snapshot:
     online: Counter[str] = field(default_factory=Counter)
     journal: list[Json] = field(default_factory=list)
     orders: dict[str, Json] = field(default_factory=dict)
+    slots: dict[Event, list[Json]] = field(default_factory=dict)
 
     def of(self, purchase: Purchase) -> list[Registration]:
         return [entry for entry in self.registrations if entry.holder.purchase is purchase]
@@ -155,6 +156,8 @@ async def read_snapshot(
         snapshot.registrations += [
             Registration(data, event, world.named(data["contact"]["name"])) for data in listed
         ]
+        if any("slot" in seat for data in listed for seat in data["seats"]):
+            snapshot.slots[event] = (await read(f"{path}/slots"))["items"]
         if listed and world.cards:
             await _read_online_payments(read, snapshot, event)
         if listed and world.bank.incoming:

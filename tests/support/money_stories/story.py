@@ -6,7 +6,7 @@ import sys
 import traceback
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from random import Random
 
 from tests.support.money_stories import (
@@ -17,9 +17,17 @@ from tests.support.money_stories import (
     previews,
     provider_steps,
     ticket_steps,
+    venue_steps,
 )
 from tests.support.money_stories.laws import Law, Violation
-from tests.support.money_stories.player import ADMISSIONS, REFUND_PERCENT, Player, ServerError, Setup
+from tests.support.money_stories.player import (
+    ADMISSIONS,
+    REFUND_PERCENT,
+    VENUE_FEATURES,
+    Player,
+    ServerError,
+    Setup,
+)
 from tests.support.money_stories.snapshot import UnreadableError
 from tests.support.money_stories.steps import Action, Chooser, Impossible, Step
 from tests.support.money_stories.transport import Transport
@@ -122,6 +130,16 @@ LATE_PAYER_WEIGHTS: dict[Action, float] = {
     admission_steps.pass_week: 25,
     admission_steps.release_overdue: 60,
 }
+VENUE_WEIGHTS: dict[Action, float] = {
+    venue_steps.change_seat: 5,
+    venue_steps.change_entry_time: 5,
+    venue_steps.book_tour: 8,
+    venue_steps.cancel_slot: 4,
+    venue_steps.order_with_limited_code: 6,
+}
+FIRST_VENUE_SEED = 1000
+"""From here on, a story has each of `VENUE_FEATURES` with a chance of one half. Lower seeds keep their
+stories, because planted bugs depend on them."""
 THEMES = {
     "holders": ("transfer", "rebook", "buy_parking", "cancel_parking", "ask_for_invoice"),
     "refunds": ("pay_online", "cancel", "fail_refund", "handle_failed_refund", "rebook", "decide"),
@@ -143,6 +161,7 @@ ACTIONS = {
         *ADMISSION_WEIGHTS,
         *BOOKS_WEIGHTS,
         *BOX_OFFICE_WEIGHTS,
+        *VENUE_WEIGHTS,
         ticket_steps.move_in,
         LAST_STEP,
     )
@@ -174,6 +193,14 @@ class Story:
 
 
 def setup_of(seed: int) -> Setup:
+    setup, random = _setup_without_venue(seed), Random(f"venue {seed}")
+    if seed < FIRST_VENUE_SEED:
+        return setup
+    possible = (name for name in VENUE_FEATURES if (name, setup.admission) != ("slots", "draw"))
+    return replace(setup, venue=tuple(name for name in possible if random.random() < 0.5))
+
+
+def _setup_without_venue(seed: int) -> Setup:
     random = Random(f"setup {seed}")
     kind, terms = random.choice(KINDS), random.choice(["100 % refund", "50 % refund", *REFUND_PERCENT])
     starts_soon = random.random() < (0.5 if kind == "pass" else 0.1)
@@ -230,9 +257,13 @@ def _draw(random: Random, story: Story) -> Iterator[tuple[Action, Chooser]]:
     weights |= ADMISSION_WEIGHTS if story.setup.admission else {}
     weights |= LATE_PAYER_WEIGHTS if story.setup.admission and story.seed % 11 == 6 else {}
     weights |= BOOKS_WEIGHTS if story.seed in BOOKS_SEEDS else {}
-    weights |= BOX_OFFICE_WEIGHTS if story.seed in BOX_OFFICE_SEEDS else {}
+    weights |= (
+        BOX_OFFICE_WEIGHTS if story.seed in BOX_OFFICE_SEEDS or "box office" in story.setup.venue else {}
+    )
+    weights |= VENUE_WEIGHTS if story.setup.venue else {}
     if story.seed % MOVE_IN_EVERY == 0:
         yield ticket_steps.move_in, Chooser(random)
+    yield venue_steps.order_with_limited_code, Chooser(random)
     yield admission_steps.order_party if story.setup.admission else ticket_steps.order, Chooser(random)
     for action in random.choices(list(weights), list(weights.values()), k=DRAWS_MAX):
         if len(story.steps) < length:

@@ -32,13 +32,15 @@ async def order(player: Player, choose: Chooser):
         count = choose([1, 1, 1, 2, 2]) if kind == "series" else len(player.events)
         events, basket = player.events[:count], choose(BASKETS)
     methods = ["online"]
-    methods += ["at_door"] * (kind != "pass") + ["transfer"] * (kind != "series" or len(events) == 1)
+    by_transfer = kind != "series" or len(events) == 1 or bool(player.setup.venue)
+    methods += ["at_door"] * (kind != "pass") + ["transfer"] * by_transfer
     method = choose(methods)
     with_invoice, with_code = choose.chance(3), kind in ("event", "series") and choose.chance(6)
+    entry_time = {} if kind == "pass" else player.entry_time(choose)
 
     buyer = player.world.add_person(name)
     buyer.purchase.invoice_requested = with_invoice
-    seats = _seats_of(basket)
+    seats = [seat | entry_time for seat in _seats_of(basket)]
     dates: list[Json] = [{"event": event.id, "seats": seats} for event in events]
     if with_code:
         dates[0]["access_code"] = DISCOUNT_CODE
@@ -96,8 +98,9 @@ async def add_meal(player: Player, choose: Chooser):
 async def add_ticket(player: Player, choose: Chooser):
     require(player.setup.kind != "pass")
     actor = choose(actor for actor in player.organizer() if actor.registration.tickets)
+    body = {"category": "kid"} | player.entry_time(choose)
     player.say(f"{actor} adds a kid ticket.")
-    await player.act(None, f"{actor.path}/seats", {"category": "kid"})
+    await player.act(None, f"{actor.path}/seats", body)
 
 
 async def change_ticket(player: Player, choose: Chooser):
@@ -249,8 +252,9 @@ async def book_visit(player: Player, choose: Chooser):
     actor = _pass_holder(player, choose)
     require(actor.registration.data["status"] == "confirmed" and actor.registration.data["card"]["left"])
     event = choose(event for event in player.occurrences if not event.cancelled)
+    body = {"event": event.id} | player.entry_time(choose)
     player.say(f"{actor} books a visit at {event}.")
-    await player.act(actor.person, f"{actor.path}/visits", {"event": event.id})
+    await player.act(actor.person, f"{actor.path}/visits", body)
 
 
 async def withdraw(player: Player, choose: Chooser):

@@ -1,0 +1,67 @@
+"""Steps with reserved seats, time slots and a limited code."""
+
+from tests.support.money_stories.player import HALL_SEATS, LIMITED_CODE, SLOTS, Actor, Player
+from tests.support.money_stories.snapshot import Json
+from tests.support.money_stories.steps import Chooser, require
+from tests.support.money_stories.ticket_steps import PURCHASES_MAX
+
+
+def _holder_and_ticket(player: Player, choose: Chooser) -> tuple[Actor, Json]:
+    actors = player.organizer() if choose.chance(4) else player.holders()
+    actor = choose(
+        actor
+        for actor in actors
+        if actor.registration.tickets and actor.registration.event in player.occurrences
+    )
+    return actor, choose(actor.registration.tickets, lambda seat: seat["category"])
+
+
+async def change_seat(player: Player, choose: Chooser):
+    require("seats" in player.setup.venue)
+    (actor, ticket), spot = _holder_and_ticket(player, choose), f"/A/{choose(range(HALL_SEATS)) + 1}"
+    player.say(f"{actor} moves a {ticket['category']} ticket to seat {spot}.")
+    await player.act(
+        actor.person, f"{actor.path}/spots", {"seats": [{"seat": ticket["number"], "spot": spot}]}
+    )
+
+
+async def change_entry_time(player: Player, choose: Chooser):
+    require("slots" in player.setup.venue)
+    actor, ticket = _holder_and_ticket(player, choose)
+    slot = choose(slot for slot in SLOTS["entry"] if slot != ticket["slot"])
+    player.say(f"{actor} moves a {ticket['category']} ticket to {slot}.")
+    body = {"seat": ticket["number"], "category": ticket["category"], "slot": slot}
+    await player.act(actor.person, f"{actor.path}/move", body)
+
+
+async def book_tour(player: Player, choose: Chooser):
+    require("slots" in player.setup.venue and player.setup.kind != "pass")
+    (actor, ticket), slot = _holder_and_ticket(player, choose), choose(SLOTS["tour"])
+    player.say(f"{actor} adds {slot} to a {ticket['category']} ticket.")
+    await player.act(
+        actor.person, f"{actor.path}/addons", {"seat": ticket["number"], "category": "tour", "slot": slot}
+    )
+
+
+async def cancel_slot(player: Player, choose: Chooser):
+    registration = choose(
+        (entry for entry in player.snapshot.registrations if entry.seats), lambda entry: entry.holder
+    )
+    slot = choose(seat["slot"] for seat in registration.seats if "slot" in seat)
+    for purchase in player.world.purchases:
+        purchase.parking_payer = None
+    player.say(f"The organizer cancels {slot} at {registration.event}.")
+    await player.act(None, f"/v1/events/{registration.event.id}/slots/cancel", {"slots": [slot]})
+
+
+async def order_with_limited_code(player: Player, choose: Chooser):
+    """Always for the first date, because each date counts its own uses."""
+    require("limited code" in player.setup.venue and player.setup.kind in ("event", "series"))
+    require(len(player.world.purchases) < PURCHASES_MAX)
+    name, count = choose(player.world.unused_names()[:1]), choose([1, 2])
+    seats = [{"category": "std"} | player.entry_time(choose)] * count
+    method = choose(["online", "transfer", "at_door"])
+    buyer = player.world.add_person(name)
+    player.say(f"{buyer} orders {count} std with the limited code, to pay {method}.")
+    body = {"contact": buyer.contact, "seats": seats, "payment": method, "access_code": LIMITED_CODE}
+    await player.act(buyer, f"/v1/events/{player.events[0].id}/registrations", body)
