@@ -266,10 +266,9 @@ def _waitlist_refusal(context: Context, body: Register) -> Decided | None:
 
 
 def _bank_transfer_refusal(context: Context, body: Register, registration: Registration) -> Decided | None:
-    """Registrants cannot pay the add-ons of a visit by bank transfer; under earlier rules, no booking
-    either, except that of a whole course."""
+    """Under earlier rules, registrants cannot pay a booking by bank transfer, except a whole course."""
     payment = registration.payment
-    may_transfer = body.course or (body.booking and context.has(Fix.BOOKING_BY_TRANSFER))
+    may_transfer = body.course or context.has(Fix.BOOKING_BY_TRANSFER)
     if not context.by_registrant or may_transfer or payment is UNSET:
         return None
     if payment.method is PaymentMethod.TRANSFER and registration.total_minor() > 0:

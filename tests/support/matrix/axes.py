@@ -1,0 +1,202 @@
+"""The three lists from which the matrix is generated. They are plain data, and need no running platform."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from enum import StrEnum, auto
+
+from tests.support.matrix.sales import (
+    BEFORE_EVENT,
+    DAYS,
+    FIRST_DAY,
+    NEXT_STEP,
+    PARTY_SIZE,
+    SLOT_DELAY,
+    SLOT_LENGTH,
+    TESTED,
+    Json,
+    Sale,
+    category,
+)
+
+CODE, CODE_USES = "SPRING-FAIR", 5
+FILE_QUESTION = "permit"
+UPLOAD = "the uploaded file"
+"""Stands for the answer that an upload returns."""
+BILLING_ADDRESS = {
+    "name": "Example Ltd",
+    "street": "2 Road",
+    "postal_code": "10115",
+    "city": "Berlin",
+    "country": "DE",
+}
+
+
+class Way(StrEnum):
+    """How somebody gets a ticket or an extra."""
+
+    CHECKOUT = auto()
+    INVITATION = auto()
+    ORGANIZER_ADDS = auto()
+    ALREADY_PAID = auto()
+    IMPORT = auto()
+    IMPORTED_EXPORT = auto()
+    BOX_OFFICE = auto()
+    APPROVAL = auto()
+    APPROVAL_AFTER_DECLINING = auto()
+    WAITLIST = auto()
+    DRAW = auto()
+    DRAW_CONFIRMED_LATE = auto()
+    LATE_PAYMENT = auto()
+    ADDED_GUEST = auto()
+    COMPANION = auto()
+    CHANGE_OF_TYPE = auto()
+    ADDED_EXTRA = auto()
+    TICKET_TRANSFER = auto()
+    SEVERAL_DATES = auto()
+    PASS = auto()
+    CHANGE_OF_DATE = auto()
+    CHANGE_OF_DATE_BY_STAFF = auto()
+
+
+APPROVALS = (Way.APPROVAL, Way.APPROVAL_AFTER_DECLINING)
+DRAWS = (Way.DRAW, Way.DRAW_CONFIRMED_LATE)
+DATE_CHANGES = (Way.CHANGE_OF_DATE, Way.CHANGE_OF_DATE_BY_STAFF)
+SERIES_WAYS = (Way.SEVERAL_DATES, Way.PASS, *DATE_CHANGES)
+WAITING_WAYS = (*APPROVALS, Way.WAITLIST, *DRAWS, Way.LATE_PAYMENT)
+"""The order is placed before the interlude, and gets its places afterwards."""
+AMENDING_WAYS = (Way.ADDED_GUEST, Way.COMPANION, Way.CHANGE_OF_TYPE)
+"""A paid order for an ordinary ticket gains a tested one."""
+HOLDING_WAYS = (Way.ADDED_EXTRA, Way.TICKET_TRANSFER)
+"""The tickets are paid before the interlude, and keep their places."""
+
+
+def _extra(key: str, price_minor: int) -> Json:
+    return category(key, price_minor, pools=["extras"], addon_to=[])
+
+
+def _slots(key: str, category_key: str) -> Json:
+    row = {"key": key, "minutes": SLOT_LENGTH.seconds // 60, "count": 3, "capacity": 9}
+    start = DAYS[FIRST_DAY] + SLOT_DELAY - SLOT_LENGTH
+    return {"time": f"{start:%H:%M}", "title": key, "slots": row | {"categories": [category_key]}}
+
+
+def _question(key: str, kind: str, version: int = 1) -> Json:
+    question = {"key": key, "label": key, "kind": kind, "scope": "seat", "categories": [TESTED]}
+    return {"form": {"version": version, "questions": [question | {"required": True}]}}
+
+
+_APPOINTMENT = Sale(
+    event={"categories": [_extra("tour", 900)], "programme": [_slots("tour", "tour")]},
+    seat={"timed_addons": [{"category": "tour", "slot": "tour/2"}]},
+)
+_DAY_TICKET = Sale(ticket_type={"days": (FIRST_DAY,)})
+
+FEATURE_GROUPS: tuple[dict[str, Sale], ...] = (
+    {
+        "single day": Sale(days=(FIRST_DAY,)),
+        "day ticket": _DAY_TICKET,
+        "day ticket in a mixed party": _DAY_TICKET | Sale(mixed_party=True),
+        "entry time": Sale(event={"programme": [_slots("entry", TESTED)]}, seat={"slot": "entry/2"}),
+        "appointment": _APPOINTMENT,
+    },
+    {"seats": Sale(event={"hall": "[room]\nA-C: 1-8", "choose_spots": True}, seat={"spot": "/C/{}"})},
+    {"extra": Sale(event={"categories": [_extra("meal", 1500)]}, seat={"addons": ["meal"]})},
+    {"question": Sale(event=_question("diet", "text"), seat={"answers": {"diet": "vegan"}})},
+    {"file": Sale(event=_question(FILE_QUESTION, "file"), seat={"answers": {FILE_QUESTION: UPLOAD}})},
+    {
+        "second ticket cheaper": Sale(event={"quantity_discounts": [{"min_tickets": 2, "percent": 50}]}),
+        "group discount": Sale(
+            event={"quantity_discounts": [{"min_tickets": 2, "percent": 10, "all_tickets": True}]}
+        ),
+    },
+    {
+        "limited code": Sale(
+            event={"access_codes": [{"code": CODE, "uses": CODE_USES, "discount": {"percent": 25}}]},
+            order={"access_code": CODE},
+        ),
+        "required code": Sale(
+            event={"access_codes": [{"code": CODE, "uses": CODE_USES}]}, order={"access_code": CODE}
+        ),
+    },
+    {"late joiners": Sale(event={"prorated": True})},
+    {
+        "early bird": Sale(
+            event={
+                "pools": [{"key": "early", "capacity": 9}],
+                "categories": [category(NEXT_STEP, 5400, after=TESTED)],
+            },
+            ticket_type={"pools": ["early"]},
+        ),
+        "chosen price": Sale(ticket_type={"minimum_minor": 1200}, seat={"price_minor": 3600}),
+    },
+    {
+        "bank transfer": Sale(order={"payment": "transfer"}),
+        "online payment": Sale(event={"payment": {"online": {"minutes": 600}}}, order={"payment": "online"}),
+    },
+    {"invoice": Sale(order={"invoice": BILLING_ADDRESS})},
+)
+"""The features of one group are alternatives, so a combination takes at most one of them."""
+FEATURES = {name: sale for group in FEATURE_GROUPS for name, sale in group.items()}
+
+WAY_SETTINGS: dict[Way, Sale] = {
+    **dict.fromkeys(APPROVALS, Sale(event={"needs_approval": True})),
+    **dict.fromkeys(DRAWS, Sale(event={"draw": {"beacon": False}})),
+    **dict.fromkeys(SERIES_WAYS, FEATURES["single day"]),
+    **dict.fromkeys(AMENDING_WAYS, Sale(mixed_party=True)),
+    Way.WAITLIST: Sale(event={"waitlist": {"size": 9}}, quota=PARTY_SIZE),
+    Way.LATE_PAYMENT: FEATURES["bank transfer"],
+    Way.ADDED_EXTRA: FEATURES["extra"] | Sale(mixed_party=False),
+    Way.ALREADY_PAID: Sale(order={"paid": True}, seat={"price_minor": 4800}),
+    Way.TICKET_TRANSFER: Sale(event={"passing_on": True}),
+}
+
+
+@dataclass(frozen=True)
+class Interlude:
+    """What happens between the beginning of a way and its end, which is at `until`. The organizer applies
+    `change` to the event, which has had `plan` from the start. An interlude with `only_with` needs one of
+    those features, and is impossible with those in `not_with`."""
+
+    change: Sale = field(default_factory=Sale)
+    plan: Sale = field(default_factory=Sale)
+    until: datetime = BEFORE_EVENT
+    cancels_day: bool = False
+    cancels_slot: bool = False
+    only_with: tuple[str, ...] = ()
+    not_with: tuple[str, ...] = ()
+
+    def fits(self, features: tuple[str, ...]) -> bool:
+        has_needed = not self.only_with or any(name in features for name in self.only_with)
+        return has_needed and not any(name in features for name in self.not_with)
+
+
+_SLOT_FEATURES = ("entry time", "appointment")
+_CLOSED = {"closes_at": (BEFORE_EVENT - timedelta(1)).isoformat()}
+
+INTERLUDES = {
+    "nothing": Interlude(),
+    "day passes": Interlude(until=DAYS[FIRST_DAY] + timedelta(2)),
+    "day is cancelled": Interlude(cancels_day=True),
+    "slot begins": Interlude(
+        until=DAYS[FIRST_DAY] + SLOT_DELAY + timedelta(minutes=5), only_with=_SLOT_FEATURES
+    ),
+    "slot is cancelled": Interlude(cancels_slot=True, only_with=_SLOT_FEATURES),
+    "price rises": Interlude(Sale(ticket_type={"price": {"amount_minor": 7200}})),
+    "terms worsen": Interlude(Sale(event={"refund_steps": ({"hours": 24, "percent": 30},)})),
+    "places run out": Interlude(Sale(quota=0)),
+    "price step sells out": Interlude(
+        Sale(event={"pools": [{"key": "early", "capacity": 0}]}), only_with=("early bird",)
+    ),
+    "sale ends": Interlude(Sale(event={"windows": [_CLOSED]})),
+    "presale ends": Interlude(plan=Sale(ticket_type=_CLOSED)),
+    "type is withdrawn": Interlude(Sale(ticket_type=_CLOSED)),
+    "type is hidden": Interlude(Sale(ticket_type={"hidden": True, "needs_code": True})),
+    "order limit falls": Interlude(
+        Sale(event={"seats_per_registration": 1}), not_with=("second ticket cheaper", "group discount")
+    ),
+    "personal limit falls": Interlude(Sale(event={"seats_per_person": 1})),
+    "invitation is required": Interlude(Sale(event={"invited_only": True})),
+    "question is added": Interlude(Sale(event=_question("club", "text", version=2))),
+}

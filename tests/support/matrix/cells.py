@@ -1,0 +1,80 @@
+"""The cells of the matrix, and which of them a run plays."""
+
+from dataclasses import dataclass
+from datetime import timedelta
+from functools import cached_property, reduce
+from operator import or_
+from random import Random
+
+from tests.support.matrix.axes import (
+    DRAWS,
+    FEATURE_GROUPS,
+    FEATURES,
+    INTERLUDES,
+    SERIES_WAYS,
+    WAY_SETTINGS,
+    Interlude,
+    Way,
+)
+from tests.support.matrix.sales import BASE, Sale
+
+MAIN_INTERLUDES = ("nothing", "day passes", "day is cancelled")
+"""Even a sample plays these with every way and every feature."""
+FIXED_COMBINATIONS = (("second ticket cheaper", "limited code", "late joiners"), ("extra", "bank transfer"))
+DRAW_DELAY = timedelta(minutes=20)
+"""From the interlude until a draw closes."""
+_SHARING_WAYS = [way for way in Way if way not in (*DRAWS, *SERIES_WAYS)]
+"""These can be set up with every feature."""
+COMBINATIONS, COMBINATIONS_IN_FULL = 1, 10
+
+
+@dataclass(frozen=True)
+class Cell:
+    way: Way
+    features: tuple[str, ...]
+    interlude_name: str
+
+    def __str__(self) -> str:
+        return f"{self.way} | {', '.join(self.features) or 'no feature'} | {self.interlude_name}"
+
+    @property
+    def interlude(self) -> Interlude:
+        return INTERLUDES[self.interlude_name]
+
+    @cached_property
+    def before(self) -> Sale:
+        parts = [*(FEATURES[name] for name in self.features), WAY_SETTINGS.get(self.way, Sale())]
+        if self.way in DRAWS:
+            parts.append(Sale(event={"draw": {"closes_at": (self.interlude.until + DRAW_DELAY).isoformat()}}))
+        return reduce(or_, parts, BASE | self.interlude.plan)
+
+    @cached_property
+    def after(self) -> Sale:
+        return self.before | self.interlude.change
+
+
+def cells_of(way: Way, *, full: bool, seed: int = 0) -> list[Cell]:
+    return [cell for interlude in INTERLUDES for cell in _cells_with(way, interlude, full=full, seed=seed)]
+
+
+def _cells_with(way: Way, interlude: str, *, full: bool, seed: int) -> list[Cell]:
+    """Single features and random combinations. In a sample, the ways share the features of a minor
+    interlude among them, so that all pairs still occur."""
+    needed = INTERLUDES[interlude].only_with
+    features = list(needed or FEATURES)
+    if not (full or needed or interlude in MAIN_INTERLUDES):
+        features = features[_SHARING_WAYS.index(way) :: len(_SHARING_WAYS)] if way in _SHARING_WAYS else []
+    selections = [(), *((name,) for name in features)]
+    if full or interlude in MAIN_INTERLUDES:
+        selections += FIXED_COMBINATIONS
+    random = Random(f"{way} {interlude} {seed}")
+    selections += [_combination(random) for _ in range(COMBINATIONS_IN_FULL if full else COMBINATIONS)]
+    return [
+        Cell(way, names, interlude)
+        for names in dict.fromkeys(selections)
+        if INTERLUDES[interlude].fits(names)
+    ]
+
+
+def _combination(random: Random) -> tuple[str, ...]:
+    return tuple(random.choice(list(group)) for group in FEATURE_GROUPS if random.random() < 0.5)

@@ -1,0 +1,174 @@
+"""Compares orders, mails, invoices, refunds and the door with the model's outcome."""
+
+import re
+from datetime import UTC, datetime
+from decimal import Decimal
+
+from tests.support.matrix.axes import BILLING_ADDRESS, CODE, CODE_USES, DATE_CHANGES, UPLOAD, Way
+from tests.support.matrix.model import Outcome
+from tests.support.matrix.sales import (
+    DAY_LENGTH,
+    DAYS,
+    FIRST_DAY,
+    SECOND_DAY,
+    SLOT_DELAY,
+    Json,
+    extras_of,
+    select,
+)
+from tests.support.matrix.shop import PDF, Mail, RefusedError, Shop, expect
+from tests.support.money_stories.snapshot import ACTIVE, signed_total
+
+
+def places_of(*orders: Json) -> list[Json]:
+    """The tickets and extras that have a place."""
+    seats = (seat for order in orders if order["status"] in ACTIVE for seat in order["seats"])
+    return [seat for seat in seats if seat["status"] in ("active", "held")]
+
+
+def tickets_of(order: Json) -> list[Json]:
+    return [seat for seat in places_of(order) if "addon_to" not in seat]
+
+
+def amount(name: str, *orders: Json) -> int:
+    return sum(order.get("payment", {}).get(f"{name}_minor", 0) for order in orders)
+
+
+def _names(seats: list[Json]) -> list[str]:
+    return sorted(" ".join(select(seat, "category", "slot").values()) for seat in seats)
+
+
+def check_refusal(shop: Shop, before: list[Json], orders: list[Json], mails: list[Mail]) -> None:
+    """Nothing is given out or charged. An order that waits in vain ends with a mail."""
+    expect("places", _names(places_of(*orders)), _names(places_of(*before)))
+    active, were_active = ([order for order in group if places_of(order)] for group in (orders, before))
+    expect(
+        "the orders are the same",
+        [order["id"] for order in active] == [order["id"] for order in were_active],
+        True,
+    )
+    expect("the total", amount("total", *active), amount("total", *were_active))
+    if shop.cell.way is Way.LATE_PAYMENT:
+        expect("the refund of the late payment", amount("refund", *orders), amount("paid", *orders))
+    has_room = shop.sale.quota and not shop.sale.is_step_sold_out
+    if shop.cell.way in (Way.WAITLIST, Way.DRAW) and has_room and len(shop.sale.days) > 1:
+        expect("the status", [order["status"] for order in orders], ["cancelled"])
+        expect("a mail says so", any("cancelled" in mail.text for mail in mails), True)
+
+
+async def check_order(shop: Shop, order: Json, outcome: Outcome) -> None:
+    wanted = [part for ticket in outcome.tickets for part in (ticket.seat, *extras_of(ticket.seat))]
+    expect("places", _names(places_of(order)), _names(wanted))
+    expect("the total", amount("total", order), outcome.total_minor)
+    if "hall" in shop.sale.event:
+        spots = {seat.get("spot") for seat in tickets_of(order)} - {None}
+        expect("the number of reserved seats", len(spots), len(outcome.tickets))
+    for seat, ticket in zip(tickets_of(order), outcome.tickets, strict=True):
+        if "spot" in ticket.seat:
+            expect("the reserved seat", seat["spot"], ticket.seat["spot"])
+    if "form" in shop.sale.event:
+        await _check_answers(shop, order, outcome)
+    if "access_codes" in shop.sale.event:
+        await _check_code_uses(shop, order, outcome)
+
+
+async def _check_answers(shop: Shop, order: Json, outcome: Outcome) -> None:
+    path = f"/v1/registrations/{order['id']}"
+    view = await shop.get(path)
+    for seat, ticket in zip(tickets_of(view["registration"]), outcome.tickets, strict=True):
+        answers = ticket.seat.get("answers", {})
+        expect("answered questions", sorted(seat["answers"]), sorted(answers))
+        for question, answer in answers.items():
+            if answer == UPLOAD:
+                file = await shop.client.request(
+                    "GET", f"{path}/answer-file?question={question}&seat={seat['number']}"
+                )
+                expect("the file", file.content, PDF)
+            else:
+                expect("the answer", seat["answers"][question], answer)
+        missing = [
+            entry["question"] for entry in view.get("missing_answers", ()) if entry["seat"] == seat["number"]
+        ]
+        expect("missing answers", sorted(missing), sorted(ticket.missing_answers))
+
+
+async def _check_code_uses(shop: Shop, order: Json, outcome: Outcome) -> None:
+    event = shop.events[1] if shop.cell.way in DATE_CHANGES else order["event"]
+    code = await shop.post(f"/v1/events/{event}/codes", {"code": CODE}, public=True)
+    expect(
+        "uses of the code",
+        CODE_USES - code["seats_left"],
+        sum(ticket.uses_code for ticket in outcome.tickets),
+    )
+
+
+def check_mailed_amounts(orders: list[Json], mails: list[Mail]) -> None:
+    """The latest mail asks for exactly what is due, and names no other total."""
+    expect("a mail is sent", bool(mails), True)
+
+    def mailed(label: str) -> set[int]:
+        return {
+            int(Decimal(euros) * 100)
+            for euros in re.findall(rf"(?:{label}) €(\d+(?:\.\d+)?)", mails[-1].text)
+        }
+
+    due = amount("due", *orders)
+    expect("the mail asks for", mailed(r"[Tt]o pay[\w ]*:|Please transfer"), {due} if due > 0 else set())
+    expect("other totals in the mail", mailed("Total:") - {amount("total", *orders)}, set())
+
+
+def check_mailed_times(shop: Shop, outcome: Outcome, mails: list[Mail]) -> datetime | None:
+    """The latest mail names only the tickets' times. Returns the last ticket's next one."""
+    text = mails[-1].text
+    times = re.findall(r"(\d+) Apr\w*(?: 2031)?, (\d\d):(\d\d) to \d", text) + re.findall(
+        r"DTSTART:203104(..)T(..)(..)", text
+    )
+    for hour, minute, days in re.findall(r"(\d\d):(\d\d) to \S+\s+April: ([\d, ]+)", text):
+        times += [(day, hour, minute) for day in days.split(",")]
+    mailed = {datetime(2031, 4, *map(int, time), tzinfo=UTC) for time in times}
+    valid = {start for ticket in outcome.tickets for start in ticket.starts}
+    valid |= {DAYS[FIRST_DAY] + SLOT_DELAY for ticket in outcome.tickets if "timed_addons" in ticket.seat}
+    if shop.cell.way in (Way.SEVERAL_DATES, *DATE_CHANGES):
+        valid |= {start + (DAYS[SECOND_DAY] - DAYS[FIRST_DAY]) for start in valid}
+    expect("other times in the mail", sorted(map(str, mailed - valid)), [])
+    coming = [start for start in outcome.tickets[-1].starts if start + DAY_LENGTH > shop.cell.interlude.until]
+    expect("times that the mail omits", [str(start) for start in coming[:1] if start not in mailed], [])
+    return min(coming, default=None)
+
+
+async def check_invoice(shop: Shop, orders: list[Json], *, was_requested: bool) -> None:
+    path = f"/v1/registrations/{orders[0]['id']}"
+    if was_requested:
+        documents = await shop.get(f"{path}/invoices")
+    else:
+        body = {"buyer": BILLING_ADDRESS}
+        if shop.cell.way is Way.TICKET_TRANSFER:
+            body |= select((await shop.get(path))["former_holders"][0], "order")
+        documents = await shop.post(f"{path}/invoices", body)
+    expect("the invoiced amount", sum(map(signed_total, documents["items"])), amount("total", *orders))
+
+
+async def check_return(shop: Shop, own_path: str, order: Json, outcome: Outcome) -> None:
+    """The buyer returns the first ticket where they got it."""
+    ticket = tickets_of(order)[0]
+    if shop.cell.way is Way.BOX_OFFICE:
+        body = {"ticket": ticket["ticket"], "scan_id": shop.client.new_id()}
+        refund = (await shop.post(f"{shop.path}/door-refunds", body))["cash_minor"]
+    else:
+        await shop.post(f"{own_path}/cancel", {"seat": ticket["number"]}, public=True)
+        after = (await shop.get(f"/v1/registrations/{order['id']}?consistency=strong"))["registration"]
+        refund = (
+            outcome.total_minor
+            - amount("total", after)
+            - amount("undecided", after)
+            + amount("promised", after)
+        )
+    expect("the refund for a returned ticket", refund, outcome.refund_minor)
+
+
+async def door_admits(shop: Shop, code: str) -> bool:
+    try:
+        await shop.post(f"{shop.path}/check-ins", {"ticket": code, "scan_id": shop.client.new_id()})
+    except RefusedError:
+        return False
+    return True

@@ -1,0 +1,226 @@
+"""The one table of how ways differ from the checkout. A row is a product decision, never a fault."""
+
+from dataclasses import dataclass
+from enum import Enum, auto
+
+from tests.support.matrix.axes import (
+    AMENDING_WAYS,
+    APPROVALS,
+    DATE_CHANGES,
+    DRAWS,
+    HOLDING_WAYS,
+    SERIES_WAYS,
+    WAITING_WAYS,
+    Way,
+)
+
+
+class Policy(Enum):
+    """A reason for which the checkout refuses, and which a way may override. Facts, such as a cancelled day
+    or a lack of room, are not here, so that no row can override them."""
+
+    SALE_PERIOD = auto()
+    TYPE_SALE_PERIOD = auto()
+    WITHDRAWN_TYPE = auto()
+    HIDDEN_TYPE = auto()
+    REQUIRED_CODE = auto()
+    ORDER_LIMIT = auto()
+    PERSONAL_LIMIT = auto()
+    INVITATION = auto()
+    REQUIRED_ANSWER = auto()
+    BEGUN_SLOT = auto()
+    PAST_PERIOD = auto()
+
+
+class Rule(Enum):
+    """A rule that a way has, and the checkout has not."""
+
+    KEEPS_LIST_PRICE = auto()
+    KEEPS_TERMS = auto()
+    DEDUCTS_REFUNDED_DAYS = auto()
+    PAYS_FOR_PAST_DAYS = auto()
+    STATED_PRICE = auto()
+    PREPAID = auto()
+    NO_CODE_FOR_NEW_TICKET = auto()
+    NO_DEARER_DATE = auto()
+    NEXT_PRICE_STEP = auto()
+    DROPS_LAPSED_PARTS = auto()
+    FORGETS_ANSWERS = auto()
+    RETURN_KEEPS_DISCOUNTS = auto()
+    LEAVES_FILES = auto()
+    BEST_SEATS = auto()
+
+
+@dataclass(frozen=True)
+class Lacks:
+    """The way's request has no such field. The API must refuse the field, and not ignore it."""
+
+    field: str
+
+
+@dataclass(frozen=True)
+class Excludes:
+    """The way cannot be set up with this feature or interlude. The API must refuse the set-up."""
+
+    name: str
+
+
+Difference = Policy | Rule | Lacks | Excludes
+
+_STAFF = (Way.ORGANIZER_ADDS, Way.ALREADY_PAID, Way.IMPORT, Way.IMPORTED_EXPORT, Way.ADDED_GUEST)
+_EARLIER_TICKETS = (*WAITING_WAYS, *HOLDING_WAYS, *DATE_CHANGES)
+_ON_SALE = (Policy.SALE_PERIOD, Policy.TYPE_SALE_PERIOD, Policy.WITHDRAWN_TYPE, Policy.HIDDEN_TYPE)
+
+EXCEPTIONS: tuple[tuple[str, tuple[Way, ...], tuple[Difference, ...]], ...] = (
+    (
+        "Organizers decide who comes, and may record a past visit.",
+        _STAFF,
+        (*_ON_SALE, Policy.INVITATION, Policy.REQUIRED_CODE, Policy.BEGUN_SLOT, Policy.PAST_PERIOD),
+    ),
+    (
+        "Organizers may enlarge an order beyond its limits.",
+        (Way.ADDED_GUEST,),
+        (Policy.ORDER_LIMIT, Policy.PERSONAL_LIMIT),
+    ),
+    ("An amount that was received is recorded as stated.", (Way.ALREADY_PAID,), (Rule.STATED_PRICE,)),
+    (
+        "The box office serves whoever stands there, also after the online sale.",
+        (Way.BOX_OFFICE,),
+        (
+            Policy.SALE_PERIOD,
+            Policy.TYPE_SALE_PERIOD,
+            Policy.INVITATION,
+            Policy.REQUIRED_CODE,
+            Policy.BEGUN_SLOT,
+        ),
+    ),
+    (
+        "The box office has no form to fill in. Answers and an invoice can follow on the order's page.",
+        (Way.BOX_OFFICE,),
+        (
+            Policy.REQUIRED_ANSWER,
+            *map(Lacks, ("answers", "access_code", "payment", "invoice", "price_minor")),
+        ),
+    ),
+    (
+        "An export lists people and their tickets, without their files or how they paid.",
+        (Way.IMPORTED_EXPORT,),
+        (Rule.LEAVES_FILES, *map(Lacks, ("access_code", "payment", "invoice", "price_minor"))),
+    ),
+    (
+        "The sales policy was met, and the price accepted, when the tickets were ordered.",
+        _EARLIER_TICKETS,
+        (
+            Policy.TYPE_SALE_PERIOD,
+            Policy.WITHDRAWN_TYPE,
+            Policy.HIDDEN_TYPE,
+            Policy.INVITATION,
+            Policy.ORDER_LIMIT,
+            Policy.REQUIRED_ANSWER,
+            Rule.KEEPS_LIST_PRICE,
+        ),
+    ),
+    (
+        "The end of the sale stops only further orders, entries, tickets and extras.",
+        (
+            *APPROVALS,
+            Way.WAITLIST,
+            Way.DRAW,
+            Way.LATE_PAYMENT,
+            Way.CHANGE_OF_TYPE,
+            Way.TICKET_TRANSFER,
+            *DATE_CHANGES,
+        ),
+        (Policy.SALE_PERIOD,),
+    ),
+    (
+        "An order keeps its refund terms, and never pays for a day that was refunded since.",
+        (*_EARLIER_TICKETS, *AMENDING_WAYS),
+        (Rule.KEEPS_TERMS, Rule.DEDUCTS_REFUNDED_DAYS),
+    ),
+    (
+        "Applicants and late payers asked in time, and pay the amount that they accepted.",
+        (*APPROVALS, Way.LATE_PAYMENT),
+        (Rule.PAYS_FOR_PAST_DAYS, Policy.BEGUN_SLOT),
+    ),
+    (
+        "The holder had a place on the days that are over.",
+        (*HOLDING_WAYS, Way.CHANGE_OF_TYPE),
+        (Rule.PAYS_FOR_PAST_DAYS,),
+    ),
+    (
+        "A new holder neither sees the buyer's answers, nor changes the buyer's prices.",
+        (Way.TICKET_TRANSFER,),
+        (Rule.FORGETS_ANSWERS, Rule.RETURN_KEEPS_DISCOUNTS),
+    ),
+    ("A transfer gives out no place.", (Way.TICKET_TRANSFER,), (Policy.BEGUN_SLOT, Policy.PAST_PERIOD)),
+    (
+        "The buyer is not there to choose again, so the order gets what can still be used.",
+        (*WAITING_WAYS, *HOLDING_WAYS),
+        (Rule.DROPS_LAPSED_PARTS,),
+    ),
+    (
+        "The price is settled, so a place of any price step will do.",
+        (*APPROVALS, Way.PASS, *DATE_CHANGES),
+        (Rule.NEXT_PRICE_STEP,),
+    ),
+    (
+        "Like the checkout's page, the box office goes on at the next price.",
+        (Way.BOX_OFFICE,),
+        (Rule.NEXT_PRICE_STEP,),
+    ),
+    ("No seat is kept for an order that waits.", (*APPROVALS, Way.WAITLIST, *DRAWS), (Rule.BEST_SEATS,)),
+    (
+        "The request names only a type and a slot. Seats, extras and answers have requests of their own.",
+        AMENDING_WAYS,
+        (Policy.REQUIRED_ANSWER, *map(Lacks, ("spot", "addons", "timed_addons", "answers", "price_minor"))),
+    ),
+    (
+        "A code counts for the tickets with which it was entered.",
+        (Way.ADDED_GUEST, Way.COMPANION),
+        (Rule.NO_CODE_FOR_NEW_TICKET,),
+    ),
+    ("A change of type admits nobody new.", (Way.CHANGE_OF_TYPE,), (Policy.ORDER_LIMIT, Policy.INVITATION)),
+    (
+        "The tickets have counted for their buyer all along.",
+        (Way.APPROVAL, Way.WAITLIST, Way.DRAW, Way.CHANGE_OF_TYPE, Way.ADDED_EXTRA, *DATE_CHANGES),
+        (Policy.PERSONAL_LIMIT,),
+    ),
+    ("Series and draws are public.", (*SERIES_WAYS, *DRAWS), (Excludes("invitation is required"),)),
+    (
+        "Price, code and answers were settled when the pass was bought.",
+        (Way.PASS,),
+        (
+            Rule.PREPAID,
+            Policy.TYPE_SALE_PERIOD,
+            Policy.HIDDEN_TYPE,
+            Policy.REQUIRED_CODE,
+            Policy.REQUIRED_ANSWER,
+            *map(Lacks, ("answers", "access_code", "invoice", "price_minor")),
+        ),
+    ),
+    (
+        "A change of date costs nothing, so it must not be an upgrade.",
+        (Way.CHANGE_OF_DATE,),
+        (Rule.NO_DEARER_DATE,),
+    ),
+    (
+        "Each date of a series has one day.",
+        SERIES_WAYS,
+        (Excludes("day ticket"), Excludes("day ticket in a mixed party")),
+    ),
+    (
+        "A draw allocates one set of places, before the event begins.",
+        DRAWS,
+        tuple(map(Excludes, ("entry time", "appointment", "early bird", "day passes"))),
+    ),
+)
+"""Each row has the reason, the ways, and what differs."""
+
+
+def differences_of(way: Way) -> set[Difference]:
+    return {difference for _, ways, differences in EXCEPTIONS if way in ways for difference in differences}
+
+
+def lacking_fields(differences: set[Difference]) -> list[str]:
+    return sorted(difference.field for difference in differences if isinstance(difference, Lacks))

@@ -1,0 +1,218 @@
+"""What a cell must give: the checkout's verdict and price, changed only by the declared exceptions.
+
+The model follows the organizers' manual, and imports nothing of Veltrix."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+from fractions import Fraction
+
+from tests.support.matrix.axes import AMENDING_WAYS, FILE_QUESTION, HOLDING_WAYS, Way
+from tests.support.matrix.cells import Cell
+from tests.support.matrix.exceptions import Difference, Excludes, Policy, Rule, lacking_fields
+from tests.support.matrix.sales import (
+    DAY_LENGTH,
+    DAYS,
+    FIRST_DAY,
+    NEXT_STEP,
+    ORDINARY,
+    SLOT_DELAY,
+    TESTED,
+    Json,
+    extras_of,
+    without,
+)
+
+
+@dataclass(frozen=True)
+class Ticket:
+    """`seat` is as in an order. `starts` are the times from which it admits, one for each of its days."""
+
+    seat: Json
+    price_minor: int
+    starts: tuple[datetime, ...]
+    uses_code: bool
+    missing_answers: frozenset[str]
+
+
+@dataclass(frozen=True)
+class Outcome:
+    """What the buyer has in the end, on each date. `refund_minor` is for returning the first ticket."""
+
+    tickets: tuple[Ticket, ...]
+    total_minor: int
+    refund_minor: int
+
+
+class Model:
+    def __init__(self, cell: Cell, differences: set[Difference]) -> None:
+        self._cell, self._differences = cell, differences
+        self._sale, self._interlude = cell.after, cell.interlude
+        self._order = without(cell.after.order, *lacking_fields(differences))
+
+    @property
+    def is_excluded(self) -> bool:
+        names = (*self._cell.features, self._cell.interlude_name)
+        return any(Excludes(name) in self._differences for name in names)
+
+    def outcome(self) -> Outcome | None:
+        """None if the way is refused, and so changes nothing."""
+        seats = self._requested_seats()
+        if self._is_refused(seats):
+            return None
+        usable = [self._usable_part(seat) for seat in seats]
+        if not any(usable) or (usable != seats and Rule.DROPS_LAPSED_PARTS not in self._differences):
+            return None
+        tickets = [self._ticket(seat) for seat in usable if seat]
+        # Tickets that the buyer did not give up still count for a quantity discount.
+        total = self._total(tickets, len(seats))
+        returned = total - self._total(tickets[1:], len(seats) - 1)
+        if Rule.RETURN_KEEPS_DISCOUNTS in self._differences:
+            returned = self._total(tickets[:1], len(seats))
+        terms = self._cell.before if Rule.KEEPS_TERMS in self._differences else self._sale
+        return Outcome(tuple(tickets), total, returned * terms.event["refund_steps"][0]["percent"] // 100)
+
+    def _requested_seats(self) -> list[Json]:
+        lacking = lacking_fields(self._differences)
+        if Rule.BEST_SEATS in self._differences:
+            lacking.append("spot")
+        if Rule.FORGETS_ANSWERS in self._differences:
+            lacking.append("answers")
+        seats = without(self._sale.party, *lacking)
+        if Rule.LEAVES_FILES in self._differences:
+            seats = without(seats, FILE_QUESTION)
+        return seats[:1] if self._cell.way is Way.PASS else seats
+
+    # Validity
+
+    @property
+    def _needs_next_step(self) -> bool:
+        return self._sale.is_step_sold_out and self._cell.way not in HOLDING_WAYS
+
+    def _is_refused(self, seats: list[Json]) -> bool:
+        sale = self._sale
+        has_ended = self._is_over(sale.days[-1]) and self._cell.way not in (*AMENDING_WAYS, *HOLDING_WAYS)
+        is_full = sale.quota < len(seats) and self._cell.way not in (*HOLDING_WAYS, Way.CHANGE_OF_TYPE)
+        is_full |= self._needs_next_step and Rule.NEXT_PRICE_STEP not in self._differences
+        is_dearer = _price(sale.ticket_type) > _price(self._cell.before.ticket_type)
+        if has_ended or is_full or (is_dearer and Rule.NO_DEARER_DATE in self._differences):
+            return True
+        needs_code = any("discount" not in code for code in sale.event.get("access_codes", ()))
+        violated = {
+            Policy.SALE_PERIOD: "windows" in sale.event,
+            Policy.TYPE_SALE_PERIOD: "closes_at" in self._interlude.plan.ticket_type,
+            Policy.WITHDRAWN_TYPE: "closes_at" in self._interlude.change.ticket_type,
+            Policy.HIDDEN_TYPE: "hidden" in sale.ticket_type
+            and not (needs_code and self._uses_code(seats[-1])),
+            Policy.REQUIRED_CODE: needs_code and "access_code" not in self._order,
+            Policy.ORDER_LIMIT: len(seats) > sale.event.get("seats_per_registration", len(seats)),
+            Policy.PERSONAL_LIMIT: len(seats) > sale.event.get("seats_per_person", len(seats)),
+            Policy.INVITATION: "invited_only" in sale.event
+            and self._cell.way not in (Way.INVITATION, Way.COMPANION),
+            Policy.REQUIRED_ANSWER: any(self._missing_answers(seat) - {FILE_QUESTION} for seat in seats),
+        }
+        return any(violated[policy] for policy in violated.keys() - self._differences)
+
+    def _usable_part(self, seat: Json) -> Json | None:
+        if not any(map(self._is_day_usable, self._days(seat))):
+            return None
+        has_begun = self._interlude.until > DAYS[FIRST_DAY] + SLOT_DELAY
+        is_too_late = has_begun and Policy.BEGUN_SLOT not in self._differences
+        if "slot" in seat and self._cell.way in HOLDING_WAYS:
+            is_too_late = False  # the ticket has its slot already
+        if self._interlude.cancels_slot or is_too_late or not self._is_day_usable(FIRST_DAY):
+            return None if "slot" in seat else without(seat, "timed_addons")
+        return seat
+
+    def _days(self, seat: Json) -> tuple[str, ...]:
+        return (
+            (FIRST_DAY,)
+            if "slot" in seat
+            else self._sale.categories[seat["category"]].get("days", self._sale.days)
+        )
+
+    def _is_cancelled(self, day: str) -> bool:
+        return self._interlude.cancels_day and day == FIRST_DAY
+
+    def _is_over(self, day: str) -> bool:
+        return self._interlude.until > DAYS[day] + DAY_LENGTH
+
+    def _is_day_usable(self, day: str) -> bool:
+        return not self._is_cancelled(day) and (
+            not self._is_over(day) or Policy.PAST_PERIOD in self._differences
+        )
+
+    def _missing_answers(self, seat: Json) -> frozenset[str]:
+        questions = self._sale.event.get("form", {}).get("questions", ())
+        asked = {question["key"] for question in questions if seat["category"] in question["categories"]}
+        return frozenset(asked - seat.get("answers", {}).keys())
+
+    # Prices
+
+    def _ticket(self, seat: Json) -> Ticket:
+        offered = self._cell.before.categories[seat["category"]]
+        keeps_price = Rule.KEEPS_LIST_PRICE in self._differences
+        step = NEXT_STEP if self._needs_next_step and seat["category"] == TESTED else seat["category"]
+        price = seat.get("price_minor", _price(offered if keeps_price else self._sale.categories[step]))
+        price = 0 if Rule.PREPAID in self._differences else int(price * self._share(seat))
+        starts = [
+            DAYS[day] + SLOT_DELAY * ("slot" in seat)
+            for day in self._days(seat)
+            if not self._is_cancelled(day)
+        ]
+        return Ticket(
+            seat | {"category": step},
+            price,
+            tuple(starts),
+            self._uses_code(seat),
+            self._missing_answers(seat),
+        )
+
+    def _uses_code(self, seat: Json) -> bool:
+        is_added = seat["category"] == TESTED and Rule.NO_CODE_FOR_NEW_TICKET in self._differences
+        return "access_code" in self._order and not is_added
+
+    def _share(self, seat: Json) -> Fraction:
+        """The part of a ticket's days that is charged. A recorded past visit costs the full price."""
+        had_place = self._cell.way in AMENDING_WAYS and seat["category"] == ORDINARY
+        joins_late = self._sale.event.get("prorated") and not (
+            had_place or self._is_freely_priced(seat) or Rule.PAYS_FOR_PAST_DAYS in self._differences
+        )
+        days = charged = self._days(seat)
+        if joins_late or Rule.DEDUCTS_REFUNDED_DAYS in self._differences:
+            charged = [day for day in charged if not self._is_cancelled(day)]
+        if joins_late:
+            charged = [day for day in charged if not self._is_over(day)]
+        return Fraction(len(charged or days), len(days))
+
+    def _is_stated(self, seat: Json) -> bool:
+        return Rule.STATED_PRICE in self._differences and "price_minor" in seat
+
+    def _is_freely_priced(self, seat: Json) -> bool:
+        return self._is_stated(seat) or "minimum_minor" in self._sale.categories[seat["category"]]
+
+    def _total(self, tickets: list[Ticket], party_size: int) -> int:
+        """The dearest tickets count first. Each gets the better of its code and the quantity discount."""
+        party_size -= sum(self._is_freely_priced(ticket.seat) for ticket in tickets)
+        total = position = 0
+        for ticket in sorted(tickets, key=lambda ticket: -ticket.price_minor):
+            code = self._sale.event["access_codes"][0] if ticket.uses_code else {}
+            code_percent = code.get("discount", {}).get("percent", 0)
+            percent = 0 if self._is_stated(ticket.seat) else code_percent
+            if not self._is_freely_priced(ticket.seat):
+                position += 1
+                percent = max(code_percent, self._quantity_percent(position, party_size))
+            extras = sum(_price(self._sale.categories[extra["category"]]) for extra in extras_of(ticket.seat))
+            total += (ticket.price_minor * (100 - percent) + extras * (100 - code_percent)) // 100
+        return total
+
+    def _quantity_percent(self, position: int, party_size: int) -> int:
+        for discount in self._sale.event.get("quantity_discounts", ()):
+            if (party_size if discount.get("all_tickets") else position) >= discount["min_tickets"]:
+                return discount["percent"]
+        return 0
+
+
+def _price(category: Json) -> int:
+    return category["price"]["amount_minor"]

@@ -1,0 +1,116 @@
+"""Plays cells side by side on one platform in virtual time, each with an event of its own."""
+
+import asyncio
+from collections.abc import AsyncIterator, Sequence
+from datetime import datetime, timedelta
+
+from tests.support.matrix import checks
+from tests.support.matrix.axes import Way
+from tests.support.matrix.cells import DRAW_DELAY, Cell
+from tests.support.matrix.exceptions import Lacks, differences_of
+from tests.support.matrix.model import Model, Outcome
+from tests.support.matrix.sales import BEFORE_EVENT, DAYS, LAST_DAY, Json
+from tests.support.matrix.scripts import SCRIPTS
+from tests.support.matrix.shop import WORK_S, Client, Mail, RefusedError, Shop, WrongCellError, expect
+from tests.support.money_stories.in_process import run_in_process
+from tests.support.money_stories.player import SELLER
+from tests.support.money_stories.transport import Transport
+
+Timeline = AsyncIterator[datetime]
+"""Yields each moment that it waits for."""
+PAUSE = timedelta(minutes=5)
+"""Longer than the platform postpones any consequence of a change."""
+
+
+def wrong_cells(cells: Sequence[Cell]) -> list[str]:
+    """Each cell that differs from the model, with its first difference."""
+    return run_in_process(0, lambda transport: _play_all(transport, cells))
+
+
+async def _play_all(transport: Transport, cells: Sequence[Cell]) -> list[str]:
+    client, faults = Client(transport), []
+    await client.request("PUT", "/v1/invoice-details", SELLER)
+    await client.request("PUT", "/v1/payment-account", transport.provider.account)
+    timelines = {cell: _play(Shop(client, cell)) for cell in cells}
+    waiting = dict.fromkeys(cells, transport.now())
+
+    async def resume(cell: Cell) -> None:
+        del waiting[cell]
+        try:
+            if moment := await anext(timelines[cell], None):
+                waiting[cell] = moment
+        except (WrongCellError, RefusedError) as error:
+            faults.append(f"{cell}: {error}")
+
+    while waiting:
+        earliest = min(waiting.values())
+        transport.skip(max(earliest - transport.now(), timedelta()))
+        await asyncio.sleep(WORK_S)
+        await asyncio.gather(*(resume(cell) for cell, moment in waiting.items() if moment == earliest))
+    return sorted(faults) + transport.new_errors()
+
+
+async def _play(shop: Shop) -> Timeline:
+    cell = shop.cell
+    model, script = Model(cell, differences_of(cell.way)), SCRIPTS[cell.way](shop)
+    try:
+        await shop.set_up()
+        if model.is_excluded:
+            await shop.play_interlude()
+    except RefusedError:
+        if model.is_excluded:
+            return
+        raise
+    expect("declared to be refused at set-up", model.is_excluded, False)
+    await anext(script)
+    yield BEFORE_EVENT - PAUSE  # unpaid reservations expire
+    yield cell.interlude.until
+    await shop.play_interlude()
+    yield cell.interlude.until + PAUSE
+    outcome, earlier_mails = model.outcome(), len(await shop.mails())
+    before = [] if outcome else await shop.orders()
+    try:
+        await anext(script, None)
+    except RefusedError:
+        if outcome:
+            raise
+    yield cell.interlude.until + DRAW_DELAY + PAUSE
+    mails, orders = await shop.mails(), await shop.orders()
+    if outcome is None:
+        checks.check_refusal(shop, before, orders, mails)
+        return
+    async for moment in _use_tickets(
+        shop, list(filter(checks.places_of, orders)), mails[earlier_mails:], outcome
+    ):
+        yield moment
+
+
+async def _use_tickets(shop: Shop, orders: list[Json], mails: list[Mail], outcome: Outcome) -> Timeline:
+    """The buyer reads the mail, pays, gets an invoice, returns one ticket, and comes with the other."""
+    way, interlude = shop.cell.way, shop.cell.interlude
+    dates = [shop.events.index(order["event"]) for order in orders]
+    expect("dates with tickets", dates, [0, 1] if way is Way.SEVERAL_DATES else [0])
+    for order in orders:
+        await checks.check_order(shop, order, outcome)
+    mails = [mail for mail in mails if "billing documents" not in mail.text]
+    checks.check_mailed_amounts(orders, mails)
+    arrival = checks.check_mailed_times(shop, outcome, mails)
+    for order in orders:
+        if checks.amount("due", order) > 0:
+            await shop.record_payment(order)
+    own_path = "/v1/registrations/" + await shop.mailed(r"/r/(r1\w+)")
+    if outcome.total_minor:
+        was_requested = "invoice" in shop.sale.order and Lacks("invoice") not in differences_of(way)
+        await checks.check_invoice(shop, orders, was_requested=was_requested)
+    order = (await shop.get(own_path, public=True))["registration"]
+    expect("the status after paying", order["status"], "confirmed")
+    if len(outcome.tickets) > 1 and interlude.until == BEFORE_EVENT and not interlude.cancels_day:
+        await checks.check_return(shop, own_path, order, outcome)
+    code = checks.tickets_of(order)[-1]["ticket"]
+    if arrival:
+        yield arrival
+        expect("admitted at the mailed time", await checks.door_admits(shop, code), True)
+    if LAST_DAY in shop.sale.days:
+        yield DAYS[LAST_DAY]
+        is_valid = DAYS[LAST_DAY] in outcome.tickets[-1].starts
+        expect("admitted on the last day", await checks.door_admits(shop, code), is_valid)

@@ -1,0 +1,142 @@
+"""An event and an order for it, as bodies of the API. Ways, features and interludes each add a part."""
+
+from __future__ import annotations
+
+from copy import deepcopy
+from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+Json = dict[str, Any]
+
+DAYS = {f"day-{week + 1}": datetime(2031, 4, 4, 10, tzinfo=UTC) + timedelta(weeks=week) for week in range(3)}
+"""When the days of an event begin. A series has the first two as its dates."""
+FIRST_DAY, SECOND_DAY, LAST_DAY = DAYS
+DAY_LENGTH, SLOT_LENGTH = timedelta(hours=8), timedelta(hours=2)
+SLOT_DELAY = timedelta(hours=3)
+"""From the start of a day to the slot that orders ask for, which is not the earliest."""
+BEFORE_EVENT = datetime(2031, 3, 14, 10, tzinfo=UTC)
+TESTED, ORDINARY, NEXT_STEP = "tested", "ordinary", "regular"
+"""Ticket types. Features and interludes change only the tested one, which may have a next price step."""
+PARTY_SIZE = 2
+
+
+@dataclass(frozen=True)
+class Sale:
+    """`ticket_type` has the fields of the tested type, and `seat` those of each ticket of that type in the
+    order. `quota` limits both types. In a `mixed_party`, the first ticket is an ordinary one."""
+
+    event: Json = field(default_factory=dict)
+    ticket_type: Json = field(default_factory=dict)
+    order: Json = field(default_factory=dict)
+    seat: Json = field(default_factory=dict)
+    quota: int | None = None
+    days: tuple[str, ...] | None = None
+    mixed_party: bool | None = None
+
+    def __or__(self, other: Sale) -> Sale:
+        return Sale(**_merge(vars(self), vars(other)))
+
+    @property
+    def categories(self) -> dict[str, Json]:
+        return {category["key"]: category for category in (self.ticket_type, *self.event["categories"])}
+
+    @property
+    def is_step_sold_out(self) -> bool:
+        return {"key": "early", "capacity": 0} in self.event["pools"]
+
+    @property
+    def party(self) -> list[Json]:
+        seats = [self.seat] * PARTY_SIZE
+        if self.mixed_party:
+            seats[0] = {"category": ORDINARY} | select(self.seat, "spot")
+        return [
+            seat | {"spot": seat["spot"].format(number)} if "spot" in seat else seat
+            for number, seat in enumerate(seats, 1)
+        ]
+
+    def event_body(self) -> Json:
+        periods = [
+            {"key": day, "starts_at": local_time(DAYS[day]), "ends_at": local_time(DAYS[day] + DAY_LENGTH)}
+            for day in self.days
+        ]
+        body = self.event | {
+            "categories": list(self.categories.values()),
+            "pools": [*self.event["pools"], {"key": "quota", "capacity": self.quota}],
+        }
+        if NEXT_STEP in self.categories:
+            body = self._with_equal_steps(body)
+        if len(periods) == 1:
+            return body | select(periods[0], "starts_at", "ends_at")
+        programme = [_merge(item, {"slots": {"day": FIRST_DAY}}) for item in body.get("programme", ())]
+        return body | {"days": periods, "programme": programme}
+
+    def _with_equal_steps(self, body: Json) -> Json:
+        """As in the console, the next price step has the days, slots and questions of the first."""
+        body = deepcopy(body)
+        rows = (item["slots"] for item in body.get("programme", ()))
+        for part in (*rows, *body.get("form", {}).get("questions", ())):
+            if TESTED in part["categories"]:
+                part["categories"].append(NEXT_STEP)
+        step = next(category for category in body["categories"] if category["key"] == NEXT_STEP)
+        step |= select(self.ticket_type, "days", "hidden", "needs_code", "closes_at")
+        return body
+
+
+def _merge(first: Any, second: Any) -> Any:
+    """Dictionaries are merged and lists joined. Any other value, including a tuple, is replaced."""
+    if isinstance(first, dict) and isinstance(second, dict):
+        return first | {key: _merge(first.get(key), value) for key, value in second.items()}
+    if isinstance(first, list) and isinstance(second, list):
+        return list({_identity(item): item for item in first + second}.values())
+    return first if second is None else second
+
+
+def _identity(item: Any) -> str:
+    return item["key"] if isinstance(item, dict) and "key" in item else repr(item)
+
+
+def select(body: Json, *names: str) -> Json:
+    return {name: body[name] for name in names if name in body}
+
+
+def without(body: Any, *names: str) -> Any:
+    """A copy that has these fields at no depth."""
+    if isinstance(body, dict):
+        return {name: without(value, *names) for name, value in body.items() if name not in names}
+    return [without(item, *names) for item in body] if isinstance(body, list) else body
+
+
+def extras_of(seat: Json) -> list[Json]:
+    return [*({"category": key} for key in seat.get("addons", ())), *seat.get("timed_addons", ())]
+
+
+def local_time(moment: datetime) -> str:
+    return f"{moment:%Y-%m-%dT%H:%M}"
+
+
+def category(key: str, price_minor: int, **fields: Any) -> Json:
+    price = {"amount_minor": price_minor, "currency": "EUR"}
+    return {"key": key, "price": price, "tax_percent": 19, "pools": ["room", "quota"]} | fields
+
+
+BASE = Sale(
+    event={
+        "title": "Spring Fair",
+        "time_zone": "UTC",
+        "pools": [{"key": "room", "capacity": 24}, {"key": "extras", "capacity": 24}],
+        "categories": [category(ORDINARY, 6000)],
+        "payment": {
+            "at_door": True,
+            "transfer": {"account_holder": "Example Society", "iban": "DE89370400440532013000", "days": 3},
+        },
+        "refund_steps": ({"hours": 24, "percent": 80},),
+        "reminders": [],
+    },
+    ticket_type=category(TESTED, 4800),
+    order={"payment": "at_door"},
+    seat={"category": TESTED},
+    quota=20,
+    days=tuple(DAYS),
+)
+"""All prices divide evenly by days and percentages, so that the model needs no rule for rounding."""
