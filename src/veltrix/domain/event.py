@@ -265,6 +265,8 @@ class DayRefund:
     """Whoever had bought a cancelled day by `before_ms` (log time) pays its share less."""
 
     before_ms: int
+    follows_slots: bool = field(default=False, metadata=ADDED_LATER)
+    """A ticket with an entry time on another day has not bought this one."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -40,6 +40,7 @@ from veltrix.domain.event import (
     BankTransfer,
     Category,
     Change,
+    DayRefund,
     DrawProgress,
     Event,
     EventSpec,
@@ -161,7 +162,7 @@ def added_defaults(*types: type) -> re.Pattern[bytes]:
 
 
 _added_defaults = added_defaults(
-    EventSpec, Event, ProgrammeItem, Category, Question, AccessCode, PaymentTerms, BankTransfer
+    EventSpec, Event, ProgrammeItem, Category, Question, AccessCode, PaymentTerms, BankTransfer, DayRefund
 )
 
 

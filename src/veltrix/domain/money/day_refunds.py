@@ -18,6 +18,7 @@ from msgspec import UNSET
 from veltrix.domain.event import Day, Event, EventSpec, EventStatus
 from veltrix.domain.money.refunds import bought_ms, part_minor
 from veltrix.domain.registration import ACTIVE, Registration, Seat
+from veltrix.domain.slots.timetable import find_slot
 
 
 def pending_reductions(spec: EventSpec, day: Day, registration: Registration) -> dict[int, int]:
@@ -122,7 +123,14 @@ def bought_days(spec: EventSpec, registration: Registration, ticket: Seat) -> li
         day
         for day in spec.days
         if (keys is UNSET or day.key in keys) and spec.day_admits(day.key, (ticket.category,))
+        if not _is_spared(spec, ticket, day)
     ]
+
+
+def _is_spared(spec: EventSpec, ticket: Seat, day: Day) -> bool:
+    """Whether the day's refund leaves out the ticket, whose entry time is on another day."""
+    slot = find_slot(spec, ticket.slot) if day.refund and day.refund.follows_slots else None
+    return slot is not None and slot.row.day != day.key
 
 
 def price_without(spec: EventSpec, registration: Registration, ticket: Seat, days: Iterable[Day]) -> int:

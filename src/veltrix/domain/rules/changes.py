@@ -104,6 +104,7 @@ class Fix(Enum):
     REVERSAL_ONLY_CREDITS = 13, "undone sales without an invoice for nothing"
     BOOKING_BY_TRANSFER = 13, "one bank transfer for several dates"
     TICKETS_MOVE_WHOLE = 13, "changes of date that keep codes, discounts and refund terms"
+    DAY_REFUND_FOLLOWS_SLOTS = 13, "no refund of a day for entry times on other days"
     ANY_PRICE_STEP = 13, "passes and changes of date at any price step"
 
     def __init__(self, since: int, summary: str) -> None:

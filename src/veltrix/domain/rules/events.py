@@ -251,7 +251,9 @@ def cancel_day(context: Context, body: CancelDay) -> Decided:
 
 def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> Decided:
     event = context.event.event
-    spec = with_changed_day(event.spec, body, context.now_ms)
+    spec = with_changed_day(
+        event.spec, body, context.now_ms, follows_slots=context.has(Fix.DAY_REFUND_FOLLOWS_SLOTS)
+    )
     if spec == event.spec:
         return accepted()
     if refusal := finished_refusal(event):
@@ -265,12 +267,15 @@ def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> 
     return accepted(context.event_fact(kind, after, reason=body.day))
 
 
-def with_changed_day(spec: EventSpec, body: MoveDay | CancelDay, now_ms: int) -> EventSpec | Fault:
+def with_changed_day(
+    spec: EventSpec, body: MoveDay | CancelDay, now_ms: int, *, follows_slots: bool = True
+) -> EventSpec | Fault:
     """The specification after the command, or what forbids it. It is the same if that is done already."""
     day = spec.day(body.day)
     if day is None:
         return Fault("day", "no_choice")
-    changed = _moved(spec, day, body, now_ms) if isinstance(body, MoveDay) else _cancelled(day, body, now_ms)
+    refund = DayRefund(now_ms, follows_slots)
+    changed = _moved(spec, day, body, now_ms) if isinstance(body, MoveDay) else _cancelled(day, body, refund)
     if isinstance(changed, Fault):
         return changed
     if changed == day:
@@ -299,10 +304,10 @@ def _moved(spec: EventSpec, day: Day, body: MoveDay, now_ms: int) -> Day | Fault
     return replace(moved, moved_from=day.starts_local)
 
 
-def _cancelled(day: Day, body: CancelDay, now_ms: int) -> Day | Fault:
+def _cancelled(day: Day, body: CancelDay, refund: DayRefund) -> Day | Fault:
     if day.cancelled:
         return day if body.refund == (day.refund is not None) else Fault("refund", "day_refund_decided")
-    return replace(day, cancelled=True, refund=DayRefund(now_ms) if body.refund else None)
+    return replace(day, cancelled=True, refund=refund if body.refund else None)
 
 
 def _with_full_refund(spec: EventSpec, now_ms: int) -> EventSpec:

@@ -167,7 +167,7 @@ class DayOperations:
         entry, day = await self._load(request)
         event, impact = entry.event, DayImpact(0, None, 0, 0, 0, 0)
         if not day.cancelled:
-            day = Day(day.key, day.starts_local, day.ends_local, refund=DayRefund(limits.CLOCK_MAX_MS))
+            day = replace(day, refund=DayRefund(limits.CLOCK_MAX_MS, follows_slots=True))
         notified = Filter(event.id, NoticeKind.DAY_CANCELLED.spec.audience)
         async for registration in rows_of(registration_pages(self._queries, notified, _PAGE)):
             _count(impact, event, day, registration)
@@ -272,7 +272,7 @@ def _count(impact: DayImpact, event: Event, day: Day, registration: Registration
         for seat in registration.seats
         if seat.number in numbers and seat.price_minor
     }
-    if reductions := pending_reductions(event.spec, day, registration) | in_full:
+    if reductions := pending_reductions(spec, day, registration) | in_full:
         before = statement_of(event, registration)
         after = statement_of(event, if_changed(event, registration, partial(reduced, reductions=reductions)))
         refund_minor = max(0, after.refundable_minor - before.refundable_minor)
