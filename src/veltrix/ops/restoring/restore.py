@@ -182,7 +182,7 @@ async def restore(config: Config, step: Step, *, pause_sales: bool = False) -> R
     async with opened(config) as stores:
         heads = [await stores.ledger.head(partition) for partition in stores.partitions]
         backup_ms = max((head.log_time_ms for head in heads if head), default=0)
-        erase_again = await _plan_erasures(config, stores, step)
+        erase_again = await _begin_erasures(config, stores, step)
         report = await repair(stores, step)
         if report.can_start:
             steps: list[RestoreStep] = [
@@ -195,8 +195,9 @@ async def restore(config: Config, step: Step, *, pause_sales: bool = False) -> R
         return report
 
 
-async def _plan_erasures(config: Config, stores: Stores, step: Step) -> RestoreStep:
-    """The step that completes the erasures which only the log has. Call it before they are decided."""
+async def _begin_erasures(config: Config, stores: Stores, step: Step) -> RestoreStep:
+    """Delete the records of people whose erasure only the log has, and return the step that repeats this
+    after the replay. A restore that resumes after the replay could no longer identify these people."""
     log = renumbered(stores.log)
     erasures = [
         erasure
@@ -204,7 +205,9 @@ async def _plan_erasures(config: Config, stores: Stores, step: Step) -> RestoreS
         for erasure in (await undecided_erasures(log, stores.ledger, partition)).values()
     ]
     async with _sessions(config)(log, stores.ledger, stores.vault, MemoryReplies(), step) as session:
-        return partial(erase_records, await find_erased(erasures, session))
+        erase = partial(erase_records, await find_erased(erasures, session))
+        await erase(session)
+    return erase
 
 
 async def _finish(

@@ -380,6 +380,35 @@ async def test_a_restore_names_lost_orders_and_completes_erasures(cluster: Clust
 
 
 @pytest.mark.timeout(600)
+async def test_an_interrupted_restore_leaves_no_records_of_erased_people(cluster: Cluster) -> None:
+    """After the replay, a second run could no longer find out whose records to delete."""
+    database, key = cluster.config.postgres.database, await cluster.key()
+    async with _serving(cluster, key) as (url, organizer):
+        event = f"/v1/events/{await open_event(url, key)}"
+        await organizer.post(f"{event}/invitations", json={"addresses": "greta@example.org"})
+        await _until_listed(organizer, f"{event}/invitations", "greta@")
+        await _until_listed(organizer, "/v1/jobs", '"status":"done"')
+    databases = database, cluster.config.postgres.vault_database
+    for name in databases:
+        await _copied(cluster, name, f"{name}_backup")
+    async with _serving(cluster, key) as (_, organizer):
+        (await organizer.post(f"{event}/erasures", json={"email": "greta@example.org"})).raise_for_status()
+    for name in databases:
+        await _copied(cluster, f"{name}_backup", name)
+        await _maintain(cluster, f"DROP DATABASE {name}_backup")
+
+    def interrupt_after_the_replay(step: str, _done: int, _total: int) -> None:
+        if step == "Decrypting":
+            raise InterruptedError
+
+    with pytest.raises(InterruptedError):
+        await restore(cluster.config, interrupt_after_the_replay)
+    assert (await cluster.veltrix("restore"))[0] == 0
+    async with _serving(cluster, key) as (_, organizer):
+        assert "greta@" not in (await organizer.get(f"{event}/invitations")).raise_for_status().text
+
+
+@pytest.mark.timeout(600)
 async def test_postgres_alone_is_enough_to_recover(cluster: Cluster, kafka_broker: str) -> None:
     """After Kafka and etcd are lost, the settings are back, and a sale, an erasure and an audit succeed."""
     key, topics = await cluster.key(), kafka_settings(cluster.config, "test")
