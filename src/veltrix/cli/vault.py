@@ -69,7 +69,7 @@ def recover(
 
 @app.command()
 def scrub(file: ConfigFile = None) -> None:
-    """Rewrite a cluster's vault, so that its file has no bytes of destroyed keys.
+    """Remove all traces of destroyed keys from a cluster's vault.
 
     Run it before each backup. Personal data cannot be read meanwhile.
     """

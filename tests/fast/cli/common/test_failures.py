@@ -19,8 +19,8 @@ from veltrix.ports.errors import Mismatch, Unavailable
         (OSError(errno.ENOSPC, "x"), "the disk is full", "free some space"),
         (OSError(errno.ENOSPC, "x", "/data/log.db"), "/data/log.db is full", "free some space"),
         (
-            PermissionError(errno.EACCES, "x", "/data"),
-            "/data is not permitted for this user",
+            PermissionError(errno.EACCES, "x", "/missing/data"),
+            "/missing/data is not permitted for this user",
             "grant permission",
         ),
         (ImportError("x.so: failed to map segment from shared object"), "not enough memory", "ulimit -v"),
