@@ -14,6 +14,23 @@ from veltrix.web.problems import FieldFault
 
 
 def unsupported_pairs(spec: EventSpec) -> list[FieldFault]:
+    late_joiners = [FieldFault("/prorated", "prorated_with_slots")] if _prorates_entry_times(spec) else []
+    return _hall_pairs(spec) + late_joiners
+
+
+def _prorates_entry_times(spec: EventSpec) -> bool:
+    """A ticket with an entry time admits on one day, but would get cheaper with each day of its type."""
+    if not spec.prorated:
+        return False
+    timed = {key for row in spec.slot_rows for key in row.categories}
+    return any(
+        sum(spec.day_admits(day.key, (ticket.key,)) for day in spec.days) > 1
+        for ticket in spec.categories
+        if ticket.key in timed and ticket.addon_to is None
+    )
+
+
+def _hall_pairs(spec: EventSpec) -> list[FieldFault]:
     """A reserved seat is sold once for the whole event, so tickets for other times cannot share it."""
     if not spec.has_own_schedules or (hall := hall_of(spec)) is None:
         return []

@@ -56,3 +56,15 @@ async def test_the_api_accepts_a_pair_with_a_warning_and_the_console_can_still_e
         assert "warnings" not in (await house.public.get(path)).json()
         await submit(member, event, "seating/text", {"hall": "A: 1-9"})
         assert (await house.organizer.get(path)).json()["hall"].strip() == "A: 1-9"
+
+
+async def test_entry_times_and_a_price_for_late_joiners_are_refused_in_the_console():
+    """A visit on the second day would cost half. The API accepts the pair with a warning."""
+    show = {"time": "19:00", "title": "Show", "slots": SLOTS | {"day": "day-2"}}
+    tickets = [{"key": "std", "price": {"amount_minor": 2000}}]
+    async with a_console() as (house, _, browser):
+        event = await house.open_event(**DAY_TICKETS | {"categories": tickets, "programme": [show]})
+        page = await submit(await browser(), event, "settings?edit=prorated", {"prorated": "1"})
+        assert "a ticket type for each day" in page
+        changed = await house.organizer.patch(f"/v1/events/{event}", json={"prorated": True})
+        assert [warning["field"] for warning in changed.json()["warnings"]] == ["/prorated"]
