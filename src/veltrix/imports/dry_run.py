@@ -23,6 +23,7 @@ from veltrix.domain.registration import (
 from veltrix.domain.slots.timetable import event_slots
 from veltrix.domain.state import EventState, PartitionState, Person, Pool
 from veltrix.imports.duplicates import RowIdentity
+from veltrix.imports.spot_planner import SpotPlanner
 from veltrix.ports.paging import registration_pages
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.system import Clock
@@ -78,7 +79,12 @@ class DryRun:
         return DryRun(queries, clock, cached_event, state, event)
 
     async def decide(
-        self, row: RowIdentity, request: RegisterBody, form_version: int, arrangement: Arrangement | UnsetType
+        self,
+        row: RowIdentity,
+        request: RegisterBody,
+        form_version: int,
+        arrangement: Arrangement | UnsetType,
+        spot_planner: SpotPlanner | None,
     ) -> tuple[Decision, Registration | None]:
         """The decision about a row, and its registration if accepted."""
         if row.person not in self._event.people:
@@ -88,6 +94,8 @@ class DryRun:
         body = Register(row.person, _EMPTY_PAYLOAD, categories, form_version, None, Source.IMPORT)
         body.arrangement = arrangement
         add_seat_choices(request, body)
+        if spot_planner:
+            spot_planner.add_wishes(body)
         envelope = Envelope(
             row.command, event.organizer, event.id, body, Actor.ORGANIZER, now_ms, row.command
         )

@@ -26,6 +26,7 @@ from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import Arrangement, Registration, RegistrationStatus, Source
 from veltrix.domain.rules.bridge.versions import GUEST_LIST_RULES
+from veltrix.domain.spots.hall import hall_of
 from veltrix.formatting.name_matching import name_key
 from veltrix.formatting.spot_labels import spots_label
 from veltrix.imports.dry_run import DryRun
@@ -38,6 +39,7 @@ from veltrix.imports.report import (
     explain_cells,
     problem_report,
 )
+from veltrix.imports.spot_planner import SpotPlanner
 from veltrix.observability.logging import get_logger
 from veltrix.organizers.bulk.job_reports import ListedPerson, ListedTicket
 from veltrix.ports.errors import PortError
@@ -217,6 +219,7 @@ class ImportRun:
         self.mail_count = 0
         """The number of recipients of the accepted rows."""
         self._dry_run: DryRun | None = None
+        self._spot_planner: SpotPlanner | None = None
         self._may_arrange = False
         self._may_deduct = False
         self._public_path = PublicPath(settings.current.base_url).path
@@ -337,7 +340,7 @@ class ImportRun:
     ) -> AsyncGenerator[RowReport, None]:
         """Yield the result of each row. Rows are submitted in order, with a limit on undecided ones."""
         blocking_problem = (
-            await self._prepare(duplicates) if any(row.wanted is not None for row in rows) else None
+            await self._prepare(rows, duplicates) if any(row.wanted is not None for row in rows) else None
         )
         concurrency = 1 if self._options.dry_run else self._settings.current.import_in_flight
         in_flight = asyncio.Semaphore(concurrency)
@@ -371,7 +374,7 @@ class ImportRun:
             for task in tasks:
                 task.cancel()
 
-    async def _prepare(self, duplicates: DuplicateFinder) -> Problem | None:
+    async def _prepare(self, rows: list[_ValidatedRow], duplicates: DuplicateFinder) -> Problem | None:
         """Wait until earlier registrations are visible. Returns a problem if that fails."""
         try:
             await duplicates.wait_until_decided()
@@ -379,6 +382,11 @@ class ImportRun:
             self._may_deduct = await self._submitter.gateway.has_rules(
                 self._entry.partition, GUEST_LIST_RULES
             )
+            event = self._entry.event
+            named = [seat.spot for row in rows if row.body for seat in row.body.seats if seat.spot]
+            if named and (hall := hall_of(event.spec)):
+                taken = await self._ports.queries.taken_spots(event.id)
+                self._spot_planner = SpotPlanner(event.spec, hall, [*taken, *named])
             if self._options.dry_run:
                 self._dry_run = await DryRun.load(self._ports.queries, self._ports.clock, self._entry)
         except PortError as error:
@@ -458,6 +466,8 @@ class ImportRun:
         )  # fmt: skip
         assert isinstance(envelope.body, Register)
         envelope.body.arrangement = row.arrangement
+        if self._spot_planner:
+            self._spot_planner.add_wishes(envelope.body)
         if row.row.amount_paid and self._may_deduct:
             digits = MINOR_DIGITS.get(cached_event.event.spec.categories[0].currency, 2)
             envelope.body.covered_minor = min(int(row.row.amount_paid.scaleb(digits)), limits.PRICE_MAX_MINOR)
@@ -508,7 +518,9 @@ class ImportRun:
 
     async def _simulate_row(self, dry_run: DryRun, row: _ValidatedRow) -> RowReport:
         assert row.wanted and row.body, "a row without a problem is complete"
-        decision, registration = await dry_run.decide(row.wanted, row.body, row.version, row.arrangement)
+        decision, registration = await dry_run.decide(
+            row.wanted, row.body, row.version, row.arrangement, self._spot_planner
+        )
         if decision.refusal is not None or registration is None:
             refusal = decision.refusal or Refusal.QUARANTINED
             return RowReport(

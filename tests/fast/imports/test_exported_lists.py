@@ -132,3 +132,32 @@ async def test_a_readable_export_keeps_unpaid_orders_and_bills_no_settled_one(by
     assert settled["person"]["arrangement"] in ("paid_elsewhere", "free"), settled
     assert unpaid["result"] == settled["result"], unpaid
     assert not unpaid["person"].get("arrangement"), unpaid
+
+
+@pytest.mark.parametrize(
+    ("language", "price_minor", "due_minor"),
+    [("en", 4000, 0), ("de", 4000, 0), ("fr", 4000, 0), ("en", 0, 10000)],
+)
+async def test_a_readable_export_by_ticket_bills_no_paid_order_again(language, price_minor, due_minor):
+    """The console suggests that people pay later, which still applies to the list of a free event."""
+
+    def priced(amount_minor):
+        ticket = {"key": "std", "price": {"amount_minor": amount_minor, "currency": "EUR"}}
+        return {"categories": [ticket], "payment": {"at_door": True} if amount_minor else None}
+
+    async with a_house() as house:
+        await house.adopted()
+        event = await house.open_event(**priced(price_minor))
+        copy = await house.open_event(slug="copy", **priced(5000))
+        order = (await house.register(event, person(seats=2))).json()["registration"]["id"]
+        if price_minor:
+            await house.organizer.post(f"/v1/registrations/{order}/payments", json={"amount_minor": 8000})
+        path = f"/v1/events/{event}/export?format=readable&by=seat"
+        exported = (await house.organizer.get(path, headers={"accept-language": language})).content
+        await house.organizer.post(
+            f"/v1/events/{copy}/imports?arrangement=pay_later",
+            content=exported,
+            headers={"content-type": XLSX},
+        )
+        (imported,) = (await house.organizer.get(f"/v1/events/{copy}/registrations")).json()["items"]
+    assert imported["payment"]["due_minor"] == due_minor

@@ -126,3 +126,21 @@ async def test_a_place_that_cannot_be_kept_is_reported(query):
     warned = [row["warnings"][0]["column"] if "warnings" in row else None for row in rows]
     assert warned[:6] == ["Seat", None, "Seat", "Seat", "Slot", None]
     assert [row["result"] for row in rows] == ["accepted"] * 8 + ["refused"]
+
+
+async def test_rows_without_a_known_seat_leave_the_seats_that_later_rows_name():
+    """The later rows name the best seats. The preview agrees, and the rows keep their order."""
+    seats = ("", "Z99", "A2", "A3", "A4")
+    text = "name,email,seat\n" + "".join(f"G{seat},g{seat}@example.org,{seat}\n" for seat in seats)
+    async with a_house() as house:
+        await house.adopted()
+        event = await house.open_event(
+            hall="A: 1-5", pools=[{"key": "seats", "capacity": 5}], categories=[{"key": "std"}]
+        )
+        _, job = await preview(house, event, text.encode(), "text/csv")
+        previewed = await report_of(house, job)
+        imported, _ = await send(house, event, text)
+        spots = [spot for ((_, spot, _),) in await tickets_of(house, event)]
+    assert spots[2:] == ["/A/2", "/A/3", "/A/4"]
+    for rows, remark in (previewed, "explanation"), (imported, "warnings"):
+        assert [bool(row.get(remark)) for row in rows] == [False, True, False, False, False], rows

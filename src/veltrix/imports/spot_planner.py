@@ -1,0 +1,32 @@
+"""Chooses seats for the tickets of an import that name none, so that later rows get the seats they name."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from veltrix.domain.commands import Register
+from veltrix.domain.event import EventSpec
+from veltrix.domain.spots.hall import Hall
+from veltrix.domain.spots.occupancy import Occupancy
+
+
+class SpotPlanner:
+    def __init__(self, spec: EventSpec, hall: Hall, taken_or_named: Iterable[str]) -> None:
+        self._spec = spec
+        self._occupancy = Occupancy(hall, taken_or_named)
+
+    def add_wishes(self, register: Register) -> None:
+        """If only named seats remain, the decider chooses among them: earlier rows still come first."""
+        wishes = list(register.spots or [None] * len(register.categories))
+        pool_by_ticket = {
+            index: pool
+            for index, key in enumerate(register.categories)
+            if not wishes[index] and (pool := self._occupancy.hall.pool_of(self._spec.category(key)))
+        }
+        pools = list(pool_by_ticket.values())
+        if pools and self._occupancy.has_room_for(pools):
+            spots = self._occupancy.choose(pools, near=list(filter(None, wishes)))
+            self._occupancy.take(spots)
+            for index, spot in zip(pool_by_ticket, spots, strict=True):
+                wishes[index] = spot
+            register.spots = tuple(wishes)
