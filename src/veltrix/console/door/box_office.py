@@ -20,11 +20,13 @@ from veltrix.domain.account import MoneySource
 from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.event import EventStatus
 from veltrix.domain.events.local_times import instant_ms
+from veltrix.domain.slots.schedule import scheduled_for
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.domain.spots.hall import hall_of
 from veltrix.domain.spots.occupancy import Occupancy
 from veltrix.door.sale_schemas import DoorRefundOut, DoorSaleOut, DoorSummaryOut
 from veltrix.door.sales import offered_sources
+from veltrix.formatting.schedules import list_days
 from veltrix.formatting.spot_labels import spots_label
 from veltrix.kit.seat_maps import SeatMap
 from veltrix.ports.queries import Queries
@@ -229,6 +231,7 @@ class BoxOfficePages:
     ) -> HttpResponse:
         event = helper.entry.event
         sale = await helper.api.read(DoorSaleOut, _api(helper, f"door-sales/{request.params['sale']}"))
+        order = await self._queries.registration(sale.registration)
         return await self._render(
             *(request, helper, "box_office_sale.html", fields, problem),
             sale=sale,
@@ -236,6 +239,8 @@ class BoxOfficePages:
             by_phone=await self._online_sales.accepts_real_payments(event),
             qr_code=partial(self._links.ticket_qr_code, event.id),
             find_slot=partial(find_slot, event.spec),
+            scheduled_for=lambda seat: scheduled_for(order, event.spec, [seat]) if order else event.spec,
+            list_days=list_days,
         )
 
     async def _form(self, request: HttpRequest) -> tuple[Helper, Fields]:

@@ -94,9 +94,9 @@ def as_scheduled(spec: EventSpec, entries: Sequence[ScheduleEntry]) -> EventSpec
     return replace(spec, starts_local=days[0].starts_local, ends_local=days[-1].ends_local).with_days(days)
 
 
-def scheduled_for(registration: Registration, spec: EventSpec) -> EventSpec:
-    """The event with the times of the registration's tickets."""
-    return as_scheduled(spec, party_schedule(spec, registration))
+def scheduled_for(registration: Registration, spec: EventSpec, numbers: Collection[int] = ()) -> EventSpec:
+    """The event with the times of the tickets with these numbers, or of all active ones."""
+    return as_scheduled(spec, party_schedule(spec, registration, numbers))
 
 
 def has_only_cancelled_days(scheduled: EventSpec) -> bool:

@@ -14,7 +14,7 @@
         parbreak()
         fitted(data.title, 107mm, 15mm, 17pt, weight: "bold")
         parbreak()
-        fitted(data.when, 107mm, 9mm, 10pt)
+        fitted(person.when, 107mm, 9mm, 10pt)
         parbreak()
         fitted(data.venue, 107mm, 9mm, 10pt)
         parbreak()

@@ -8,7 +8,7 @@ from typing import Any, Final
 from veltrix.commands.calendar_sequence import entry_identity, latest_sequence
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
-from veltrix.domain.slots.schedule import as_scheduled
+from veltrix.domain.slots.schedule import scheduled_for
 from veltrix.formatting.formats import format_event_time
 from veltrix.formatting.ical import (
     build_calendar_entry,
@@ -155,17 +155,21 @@ class TicketDownloads:
     def _pdf_data(self, request: HttpRequest, tickets: ValidTickets) -> dict[str, Any]:
         language = self._pages.language(request)
         page_view = event_view(tickets.event, language, self._clock.now_ms())
-        spec = as_scheduled(tickets.event.spec, tickets.schedule)
-        days = list_days(spec.days, spec.time_zone, self._pages.formatter(request))
+        registration, fmt = tickets.subject.registration, self._pages.formatter(request)
+
+        def ticket_times(number: int) -> str:
+            spec = scheduled_for(registration, tickets.event.spec, [number])
+            return list_days(spec.days, spec.time_zone, fmt) or format_event_time(spec, language)
+
         return {
             "title": sanitize_multiline(page_view.title),
             "language": language,
             "organizer": sanitize_multiline(request.branding.name),
-            "when": days or format_event_time(spec, language),
             "venue": sanitize_multiline(page_view.venue or ""),
             "people": [
                 {
                     "name": sanitize_multiline(seat.attendee or tickets.view.name),
+                    "when": ticket_times(seat.number),
                     "ticket": sanitize_multiline(seat.title_with_spot),
                     "more": ", ".join(
                         sanitize_multiline(addon.title)

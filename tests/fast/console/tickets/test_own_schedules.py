@@ -6,9 +6,11 @@ import re
 
 import pytest
 
-from tests.support.console.browsing import a_console
+from tests.support.console.browsing import Browser, a_console
+from tests.support.console.door import a_phone
 from tests.support.console.forms import form_of
 from tests.support.house import person
+from tests.support.printing import pages_of, text_of
 from tests.support.slots import EVENING
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -83,3 +85,21 @@ async def test_the_overview_names_workshops():
         page = await ada.open(f"/console/events/{event}")
         assert "Knots, Radar" in page and "Sails" in page
         assert "Time slot (" not in page
+
+
+async def test_each_printed_ticket_names_its_own_days():
+    """An order has a ticket for all days and one for Sunday, as PDF and at the box office."""
+    async with a_console() as (house, _, _):
+        await house.adopted()
+        event = await house.open_event(
+            **FESTIVAL | {"pools": [{"key": "main", "capacity": 9}]}, payment={"at_door": True}
+        )
+        order = await house.register(
+            event, person() | {"seats": [{"category": "std"}, {"category": "second"}]}
+        )
+        (pdf,) = pages_of(await house.public.get(f"/r/{order.json()['link']}/tickets.pdf"))
+        box_office = Browser((await a_phone(house, None, event))[0])
+        await box_office.open(f"/door/{event}/box-office")
+        sale = await box_office.send({"n.std": "1", "n.second": "1", "action": "at_door"})
+    printouts = text_of(pdf), sale.partition('id="tickets"')[2]
+    assert [re.findall(r"(\d)\sOct", text) for text in printouts] == [["4", "5", "6", "5"]] * 2
