@@ -99,6 +99,7 @@ def site_handlers(base: Foundation, features: Features, pages: Pages) -> list[ob
         RegistrationViewLoader(
             base.ports.queries,
             base.ports.vault,
+            base.submitter.gateway,
             base.links,
             base.waitlists,
             base.stores.payment_accounts,

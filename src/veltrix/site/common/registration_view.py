@@ -130,6 +130,11 @@ class SeatView(NamedTuple):
         titles = [addon.title for addon in self.addons if not (addon.state or addon.is_timed)]
         return " · ".join([self.title_with_spot, *titles])
 
+    def included_prices(self, free: str) -> str:
+        """The prices of what is `included`. `free` is the price of a free add-on, which is left out."""
+        prices = (addon.price for addon in self.addons if not (addon.state or addon.is_timed))
+        return " + ".join([self.price, *(price for price in prices if price != free)])
+
 
 class PermissionView(NamedTuple):
     """A consent question and its answer. If it concerns one ticket, `seat` is that ticket's number and
@@ -652,7 +657,8 @@ class RegistrationViewBuilder:
                 state = text["addon_in_line"].format(place=self.places[seat.number] + 1)
             price = text["addon_price_later"].format(price=price) if seat.price_minor else ""
         elif seat.active and status is AddOnStatus.HELD:
-            deadline = self._fmt.deadline(seat.held_until_ms or 0, self._event.spec.time_zone, "by")
+            until_ms = max(seat.held_until_ms or 0, self._registration.hold_deadline_ms or 0)
+            deadline = self._fmt.deadline(until_ms, self._event.spec.time_zone, "by")
             state = text["addon_held"].format(deadline=deadline)
         elif not seat.active:
             reasons = {AddOnStatus.FULL: "addon_full", AddOnStatus.EXPIRED: "addon_unpaid"}

@@ -212,9 +212,10 @@ class OrderPageBuilder:
 
     def _lines(self, *, with_active: bool) -> Iterator[TicketLine]:
         is_open = self._view.status not in ("cancelled", "expired", "declined")
+        free = self._fmt.price(0, "")
         for seat in self._seats:
             if not seat.ticket and (with_active or not seat.active):
-                price = seat.price if self._view.status in _LEAVING and seat.active else ""
+                price = seat.included_prices(free) if self._view.status in _LEAVING and seat.active else ""
                 state = seat.state if is_open or len(self._seats) > 1 else ""
                 yield TicketLine(self._name(seat), _joined(seat.included, price), state)
             attendee = self._name(seat) if len(self._active) > 1 else ""

@@ -8,6 +8,7 @@ After an action, the redirect carries `done=…`, which selects the confirmation
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import replace
 from functools import cache, partial
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote
@@ -16,13 +17,16 @@ from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import BookingLookup
 from veltrix.commands.feature_interfaces import OnlineSales
+from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.waitlist_positions import WaitlistPositions
 from veltrix.domain.commands import AddTicket, Cancel, ChooseAddOn, Command, ConfirmHold
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.money.repricing import prorate_waiting_tickets
 from veltrix.domain.money.unpaid import needs_mail_code
 from veltrix.domain.registration import SEATED, FormerHolder, Registration, RegistrationStatus, Seat
+from veltrix.domain.rules.changes import Fix
 from veltrix.domain.slots.schedule import as_scheduled, missed_slots, party_schedule
 from veltrix.domain.statement import holder_statement
 from veltrix.formatting.formatter import Formatter
@@ -104,6 +108,7 @@ class RegistrationViewLoader:
         self,
         queries: Queries,
         vault: Vault,
+        gateway: CommandGateway,
         links: Links,
         waitlists: WaitlistPositions,
         online_sales: OnlineSales,
@@ -112,6 +117,7 @@ class RegistrationViewLoader:
     ) -> None:
         self._queries = queries
         self._vault = vault
+        self._gateway = gateway
         self._links = links
         self._waitlists = waitlists
         self._online_sales = online_sales
@@ -129,6 +135,10 @@ class RegistrationViewLoader:
             ahead = await self._waitlists.ahead(registration, subject.entry.partition)  # too long to count
         elif registration.status is RegistrationStatus.WAITLISTED:
             ahead = await queries.waiting_ahead(registration)
+        joins_late = event.spec.prorated and registration.status is RegistrationStatus.WAITLISTED
+        if joins_late and await self._gateway.has_rules(subject.entry.partition, Fix.ONE_ADMISSION.since):
+            registration = replace(registration)
+            prorate_waiting_tickets(event, registration, now_ms)
         viewer = RegistrationViewBuilder(
             registration,
             event,

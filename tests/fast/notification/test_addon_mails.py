@@ -1,0 +1,18 @@
+"""Mails about an extra that has got a place."""
+
+import pytest
+
+from tests.support.notification.mails import notice_data, registration, rendered
+from veltrix.domain.facts import FactKind
+from veltrix.domain.mail.kinds import NoticeKind
+from veltrix.domain.registration import AddOn, AddOnStatus, RegistrationStatus, Seat
+
+
+@pytest.mark.parametrize("kind", [NoticeKind.ADDON_PROMOTED, NoticeKind.ADDON_CHOSEN])
+@pytest.mark.parametrize("status", [RegistrationStatus.HELD, RegistrationStatus.CONFIRMED])
+def test_the_mail_about_an_unpaid_extra_calls_only_a_confirmed_ticket_valid(kind, status):
+    """A reserved ticket expires unless it is paid too."""
+    extra = Seat(2, "std", 4000, "EUR", addon=AddOn(1, 1, AddOnStatus.HELD))
+    order = registration(status, seats=(Seat(1, "std", 9000, "EUR"), extra))
+    mail = rendered(notice_data(kind, about=order, fact=FactKind[kind.name], seat=2))
+    assert ("Your ticket stays valid" in mail.seen) == (status is RegistrationStatus.CONFIRMED)
