@@ -78,7 +78,10 @@ class CancelDayBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class DayImpact(msgspec.Struct):
-    """The people affected if a day is moved or cancelled, and what cancelling it with `refund` would cost."""
+    """The people affected if a day is moved or cancelled, and what cancelling it with `refund` would cost.
+
+    The day's time slots are refunded even without `refund`, and only `slots_refund_minor` includes them.
+    """
 
     people: int
     currency: str | None
@@ -86,6 +89,7 @@ class DayImpact(msgspec.Struct):
     refunded_registrations: int
     waived_minor: int
     paid_elsewhere: int
+    slots_refund_minor: int
 
 
 class CancellationImpact(msgspec.Struct):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from tests.support.console.browsing import a_console
 from tests.support.domain.partition import category, event_spec, under_rules
 from tests.support.house import a_house, notices_of, person
 from tests.support.payments.shop import eventually
@@ -96,8 +97,8 @@ def test_a_late_payment_brings_back_no_ticket_for_a_cancelled_day():
     assert partition.registration(held.id).status == "expired"
 
 
-async def test_the_impact_of_a_day_includes_its_time_slots():
-    """The preview names the amount that the cancellation then refunds."""
+async def test_the_impact_of_a_day_names_its_time_slots_separately():
+    """Slots are refunded whether or not the organizer ticks the refund."""
     workshop = {"key": "workshop", "addon_to": [], "pools": ["main"], "price": {"amount_minor": 1000}}
     slots = {"minutes": 30, "count": 1, "capacity": 5, "categories": ["workshop"]}
     programme = [
@@ -105,7 +106,7 @@ async def test_the_impact_of_a_day_includes_its_time_slots():
         for day, key in ((1, "fiddle"), (2, "banjo"))
     ]
     addons = [{"category": "workshop", "slot": slot} for slot in ("fiddle/1", "banjo/1")]
-    async with a_house() as house:
+    async with a_console() as (house, _, sign_in):
         await house.adopted()
         event = await house.open_event(
             **FESTIVAL | {"categories": [*FESTIVAL["categories"], workshop], "programme": programme}
@@ -114,4 +115,6 @@ async def test_the_impact_of_a_day_includes_its_time_slots():
         ada = (await house.register(event, body)).json()["registration"]
         await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 7000})
         impact = (await house.organizer.get(f"/v1/events/{event}/days/day-2/impact")).json()
-    assert impact["refund_minor"] == 2500 + 1000
+        dialog = await (await sign_in()).open(f"/console/events/{event}/days/day-2/cancel")
+    assert (impact["refund_minor"], impact["slots_refund_minor"]) == (2500, 1000)
+    assert dialog.index("€10") < dialog.index('name="refund"') < dialog.index("€25 for 1 order")

@@ -260,7 +260,7 @@ async def test_each_cancelled_day_refunds_its_share_once_with_one_mail():
         impact = (await house.organizer.get(f"/v1/events/{event}/days/day-3/impact")).json()
         assert impact == {
             "people": 2, "currency": "EUR", "refund_minor": 4_500, "refunded_registrations": 1,
-            "waived_minor": 2_250, "paid_elsewhere": 0,
+            "waived_minor": 2_250, "paid_elsewhere": 0, "slots_refund_minor": 0,
         }  # fmt: skip
         for _ in range(2):
             assert (await change_day(house, event, "day-3", "cancel", {"refund": True})).status_code == 200

@@ -69,7 +69,8 @@ async def refund_day(player: Player, choose: Chooser):
     require(player.setup.has_days and _retained(player))
     path = f"/v1/events/{player.events[0].id}"
     day = choose(day["key"] for day in (await player.read(path))["days"][1:] if not day["cancelled"])
-    shown = (await player.read(f"{path}/days/{day}/impact"))["refund_minor"]
+    impact = await player.read(f"{path}/days/{day}/impact")
+    shown = impact["refund_minor"] + impact["slots_refund_minor"]
     player.say(f"The organizer cancels {day}, and refunds {euros(shown)}.")
     response = await player.act(None, f"{path}/days/{day}/cancel", {"refund": True})
     return compare("cancelling a day", shown * response.ok, await _released(player))

@@ -169,6 +169,8 @@ async def _question(visitor: Visitor, order: Order, fields: Fields, queries: Que
         note = visitor.text["asks"]["paid_elsewhere_text"]
     if action == "move":
         note = await _change_of_money(visitor, order, fields, queries)
+    if action in ("cancel", "erase") and await _is_removal_published(order, queries):
+        note = f"{note} {visitor.text['draw']['removal_published']}".strip()
     guests = {
         seat.attendee.email
         for seat in order.registration.seats
@@ -178,6 +180,11 @@ async def _question(visitor: Visitor, order: Order, fields: Fields, queries: Que
     return ask(
         visitor, order.event, fields, name, people, contact.name, money, choice, note=note, seats=seats
     )
+
+
+async def _is_removal_published(order: Order, queries: Queries) -> bool:
+    view = await queries.event(order.event.id) if order.registration.status == "entered" else None
+    return bool(view and view.event.spec.draw and view.event.spec.draw.publishes_removals)
 
 
 async def _change_of_money(visitor: Visitor, order: Order, fields: Fields, queries: Queries) -> str:

@@ -61,10 +61,10 @@ def add_priced_ticket(
 def added_ticket_minor(
     event: Event, order: Registration, category: Category, now_ms: int, *, as_checkout: bool
 ) -> int:
-    """By how much `add_priced_ticket` would raise the order's prices."""
+    """By how much `add_priced_ticket` would change the order's prices. A quantity discount can lower them."""
     draft = replace(order)
     add_priced_ticket(event, draft, Seat(0, "", 0, ""), category, now_ms, as_checkout=as_checkout)
-    return max(0, _prices_minor(draft) - _prices_minor(order))
+    return _prices_minor(draft) - _prices_minor(order)
 
 
 def _prices_minor(order: Registration) -> int:

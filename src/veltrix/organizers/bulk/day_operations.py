@@ -165,7 +165,7 @@ class DayOperations:
     )
     async def impact(self, request: HttpRequest) -> DayImpact:
         entry, day = await self._load(request)
-        event, impact = entry.event, DayImpact(0, None, 0, 0, 0, 0)
+        event, impact = entry.event, DayImpact(0, None, 0, 0, 0, 0, 0)
         if not day.cancelled:
             day = replace(day, refund=DayRefund(limits.CLOCK_MAX_MS, follows_slots=True))
         notified = Filter(event.id, NoticeKind.DAY_CANCELLED.spec.audience)
@@ -266,17 +266,27 @@ def _count(impact: DayImpact, event: Event, day: Day, registration: Registration
     spec = event.spec.with_days(day if other.key == day.key else other for other in event.spec.days)
     slots = (find_slot(event.spec, seat.slot) for seat in registration.seats)
     day_slots = {slot.key for slot in slots if slot and slot.row.day == day.key}
-    numbers = seats_on_refunded_days(spec, registration) | seats_in_slots(registration, day_slots)
-    in_full = {
+    slot_prices = _prices(registration, seats_in_slots(registration, day_slots))
+    day_prices = _prices(registration, seats_on_refunded_days(spec, registration))
+    if all_reductions := pending_reductions(spec, day, registration) | day_prices | slot_prices:
+        before = statement_of(event, registration)
+        without_slots, after = (
+            statement_of(event, if_changed(event, registration, partial(reduced, reductions=reductions)))
+            if reductions
+            else before
+            for reductions in (slot_prices, all_reductions)
+        )
+        refund_minor = max(0, after.refundable_minor - without_slots.refundable_minor)
+        impact.currency = before.currency
+        impact.slots_refund_minor += max(0, without_slots.refundable_minor - before.refundable_minor)
+        impact.refund_minor += refund_minor
+        impact.refunded_registrations += bool(refund_minor)
+        impact.waived_minor += without_slots.due_minor - after.due_minor
+
+
+def _prices(registration: Registration, numbers: set[int]) -> dict[int, int]:
+    return {
         seat.number: seat.price_minor
         for seat in registration.seats
         if seat.number in numbers and seat.price_minor
     }
-    if reductions := pending_reductions(spec, day, registration) | in_full:
-        before = statement_of(event, registration)
-        after = statement_of(event, if_changed(event, registration, partial(reduced, reductions=reductions)))
-        refund_minor = max(0, after.refundable_minor - before.refundable_minor)
-        impact.currency = before.currency
-        impact.refund_minor += refund_minor
-        impact.refunded_registrations += bool(refund_minor)
-        impact.waived_minor += before.due_minor - after.due_minor
