@@ -96,16 +96,7 @@ def site_handlers(base: Foundation, features: Features, pages: Pages) -> list[ob
         base.settings,
         base.mail_reach,
         pages,
-        RegistrationViewLoader(
-            base.ports.queries,
-            base.ports.vault,
-            base.submitter.gateway,
-            base.links,
-            base.waitlists,
-            base.stores.payment_accounts,
-            base.booked_occurrences,
-            refunds,
-        ),
+        _view_loader(base, refunds),
         _transferred_tickets(base),
         RefundFormLoader(base.refund_accounts, base.booked_occurrences),
         parts,
@@ -118,6 +109,19 @@ def site_handlers(base: Foundation, features: Features, pages: Pages) -> list[ob
         *_series_pages(base, features, pages, own_page, rebooking),
         *_ticket_pages(base, features, pages),
     ]
+
+
+def _view_loader(base: Foundation, refunds: RefundStatus) -> RegistrationViewLoader:
+    return RegistrationViewLoader(
+        base.ports.queries,
+        base.ports.vault,
+        base.submitter.gateway,
+        base.links,
+        base.waitlists,
+        base.stores.payment_accounts,
+        base.booked_occurrences,
+        refunds,
+    )
 
 
 def _reservations(base: Foundation, features: Features) -> Reservations:
