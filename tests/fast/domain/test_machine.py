@@ -50,6 +50,7 @@ class Evenings(RuleBasedStateMachine):
         self.model_version = min(self.rules_version, TICKETING)
         """Events and commands have only what the model of this version knows."""
         self.model = (Naive if self.rules_version < TICKETING else NaiveTicketing)(self.promotions_max)
+        self.model.sells_after_the_end = self.rules_version < 13
         self.asker = Asker(self.partition, [])
         self.replica = PartitionState(0)
         self.decided: set[str] = set()

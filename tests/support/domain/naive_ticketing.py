@@ -148,6 +148,9 @@ def used(event: Happening, name: str) -> int:
 class NaiveTicketing(Naive):
     """The model of a partition under version 4."""
 
+    sells_after_the_end = True
+    """Before rules 13, buyers could still change their ticket type after the event."""
+
     def _handlers(self) -> dict[type[ask.Command], Any]:
         return super()._handlers() | {ask.ChooseAddOn: self._choose, ask.RecordPayment: self._pay}
 
@@ -428,6 +431,8 @@ class NaiveTicketing(Naive):
     ) -> set[Refusal]:
         public = envelope.actor is Actor.REGISTRANT
         reasons = category_trouble(event.spec, key, public, self.now)
+        if not reasons and public and not self.sells_after_the_end and self.now >= event.ends_ms():
+            return {Refusal.CATEGORY_NOT_ON_SALE}
         shut = event.spec.codes_by_category and any(
             key in each.categories and each.locks for each in codes_of(event).values()
         )

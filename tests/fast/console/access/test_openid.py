@@ -1,11 +1,11 @@
 """Signing in with an account at an OpenID Connect provider, which signs real tokens."""
 
 import ssl
-import time
 
 import httpx
 import pytest
 
+from tests.support.clock import START
 from tests.support.conformance.certificates import Authority
 from tests.support.console.browsing import Browser, a_console, link_in, mails
 from tests.support.console.identity_provider import CLIENT, SECRET, a_provider
@@ -93,7 +93,7 @@ WRONG = {
     "another audience": {"aud": "somebody else"},
     "another issuer": {"iss": "https://evil.example"},
     "another request": {"nonce": "x"},
-    "expired": {"exp": int(time.time()) - 3_600},
+    "expired": {"exp": int(START.timestamp()) - 3_600},
 }
 
 
