@@ -26,19 +26,20 @@ from rich.table import Table
 from benchmarks import machine
 from benchmarks.metrics import Histogram, Page
 from veltrix.adapters.postgres.connections import connect, find_primary
-from veltrix.adapters.postgres.settings import PostgresSettings
+from veltrix.app.engines import postgres_settings
 from veltrix.app.process import raise_file_limit, run_on_fast_loop
 from veltrix.lab.browsers.command import execute as browse
 from veltrix.lab.browsers.options import BrowserOptions
 from veltrix.lab.cluster.local import ClusterError, LocalCluster
-from veltrix.lab.cluster.plan import SERVICES, Kind, Profile
-from veltrix.lab.cluster.postgres import SUPERUSER
+from veltrix.lab.cluster.plan import Profile
 from veltrix.lab.cluster.tools import Tools
 from veltrix.lab.load.client import ClientError
 from veltrix.lab.load.command import execute
 from veltrix.lab.load.options import SINGLES_ONLY, LoadOptions, Payment
 from veltrix.lab.load.report import LoadReport
 from veltrix.lab.rehearsal.rehearse import new_key
+from veltrix.ops.cluster_files.postgres import SUPERUSER
+from veltrix.ops.cluster_files.topology import SERVICES, Kind
 
 PARTS = ("small", "events", "pair", "ha")
 Row = tuple[str, str, str]
@@ -133,7 +134,7 @@ class Bench:
 
     async def settle(self) -> None:
         """Wait until the mails of the previous run are sent."""
-        settings = PostgresSettings(tuple(self.cluster.plan.endpoints(Kind.POSTGRES)), user=SUPERUSER)
+        settings = postgres_settings(self.cluster.launcher.config(), "veltrix", SUPERUSER)
         primary = await find_primary(settings, "bench", settings.addresses())
         try:
             async with asyncio.timeout(_MAILS_TIMEOUT_S):
@@ -313,7 +314,7 @@ async def connections(bench: Bench) -> None:
     """Measure how long connections to PostgreSQL take: sequentially while idle, and all that the services
     opened since they started."""
     await bench.settle()
-    settings = PostgresSettings(tuple(bench.cluster.plan.endpoints(Kind.POSTGRES)), user=SUPERUSER)
+    settings = postgres_settings(bench.cluster.launcher.config(), "veltrix", SUPERUSER)
     primary = await find_primary(settings, "bench", settings.addresses())
     primary.drop()
     took_ms = []

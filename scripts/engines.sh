@@ -1,7 +1,7 @@
 #!/bin/sh
 # Puts the engines of the cluster and of its tests within reach: Kafka, PostgreSQL (with Patroni and PgBouncer), etcd,
 # Prometheus, Alertmanager's tool, Stripe's mock, Postfix, Dovecot, ntfy, Litestream, SeaweedFS,
-# and Pebble, which issues test certificates.
+# pgBackRest, HAProxy, and Pebble, which issues test certificates.
 # What PATH and /usr/lib/postgresql have is used. The rest goes below .engines/: nothing is installed on the
 # system, no root is needed, and a run that was interrupted is continued by the next one.
 #
@@ -269,6 +269,8 @@ get_postgres() {
 }
 get_etcd() { get_debian etcd etcdctl -- etcd-server etcd-client; }
 get_prometheus() { get_debian prometheus promtool -- prometheus; }
+get_pgbackrest() { get_debian pgbackrest -- pgbackrest; }
+get_haproxy() { get_debian ../sbin/haproxy -- haproxy; }
 get_amtool() { get_debian amtool -- prometheus-alertmanager; } # the server itself runs only where it is installed
 get_pgbouncer() {
     update
@@ -376,6 +378,8 @@ ensure etcd find_etcd;               told etcd "$([ -z "$where" ] || version_of 
 ensure prometheus find_prometheus;   told prometheus "$([ -z "$where" ] || version_of "$where" --version)"
 ensure pgbouncer find_tool pgbouncer; told pgbouncer "$([ -z "$where" ] || version_of "$where" --version)"
 ensure amtool find_tool amtool;      told amtool "$([ -z "$where" ] || version_of "$where" --version)"
+ensure pgbackrest find_tool pgbackrest; told pgbackrest "$([ -z "$where" ] || version_of "$where" version)"
+ensure haproxy find_tool haproxy;    told haproxy "$([ -z "$where" ] || version_of "$where" -v)"
 ensure ntfy find_conda ntfy "$NTFY" ntfy; told ntfy "$NTFY"
 ensure litestream find_conda litestream "$LITESTREAM" litestream; told litestream "$LITESTREAM"
 ensure seaweedfs find_conda seaweedfs "$SEAWEEDFS" weed; told seaweedfs "$SEAWEEDFS"

@@ -1,14 +1,13 @@
-# Values for a cluster whose engines are run by operators in the same namespace:
-#   Kafka       Strimzi: a Kafka `veltrix-kafka` with a SCRAM listener on 9093, and a KafkaUser `veltrix`
-#   PostgreSQL  CloudNativePG: a Cluster `veltrix-postgres` with enableSuperuserAccess
-#   etcd        three members behind the names below
-# Replace the public address.
+# Values for a cluster on the engines in engines/, in the same namespace.
+# Replace the public address and the mail account.
 publicUrl: https://tickets.example.org
 # Files of up to 64 MB are uploaded. Controllers that refuse large requests need to be told.
 ingress: {enabled: true, className: traefik, tlsSecret: tickets-tls}
 
 config:
   log: {partitions: 12}
+  notification: {channel: smtp, sender: "Tickets <tickets@example.org>"}
+  smtp: {host: mail.example.org, username: tickets}
   kafka:
     bootstrap_servers: ["veltrix-kafka-kafka-bootstrap:9093"]
     security: sasl+tls
@@ -18,15 +17,20 @@ config:
     hosts: ["veltrix-postgres-rw:5432"]
     tls: verify-full
     ca_file: /etc/veltrix/postgres/ca.crt
+    monitor_backup: false # watch the backups with the metrics of CloudNativePG
   etcd:
     endpoints: ["veltrix-etcd-0.veltrix-etcd:2379", "veltrix-etcd-1.veltrix-etcd:2379", "veltrix-etcd-2.veltrix-etcd:2379"]
+    ca_file: /etc/veltrix/etcd/ca.crt
+    certificate_file: /etc/veltrix/etcd/tls.crt
+    key_file: /etc/veltrix/etcd/tls.key
 
-# VELTRIX_KAFKA_PASSWORD with the password that Strimzi made for the KafkaUser.
-settingsSecrets: [veltrix-kafka-login]
+# They have VELTRIX_KAFKA_PASSWORD and VELTRIX_SMTP_PASSWORD.
+settingsSecrets: [veltrix-kafka-login, veltrix-smtp-login]
 
 cluster:
   enabled: true
   superuserSecret: veltrix-postgres-superuser
   certificates:
+    etcd: veltrix-etcd-client
     kafka: veltrix-kafka-cluster-ca-cert
     postgres: {secret: veltrix-postgres-ca, files: [ca.crt]} # it also has the authority's key

@@ -35,6 +35,9 @@ from tests.support.engines import (
 )
 from veltrix.lab.cluster import etcd, kafka, postgres
 from veltrix.lab.cluster.tools import EngineMissing, Tools, unprivileged
+from veltrix.ops.cluster_files.generator import assignments
+from veltrix.ops.cluster_files.kafka import KafkaNode
+from veltrix.ops.cluster_files.kafka import properties as kafka_properties
 
 HOST = "127.0.0.1"
 POSTGRES = f"postgres-{os.environ.get('PYTEST_XDIST_WORKER', 'main')}"
@@ -47,8 +50,9 @@ failed_starts: list[str] = []
 
 
 def _kafka(tools: Tools, directory: Path, stack: ExitStack) -> tuple[Running, int]:
-    node = kafka.KafkaNode(1, HOST, free_port(), free_port(), directory)
-    configuration = kafka.write_properties(node, [node])
+    node = KafkaNode(1, HOST, free_port(), free_port(), directory)
+    configuration = directory / "server.properties"
+    configuration.write_text(assignments(kafka_properties(node, [node])))
     with configuration.open("a", encoding="utf-8") as more:  # so that a test can restrict its clients
         more.write("authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n")
         more.write("allow.everyone.if.no.acl.found=true\n")

@@ -10,18 +10,20 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from veltrix.cli import cluster_settings
+from veltrix.cli import cluster_hosts, cluster_settings
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, Json, PasswordsFile, configured, read_passwords
 
 if TYPE_CHECKING:
     from veltrix.config import Config
     from veltrix.lab.cluster.local import LocalCluster, Status
-    from veltrix.lab.cluster.plan import Node
+    from veltrix.ops.cluster_files.topology import Node
 
 app = typer.Typer(no_args_is_help=True)
 app.add_typer(cluster_settings.app, name="settings")
 app.add_typer(cluster_settings.epoch, name="epoch")
+app.command("generate")(cluster_hosts.generate)
+app.command("grant")(cluster_hosts.grant)
 
 
 class ProfileName(StrEnum):
@@ -174,7 +176,7 @@ def kill(
     as_json: Json = False,
 ) -> None:
     """Kill processes immediately (SIGKILL). `up` or `restart` starts them again."""
-    from veltrix.lab.cluster.plan import Kind
+    from veltrix.ops.cluster_files.topology import Kind
 
     def end(it: LocalCluster, nodes: Sequence[Node]) -> None:
         if not server:
@@ -356,7 +358,7 @@ def _show(it: LocalCluster, shown: Sequence[Status], as_json: bool) -> None:
     """Print all processes."""
     from veltrix.cli.common.output import print_json, print_table
     from veltrix.lab.cluster.monitoring import Monitoring
-    from veltrix.lab.cluster.plan import Kind
+    from veltrix.ops.cluster_files.topology import Kind
 
     watchers = Monitoring(it).status()
     doors = [f"http://{node.endpoint('http')}" for node in it.plan.of(Kind.REGISTRATION)]

@@ -65,6 +65,7 @@ EXAMPLES: Final = {
     "config show": "veltrix config show --config veltrix.toml",
     "config check": "veltrix config check --production",
     "cluster up": "veltrix cluster up --profile ha",
+    "cluster generate": "veltrix cluster generate a.internal b.internal c.internal",
     "cluster prepare": "veltrix cluster prepare --config cluster.toml",
     "cluster settings set": "veltrix cluster settings set processing.rules_version=6",
     "simulate soak": "veltrix simulate soak --minutes 10",

@@ -206,7 +206,7 @@ def run(kind: Which, file: ConfigFile = None) -> None:
     started_s = time.monotonic()
     loaded = configured(file)
     from veltrix.app.cluster_extra import require_extra
-    from veltrix.app.process import raise_file_limit
+    from veltrix.app.process import raise_file_limit, tell_service_manager
     from veltrix.cli.common.output import console
     from veltrix.observability.logging import configure, wants_json
 
@@ -223,6 +223,7 @@ def run(kind: Which, file: ConfigFile = None) -> None:
     raise_file_limit()
 
     def ready(running: Running) -> None:
+        tell_service_manager("READY=1")
         if quiet:
             _log.info("running", kind=running.kind.value, member=running.member, watch=running.watch,
                       url=running.url, **running.engines)  # fmt: skip

@@ -69,6 +69,19 @@ def load(
     return Loaded(_assembled(values), origins, path, tuple(remarks(values)))
 
 
+def read_sections(file: Path) -> dict[str, dict[str, Any]]:
+    """The values of a file for another machine, as they are written. Each value is checked on its own, and no
+    other file is opened. Raises `ConfigError`."""
+    given, problems = read_file(file)
+    if problems := problems + _checked(given)[1]:
+        raise ConfigError(problems)
+    sections: dict[str, dict[str, Any]] = {}
+    for key, entry in given.items():
+        section, _, name = key.partition(".")
+        sections.setdefault(section, {})[name] = entry.value
+    return sections
+
+
 def _file_of(file: Path | None, environ: Mapping[str, str], system: Path) -> Path | None:
     """The configuration file: as given, else the user's own if it exists, else that of this machine's
     service, so that commands find its data."""

@@ -9,8 +9,9 @@ import yaml
 
 from veltrix.lab.cluster.local import LocalCluster
 from veltrix.lab.cluster.monitoring import Monitoring, grafana_command
-from veltrix.lab.cluster.plan import Kind, Profile, make_plan
+from veltrix.lab.cluster.plan import Profile, make_plan
 from veltrix.lab.cluster.tools import Tools
+from veltrix.ops.cluster_files.topology import Kind
 
 
 def test_grafana_is_started_for_this_machine_alone(tmp_path: Path):

@@ -1,16 +1,19 @@
 """What a cluster consists of, and the files that its processes get: all of it before anything is started."""
 
+import json
 import tomllib
 from pathlib import Path
 
 import pytest
 
 from tests.support.paths import ROOT
-from veltrix.lab.cluster import kafka, launch, postgres
 from veltrix.lab.cluster.launch import Launcher
 from veltrix.lab.cluster.monitoring import deployed
-from veltrix.lab.cluster.plan import ENGINES, SERVICES, Kind, Plan, Profile, free_ports, make_plan, with_ports
+from veltrix.lab.cluster.plan import Plan, Profile, free_ports, make_plan, with_ports
 from veltrix.lab.cluster.tools import EngineMissing, Tools
+from veltrix.ops.cluster_files import kafka
+from veltrix.ops.cluster_files.generator import Generator
+from veltrix.ops.cluster_files.topology import ENGINES, SERVICES, Kind
 
 HERE = Tools(Path("/nowhere"), system=False)
 
@@ -80,37 +83,46 @@ def test_names_mean_a_process_a_kind_a_host_or_all():
 def test_brokers_lose_nothing_that_a_majority_has(tmp_path: Path):
     """Three brokers want two in-sync replicas and no unclean election; all name the same voters."""
     launcher = Launcher(high(), tmp_path, HERE)
-    nodes = [launcher.kafka_node(node) for node in high().of(Kind.KAFKA)]
-    written = [kafka.properties(node, nodes) for node in nodes]
+    launcher.write_configuration()
+    files = [launcher.generator.kafka_files(node)["server.properties"] for node in high().of(Kind.KAFKA)]
+    written = [dict(line.split("=", 1) for line in file.splitlines()) for file in files]
     assert {one["min.insync.replicas"] for one in written} == {"2"}
     assert {one["default.replication.factor"] for one in written} == {"3"}
     assert {one["unclean.leader.election.enable"] for one in written} == {"false"}
     assert {one["controller.quorum.voters"] for one in written} == {
         "1@10.77.9.1:9093,2@10.77.9.2:9093,3@10.77.9.3:9093"
     }
-    alone = kafka.properties(nodes[0], nodes[:1])
+    broker = kafka.KafkaNode(1, "127.0.0.1", 9092, 9093, tmp_path)
+    alone = kafka.properties(broker, [broker])
     assert (alone["min.insync.replicas"], alone["default.replication.factor"]) == ("1", "1")
 
 
 def test_primaries_commit_on_two_nodes_or_not_at_all(tmp_path: Path):
     """Patroni runs in strict quorum mode, and its times fit each other."""
-    tools = Tools(tmp_path, system=False)
-    (tmp_path / "bin").mkdir()
-    for program in ("postgres", "initdb", "pg_ctl"):
-        (tmp_path / "bin" / program).touch(mode=0o755)
-    node = postgres.PostgresNode("postgres-1", "10.77.9.1", 5432, tmp_path, 8008)
-    settings = postgres.patroni_settings(tools, node, high().endpoints(Kind.ETCD), ["10.77.9.254/24"])
+    generator = Generator(high(), None, lambda _: tmp_path, lambda _: tmp_path)
+    settings = json.loads(generator.patroni_files(high().of(Kind.POSTGRES)[0], tmp_path, {})["patroni.yml"])
     agreed = settings["bootstrap"]["dcs"]
     assert (agreed["synchronous_mode"], agreed["synchronous_mode_strict"]) == ("quorum", True)
     assert agreed["ttl"] >= agreed["loop_wait"] + 2 * agreed["retry_timeout"]
     assert agreed["postgresql"]["parameters"]["synchronous_commit"] == "on"
     assert settings["etcd3"]["hosts"] == ["10.77.9.1:2379", "10.77.9.2:2379", "10.77.9.3:2379"]
-    assert "host all all 10.77.9.254/24 trust" in settings["postgresql"]["pg_hba"]
+
+
+def test_new_ha_cluster_is_secured_and_an_earlier_one_stays_open(tmp_path: Path):
+    """The engines of an earlier cluster have stored their addresses without TLS."""
+    assert (high().is_secured, small().is_secured) == (True, False)
+    high().write(file := tmp_path / "cluster.json")
+    document = json.loads(file.read_text())
+    del document["is_secured"]
+    file.write_text(json.dumps(document))
+    launcher = Launcher(Plan.read(file), tmp_path, HERE)
+    launcher.write_configuration()
+    assert (launcher.config().kafka.security, launcher.access_commands()) == ("plaintext", [])
 
 
 def test_each_service_gets_a_file_with_its_engines_and_its_own_role(tmp_path: Path):
     """Every process finds all engines, listens where the plan says, and has its own service's rights."""
-    launch.write_all(high(), tmp_path)
+    Launcher(high(), tmp_path, HERE).write_configuration()
     roles = {}
     for node in high().of(*SERVICES):
         written = tomllib.loads((tmp_path / node.name / "veltrix.toml").read_text())

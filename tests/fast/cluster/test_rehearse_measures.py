@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from veltrix.lab.cluster.plan import Kind, Profile, make_plan
+from veltrix.lab.cluster.plan import Profile, make_plan
 from veltrix.lab.cluster.processes import Registry
 from veltrix.lab.invariants.history import Answer, Attempt, EventRules, History, Outcome
 from veltrix.lab.invariants.history import Kind as Asked
@@ -22,6 +22,7 @@ from veltrix.lab.rehearsal.measures import (
 )
 from veltrix.lab.rehearsal.rehearse import Moments, fencing_evidence
 from veltrix.lab.rehearsal.report import BEGIN, CHECKS, END, Result
+from veltrix.ops.cluster_files.topology import Kind
 
 GOOD = Result(
     fault="processing-kill",

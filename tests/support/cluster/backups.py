@@ -1,10 +1,11 @@
 """Backs a running local cluster up and restores the backup, in the order that the manual gives."""
 
+import os
 import shutil
 import subprocess
 
-from veltrix.lab.cluster.plan import ENGINES, SERVICES, Kind
-from veltrix.lab.cluster.postgres import SUPERUSER
+from veltrix.ops.cluster_files.postgres import SUPERUSER
+from veltrix.ops.cluster_files.topology import ENGINES, SERVICES, Kind
 
 LEDGER, VAULT = "veltrix", "veltrix_vault"
 
@@ -42,7 +43,10 @@ def put_back(cluster, directory):
 def _postgres(cluster, program, *arguments):
     primary = cluster.leader_of(Kind.POSTGRES)
     where = ("--host", primary.address, "--port", primary.ports["client"], "--username", SUPERUSER)
-    subprocess.run([str(part) for part in (cluster.tools.postgres(program), *where, *arguments)], check=True)
+    credentials = cluster.launcher.credentials
+    login = {"PGPASSWORD": credentials.password(SUPERUSER)} if credentials else {}
+    command = [str(part) for part in (cluster.tools.postgres(program), *where, *arguments)]
+    subprocess.run(command, check=True, env=os.environ | login)
 
 
 def _copy(source, target):

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from tests.payment_doubles import stripe
 from tests.support.cluster.console import COMMAND_S
 from veltrix.lab.cluster.local import LocalCluster
-from veltrix.lab.cluster.plan import Kind
 from veltrix.lab.rehearsal.shop import Shop
+from veltrix.ops.cluster_files.topology import Kind
 
 
 @dataclass

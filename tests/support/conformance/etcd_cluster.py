@@ -14,8 +14,9 @@ from functools import partial
 from pathlib import Path
 
 from tests.support.engines import Running, answers_http, directory_for, free_port, running
-from veltrix.lab.cluster.etcd import EtcdMember, start_command
+from veltrix.lab.cluster.etcd import start_command
 from veltrix.lab.cluster.tools import Tools
+from veltrix.ops.cluster_files.etcd import EtcdMember
 
 
 @dataclass

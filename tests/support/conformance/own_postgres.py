@@ -6,8 +6,9 @@ from contextlib import contextmanager
 
 from tests.support.engines import PostgresServer, directory_for, free_port, listens, running, unavailable
 from veltrix.adapters.postgres.roles import ROLES
-from veltrix.lab.cluster.postgres import SUPERUSER, PostgresNode, init_command, start_command
+from veltrix.lab.cluster.postgres import init_command, start_command
 from veltrix.lab.cluster.tools import EngineMissing, unprivileged
+from veltrix.ops.cluster_files.postgres import SUPERUSER, PostgresNode
 
 
 @contextmanager

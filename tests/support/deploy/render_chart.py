@@ -6,6 +6,7 @@ scripts/release-tools.sh.
 
 import json
 import sys
+from pathlib import Path
 
 import helm_python
 import kubernetes_validate
@@ -17,9 +18,16 @@ wrong = [each for each in report["messages"] if each["severity"] > 1]
 if wrong or report["errors"]:
     sys.exit(f"helm lint: {wrong} {report['errors']}")
 rendered = helm_python.Chart.load(chart).render(values, name="tickets", namespace="events")
+notes = rendered.pop("veltrix/templates/NOTES.txt")
 documents = [each for text in rendered.values() for each in yaml.safe_load_all(text) if each]
-for document in documents:
-    if "external-secrets.io" not in document["apiVersion"]:  # no resource of Kubernetes itself
+engines = [
+    document
+    for file in Path(chart).parent.glob("engines/*.yaml")
+    for document in yaml.safe_load_all(file.read_text())
+]
+for document in documents + (engines if "cluster" in values else []):
+    group = document["apiVersion"].rpartition("/")[0]
+    if "." not in group or group.endswith(".k8s.io"):  # others are resources of operators
         for version in ("1.27", "1.37"):
             kubernetes_validate.validate(document, version, strict=True)
-json.dump(documents, sys.stdout)
+json.dump([*documents, {"kind": "Notes", "metadata": {}, "text": notes}], sys.stdout)

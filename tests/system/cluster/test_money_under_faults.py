@@ -23,9 +23,10 @@ from tests.support.observability.asking import Prometheus
 from tests.support.observability.troubles import ALERTS, TroubledShop, TroubledStripe, seconds_until_alerts
 from veltrix.lab.cluster.local import LocalCluster
 from veltrix.lab.cluster.monitoring import Monitoring
-from veltrix.lab.cluster.plan import SERVICES, Kind, Profile
+from veltrix.lab.cluster.plan import Profile
 from veltrix.lab.cluster.tools import EngineMissing
 from veltrix.lab.rehearsal.shop import Shop
+from veltrix.ops.cluster_files.topology import SERVICES, Kind
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1500)]
 

@@ -25,10 +25,11 @@ from tests.support.engines import unavailable
 from tests.support.observability.asking import until
 from veltrix.app.process import run_on_fast_loop
 from veltrix.lab.cluster.local import LocalCluster
-from veltrix.lab.cluster.plan import Kind, Profile
+from veltrix.lab.cluster.plan import Profile
 from veltrix.lab.cluster.tools import EngineMissing, Tools
 from veltrix.lab.rehearsal.faults import BY_NAME
 from veltrix.lab.rehearsal.rehearse import Rehearsal, new_key, rehearse
+from veltrix.ops.cluster_files.topology import Kind
 
 pytestmark = pytest.mark.slow
 

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 import sys
 
@@ -54,11 +55,11 @@ def test_the_chart_is_valid(name, tmp_path):
         if document["kind"] == "ConfigMap":
             certificates = tmp_path / "certificate.pem"
             certificates.touch()
-            text = document["data"]["veltrix.toml"]
-            for folder in ("kafka", "postgres"):
-                text = text.replace(f"/etc/veltrix/{folder}/ca.crt", str(certificates))
-            file.write_text(text)
-            environment = own | {"VELTRIX_KAFKA_PASSWORD": "x"} if name == "cluster" else own
+            file.write_text(
+                re.sub(r"/etc/veltrix/\w+/[\w.]+", str(certificates), document["data"]["veltrix.toml"])
+            )
+            logins = {"VELTRIX_KAFKA_PASSWORD": "x", "VELTRIX_SMTP_PASSWORD": "x"}
+            environment = own | logins if name == "cluster" else own
             check = [sys.executable, "-m", "veltrix", "config", "check", "--config", str(file)]
             checked = subprocess.run(check, env=environment, capture_output=True, text=True, check=False)
             assert checked.returncode == 0, checked.stdout + checked.stderr
@@ -91,6 +92,32 @@ def test_pods_live_with_what_kubernetes_does():
         assert pod["containers"][0]["lifecycle"]["preStop"]
     (policy,) = [each for each in documents if each["kind"] == "NetworkPolicy"]
     assert {"ipBlock": {"cidr": "10.0.0.0/8"}} in policy["spec"]["ingress"][0]["from"]
+
+
+def test_cluster_example_fits_its_engines():
+    """Mails are sent, etcd has TLS, all pools fit into PostgreSQL, and pods stay in service without Kafka."""
+    files = (DEPLOY / "helm" / "engines").glob("*.yaml")
+    engines = [document for file in files for document in yaml.safe_load_all(file.read_text())]
+    *documents, notes = json.loads(render(SETS["cluster"]).stdout)
+    assert "WARNING" not in notes["text"]
+    (postgres,) = [document["spec"]["postgresql"] for document in engines if document["kind"] == "Cluster"]
+    needed = int(re.search(r"allow (\d+) connections", notes["text"])[1])
+    assert needed == (8 + 4) * 2 * 8 < int(postgres["parameters"]["max_connections"])
+    issued = [document["spec"]["secretName"] for document in engines if document["kind"] == "Certificate"]
+    assert SETS["cluster"]["cluster"]["certificates"]["etcd"] in issued
+    probes = {
+        container["name"]: container["readinessProbe"]["httpGet"]["path"]
+        for document in documents
+        if document["kind"] == "Deployment"
+        for container in document["spec"]["template"]["spec"]["containers"]
+    }
+    assert (probes["registration"], probes["processing"]) == ("/time", "/readyz")
+
+
+def test_cluster_without_mail_server_gets_a_warning():
+    """Its spool ends with the pod."""
+    notes = json.loads(render(URL | {"cluster": {"enabled": True}}).stdout)[-1]
+    assert "mails are not sent" in notes["text"]
 
 
 def test_wrong_values_are_refused():

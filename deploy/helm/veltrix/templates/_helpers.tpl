@@ -70,7 +70,8 @@ livenessProbe:
   timeoutSeconds: 5
   failureThreshold: 6
 readinessProbe:
-  httpGet: {path: /readyz, port: {{ . }}}
+  {{- /* Without the log, /readyz fails in all pods, which can still show tickets. /time answers once a pod has started. */}}
+  httpGet: {path: {{ ternary "/time" "/readyz" (eq . "http") }}, port: {{ . }}}
   periodSeconds: 5
   timeoutSeconds: 5
 {{- end }}

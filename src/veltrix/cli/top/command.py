@@ -97,7 +97,8 @@ def _base(url: str) -> str:
 def _of_cluster(directory: Path) -> dict[str, str]:
     from veltrix.cli.common.failures import Failure
     from veltrix.lab.cluster.local import PLAN_FILE
-    from veltrix.lab.cluster.plan import SERVICES, Kind, Plan
+    from veltrix.lab.cluster.plan import Plan
+    from veltrix.ops.cluster_files.topology import SERVICES, Kind
 
     try:
         plan = Plan.read(directory / PLAN_FILE)

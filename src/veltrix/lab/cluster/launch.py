@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import json
 import os
 import signal
+import ssl
 import subprocess
 import sys
 from collections.abc import Mapping, Sequence
@@ -12,10 +12,15 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
+from veltrix.config import Config, load
 from veltrix.lab.cluster import etcd, kafka, postgres
-from veltrix.lab.cluster.plan import LOOPBACK, SERVICES, Kind, Node, Plan
-from veltrix.lab.cluster.postgres import SUPERUSER
+from veltrix.lab.cluster.plan import LOOPBACK, Plan
 from veltrix.lab.cluster.tools import Account, Tools, unprivileged
+from veltrix.ops.cluster_files.credentials import Credentials, Tls, write_private
+from veltrix.ops.cluster_files.generator import Generator
+from veltrix.ops.cluster_files.kafka import cluster_id
+from veltrix.ops.cluster_files.postgres import SUPERUSER
+from veltrix.ops.cluster_files.topology import SERVICES, Kind, Node
 
 _PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _OUTSIDE: Final = Path("/var/tmp")  # noqa: S108 - of a name that is only this cluster's, owned by its user
@@ -62,40 +67,67 @@ class Launcher:
             return self._patroni(node) if self.plan.under_patroni else self._postgres(node)
         return self._service(node)
 
-    def postgres_node(self, node: Node) -> postgres.PostgresNode:
-        """Return a node as the module `postgres` needs it."""
-        where = self._for_account(node.name, unprivileged())
-        return postgres.PostgresNode(
-            node.name, node.address, node.ports["client"], where, node.ports.get("rest", 0)
-        )
+    @property
+    def credentials(self) -> Credentials | None:
+        return Credentials(self.directory / "secrets") if self.plan.is_secured else None
 
-    def kafka_node(self, node: Node) -> kafka.KafkaNode:
-        """Return a node as the module `kafka` needs it."""
-        ports = node.ports
-        where = self.directory / node.name
-        return kafka.KafkaNode(node.number, node.address, ports["client"], ports["controller"], where)
+    @property
+    def generator(self) -> Generator:
+        return Generator(self.plan, self.credentials, self._directory_of, self._directory_of)
+
+    def tls_context(self) -> ssl.SSLContext | None:
+        """Return the operator's TLS settings for etcd and Patroni; None if the cluster is not secured."""
+        if not self.plan.is_secured:
+            return None
+        tls = Tls.within(self.directory)
+        context = ssl.create_default_context(cafile=tls.authority)
+        context.load_cert_chain(tls.identity)
+        return context
+
+    def config(self) -> Config:
+        """Return the configuration of the operator's commands."""
+        return load(self.directory / "veltrix.toml", environ={}).config
+
+    def with_etcdctl(self, node: Node) -> list[str]:
+        """Return the prefix of a command in which etcdctl connects to this member as the operator."""
+        prefix = [
+            "env",
+            f"PATH={self.tools.etcdctl().parent}:{_PATH}",
+            f"ETCDCTL_ENDPOINTS={node.endpoint('client')}",
+        ]
+        if self.plan.is_secured:
+            tls = Tls.within(self.directory)
+            prefix += [
+                f"ETCDCTL_CACERT={tls.authority}",
+                f"ETCDCTL_CERT={tls.identity}",
+                f"ETCDCTL_KEY={tls.identity}",
+            ]
+        return prefix
+
+    def _directory_of(self, node: Node) -> Path:
+        if node.kind is Kind.POSTGRES:
+            return self._for_account(node.name, unprivileged())
+        return self.directory / node.name
 
     def _kafka(self, node: Node) -> Launch:
-        nodes = [self.kafka_node(other) for other in self.plan.of(Kind.KAFKA)]
-        it = nodes[node.number - 1]
-        it.directory.mkdir(exist_ok=True)
-        configuration = kafka.write_properties(it, nodes)
-        made = (it.directory / "data" / "meta.properties").exists()
-        cluster_id = f"Veltrix-{self.plan.identity}".ljust(22, "A")
-        first = [] if made else [kafka.format_command(self.tools, configuration, cluster_id)]
-        return Launch(kafka.start_command(self.tools, configuration), it.directory, first)
+        directory = self._directory_of(node)
+        write_private(directory, self.generator.kafka_files(node))
+        configuration = directory / "server.properties"
+        formatting = kafka.format_command(self.tools, configuration, cluster_id(self.plan.identity))
+        first = [] if (directory / "data" / "meta.properties").exists() else [formatting]
+        return Launch(kafka.start_command(self.tools, configuration), directory, first)
 
     def _etcd(self, node: Node) -> Launch:
-        members = [
-            etcd.EtcdMember(n.name, n.address, n.ports["client"], n.ports["peer"], self.directory / n.name)
-            for n in self.plan.of(Kind.ETCD)
-        ]
-        it = members[node.number - 1]
-        it.directory.mkdir(exist_ok=True, mode=0o700)
-        return Launch(etcd.start_command(self.tools, it, members, self.plan.identity), it.directory)
+        generator, directory = self.generator, self._directory_of(node)
+        write_private(directory, generator.etcd_files(node))
+        members = generator.etcd_members()
+        command = etcd.start_command(
+            self.tools, members[node.number - 1], members, self.plan.identity, generator.tls(node)
+        )
+        return Launch(command, directory)
 
     def _postgres(self, node: Node) -> Launch:
-        it, account = self.postgres_node(node), unprivileged()
+        it, account = self.generator.postgres_node(node), unprivileged()
         hba = it.directory / "pg_hba.conf"
         hba.write_text("\n".join([*postgres.trusted(self._networks()), ""]), encoding="utf-8")
         account.own(hba)
@@ -105,13 +137,14 @@ class Launcher:
         return Launch(command, it.directory, first, self._environment(it.directory), signal.SIGINT)
 
     def _patroni(self, node: Node) -> Launch:
-        it, account = self.postgres_node(node), unprivileged()
-        settings = postgres.patroni_settings(self.tools, it, self.plan.endpoints(Kind.ETCD), self._networks())
-        path = it.directory / "patroni.yml"
-        postgres.write_patroni(path, settings)
-        account.own(path)
-        command = account.run(postgres.patroni_command(self.tools, path))
-        return Launch(command, it.directory, (), self._environment(it.directory))
+        directory, account = self._directory_of(node), unprivileged()
+        trust = {} if self.plan.is_secured else {"postgresql": {"pg_hba": postgres.trusted(self._networks())}}
+        files = self.generator.patroni_files(node, self.tools.postgres_programs(), trust)
+        write_private(directory, files)
+        for name in files:
+            account.own(directory / name)
+        command = account.run(postgres.patroni_command(self.tools, directory / "patroni.yml"))
+        return Launch(command, directory, (), self._environment(directory))
 
     def _service(self, node: Node) -> Launch:
         where = self.directory / node.name
@@ -131,12 +164,36 @@ class Launcher:
 
     def write_configuration(self) -> None:
         """Write the configuration of Veltrix's processes and commands."""
-        write_all(self.plan, self.directory)
+        if self.credentials:
+            self.credentials.create()
+        shared = {
+            "http": {"public_url": f"http://{self.plan.endpoints(Kind.REGISTRATION, 'http')[0]}"},
+            "secrets": {"master_key_file": str(self.directory / "master.key")},
+        }
+        own_data = {"data": {"directory": str(self.directory / "veltrix")}}
+        write_private(
+            self.directory, self.generator.operator_files(self.directory, SUPERUSER, shared | own_data)
+        )
+        spool = {"notification": {"spool_directory": str(self.directory / "spool")}}
+        for node in self.plan.of(*SERVICES):
+            settings = shared | spool if node.kind is Kind.NOTIFICATION else shared
+            write_private(self._directory_of(node), self.generator.service_files(node, settings))
+
+    def access_commands(self) -> list[list[str]]:
+        """Return the commands that create etcd's users and Kafka's ACLs. They can be repeated."""
+        if not self.plan.is_secured:
+            return []
+        as_operator = self.with_etcdctl(self.plan.of(Kind.ETCD)[0])
+        return [[*as_operator, "sh", str(self.directory / "etcd-users.sh")], self._cluster_command("grant")]
 
     def prepare_command(self) -> list[str]:
         """Return the command that creates topics, roles and schemas. It can be repeated."""
+        passwords = ["--passwords", str(self.directory / "passwords.toml")] if self.plan.is_secured else []
+        return [*self._cluster_command("prepare"), *passwords]
+
+    def _cluster_command(self, name: str) -> list[str]:
         configuration = str(self.directory / "veltrix.toml")
-        return [sys.executable, "-m", "veltrix", "cluster", "prepare", "--config", configuration, "--json"]
+        return [sys.executable, "-m", "veltrix", "cluster", name, "--config", configuration, "--json"]
 
     def _networks(self) -> list[str]:
         if not self.plan.hosts:
@@ -180,75 +237,3 @@ def run_first(launch: Launch, log: Path) -> None:
                 stderr=subprocess.STDOUT,
                 check=True,
             )
-
-
-PARTITIONS: Final = 12
-# Each service has a role of its own in PostgreSQL; the ticker appends commands for processing.
-_ROLES: Final[Mapping[Kind, str]] = {
-    Kind.PROCESSING: "veltrix_processing",
-    Kind.TICKER: "veltrix_processing",
-    Kind.NOTIFICATION: "veltrix_notification",
-    Kind.REGISTRATION: "veltrix_registration",
-}
-
-Sections = dict[str, dict[str, object]]
-
-
-def shared(plan: Plan, directory: Path) -> Sections:
-    """Return the settings that all processes share."""
-    brokers = len(plan.of(Kind.KAFKA))
-    doors = plan.of(Kind.REGISTRATION)
-    return {
-        "http": {"public_url": f"http://{doors[0].endpoint('http')}"},
-        "data": {"directory": str(directory / "veltrix")},
-        "log": {"partitions": PARTITIONS},
-        "kafka": {
-            "bootstrap_servers": plan.endpoints(Kind.KAFKA),
-            "replication": min(3, brokers),
-            "min_insync": min(2, brokers),
-            # One that is killed and started again needs a second one until its lease has ended.
-            "reply_partitions": 2 * len(doors),
-        },
-        "postgres": {"hosts": plan.endpoints(Kind.POSTGRES)},
-        "etcd": {"endpoints": plan.endpoints(Kind.ETCD)},
-        "secrets": {"master_key_file": str(directory / "master.key")},
-    }
-
-
-def administration(plan: Plan, directory: Path) -> Sections:
-    """Return the settings for commands that prepare and inspect the cluster."""
-    sections = shared(plan, directory)
-    sections["postgres"]["user"] = SUPERUSER
-    return sections
-
-
-def service(plan: Plan, node: Node, directory: Path) -> Sections:
-    """Return the settings of one process."""
-    sections = shared(plan, directory)
-    sections["postgres"]["user"] = _ROLES[node.kind]
-    sections["data"] = {"directory": str(directory / node.name)}
-    if node.kind is Kind.REGISTRATION:
-        sections["http"] |= {"host": node.address, "port": node.ports["http"]}
-    else:
-        sections["operations"] = {"host": node.address, "port": node.ports["operations"]}
-    if node.kind is Kind.NOTIFICATION:
-        # One place for all mails, whichever process sends them.
-        sections["notification"] = {"spool_directory": str(directory / "spool")}
-    return sections
-
-
-def toml(sections: Mapping[str, Mapping[str, object]]) -> str:
-    """Return the sections as TOML. JSON writes strings, numbers and lists of strings the same way."""
-    lines: list[str] = []
-    for name, settings in sections.items():
-        lines += [f"[{name}]", *(f"{key} = {json.dumps(value)}" for key, value in settings.items()), ""]
-    return "\n".join(lines)
-
-
-def write_all(plan: Plan, directory: Path) -> None:
-    """Write `veltrix.toml` for commands, and one for each process."""
-    directory.joinpath("veltrix.toml").write_text(toml(administration(plan, directory)), encoding="utf-8")
-    for node in plan.of(*SERVICES):
-        own = directory / node.name
-        own.mkdir(exist_ok=True)
-        own.joinpath("veltrix.toml").write_text(toml(service(plan, node, directory)), encoding="utf-8")

@@ -18,20 +18,12 @@ from typing import Final, TypeVar
 from veltrix.lab.cluster import probes
 from veltrix.lab.cluster.launch import Launcher, run_first
 from veltrix.lab.cluster.network import Direction, Network, NetworkError, free_subnet, unavailable_reason
-from veltrix.lab.cluster.plan import (
-    ENGINES,
-    SERVICES,
-    Kind,
-    Node,
-    Plan,
-    Profile,
-    free_ports,
-    make_plan,
-    with_ports,
-)
+from veltrix.lab.cluster.plan import Plan, Profile, free_ports, make_plan, with_ports
 from veltrix.lab.cluster.postgres import forget_postmaster, postmaster_pid
 from veltrix.lab.cluster.processes import Process, Registry, find, process_tree, stop_all
 from veltrix.lab.cluster.tools import Tools
+from veltrix.ops.cluster_files.generator import OPERATOR_SECRETS
+from veltrix.ops.cluster_files.topology import ENGINES, SERVICES, Kind, Node
 
 PLAN_FILE: Final = "cluster.json"
 READY_S: Final = 180.0
@@ -167,12 +159,15 @@ class LocalCluster:
             engines = self.plan.of(*ENGINES)
             self.start(engines)
             self.wait_ready(engines, tell)
+            self._prepare(*self.launcher.access_commands())
             if engines_only:
                 return
-            self._prepare(tell)
-            services = self.plan.of(*SERVICES)
-            self.start(services)
-            self.wait_ready(services, tell)
+            tell("preparing topics, roles and schemas", 0, 1)
+            self._prepare(self.launcher.prepare_command())
+            # On shared cores, the brokers cannot finish the TLS handshakes of all services in time.
+            for kinds in [[kind] for kind in SERVICES] if self.plan.is_secured else [list(SERVICES)]:
+                self.start(self.plan.of(*kinds))
+                self.wait_ready(self.plan.of(*kinds), tell)
 
     def _network_up(self) -> None:
         try:
@@ -182,16 +177,17 @@ class LocalCluster:
                 f"the test hosts cannot be made: {error}", "veltrix cluster up --hosts 0"
             ) from error
 
-    def _prepare(self, tell: Tell) -> None:
-        tell("preparing topics, roles and schemas", 0, 1)
+    def _prepare(self, *commands: Sequence[str]) -> None:
         log = self.registry.log("prepare")
-        with log.open("ab") as output:
-            said = output.tell()
-            command = self.launcher.prepare_command()
-            ran = subprocess.run(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, check=False)
-        if ran.returncode != 0:
-            words = self.registry.log_tail("prepare", since=said)
-            raise ClusterError(f"preparing failed:\n{words}", f"see {log}, and repeat veltrix cluster up")
+        for command in commands:
+            with log.open("ab") as output:
+                start = output.tell()
+                result = subprocess.run(
+                    command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, check=False
+                )
+            if result.returncode != 0:
+                tail = self.registry.log_tail("prepare", since=start)
+                raise ClusterError(f"preparing failed:\n{tail}", f"see {log}, and repeat veltrix cluster up")
 
     def start(self, nodes: Sequence[Node]) -> None:
         """Start those nodes that do not run, in parallel, without waiting for them."""
@@ -204,7 +200,7 @@ class LocalCluster:
     def _start(self, node: Node) -> None:
         launch = self.launcher.launch(node)
         if node.kind is Kind.POSTGRES and self.postmaster(node) is None:
-            forget_postmaster(self.launcher.postgres_node(node))
+            forget_postmaster(self.launcher.generator.postgres_node(node))
         try:
             run_first(launch, self.registry.log(node.name))
             inside = self.network.inside(node.host, launch.command)
@@ -298,7 +294,7 @@ class LocalCluster:
 
     def postmaster(self, node: Node) -> Process | None:
         """Return the server process of a PostgreSQL node, if it runs. Its pid file may be outdated."""
-        it = self.launcher.postgres_node(node)
+        it = self.launcher.generator.postgres_node(node)
         pid = postmaster_pid(it)
         process = find(pid) if pid else None
         if process is None:
@@ -404,7 +400,7 @@ class LocalCluster:
         if any(self.registry.find(node.name) for node in self.plan.nodes):
             raise ClusterError("the cluster runs", "veltrix cluster down")
         shutil.rmtree(self.launcher.outside(), ignore_errors=True)
-        files = (PLAN_FILE, "veltrix.toml", "master.key", "lock")
+        files = (PLAN_FILE, "veltrix.toml", "master.key", "lock", "secrets", *OPERATOR_SECRETS)
         for name in [*(node.name for node in self.plan.nodes), "logs", "run", "spool", "veltrix", *files]:
             path = self.directory / name
             if path.is_symlink() or path.is_file():

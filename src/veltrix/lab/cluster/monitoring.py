@@ -18,13 +18,14 @@ from pathlib import Path
 from typing import Final
 
 from veltrix.lab.cluster.local import ClusterError, LocalCluster
-from veltrix.lab.cluster.plan import LOOPBACK, SERVICES, Kind, Plan, free_ports
+from veltrix.lab.cluster.plan import LOOPBACK, Plan, free_ports
 from veltrix.lab.cluster.processes import stop_all
 from veltrix.lab.cluster.tools import CHECKOUT, INSTALL, Tools
 from veltrix.observability.prometheus import Target, alertmanager_file, prometheus_file
 from veltrix.observability.provisioning import DASHBOARDS, grafana_dashboards, grafana_source
 from veltrix.observability.rules.alerts import rules_file
 from veltrix.observability.rules.model import RUNBOOKS
+from veltrix.ops.cluster_files.topology import SERVICES, Kind
 
 PROMETHEUS: Final = "prometheus"
 ALERTMANAGER: Final = "alertmanager"

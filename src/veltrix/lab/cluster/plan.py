@@ -5,49 +5,19 @@ from __future__ import annotations
 import json
 import secrets
 import socket
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
 from pathlib import Path
 from typing import Any, Final
+
+from veltrix.ops.cluster_files.topology import ENGINES, PORT_NAMES, SERVICES, Kind, Node, Topology
 
 FORMAT: Final = 1
 LOOPBACK: Final = "127.0.0.1"
 # Below the range from which systems give ports to outgoing connections: a node that is down for a while
 # finds its ports free when it comes back.
 PORTS: Final = range(20_000, 32_000)
-
-
-class Kind(StrEnum):
-    """The kind of a process."""
-
-    ETCD = "etcd"
-    KAFKA = "kafka"
-    POSTGRES = "postgres"
-    PROCESSING = "processing"
-    TICKER = "ticker"
-    NOTIFICATION = "notification"
-    REGISTRATION = "registration"
-
-    @property
-    def is_engine(self) -> bool:
-        """Whether it is an engine and not part of Veltrix."""
-        return self in ENGINES
-
-
-ENGINES: Final = (Kind.ETCD, Kind.KAFKA, Kind.POSTGRES)
-# From the back to the front: whoever is asked first finds somebody to ask.
-SERVICES: Final = (Kind.PROCESSING, Kind.TICKER, Kind.NOTIFICATION, Kind.REGISTRATION)
-# Each node's ports by name, with the number that it has on a host of its own.
-PORT_NAMES: Final[Mapping[Kind, Mapping[str, int]]] = {
-    Kind.ETCD: {"client": 2379, "peer": 2380},
-    Kind.KAFKA: {"client": 9092, "controller": 9093},
-    Kind.POSTGRES: {"client": 5432, "rest": 8008},
-    Kind.PROCESSING: {"operations": 9101},
-    Kind.TICKER: {"operations": 9102},
-    Kind.NOTIFICATION: {"operations": 9103},
-    Kind.REGISTRATION: {"http": 8080},
-}
 
 
 class Profile(StrEnum):
@@ -66,29 +36,13 @@ class Host:
 
 
 @dataclass(frozen=True, slots=True)
-class Node:
-    """A process of the cluster, or an agent with the server that it runs."""
-
-    name: str
-    kind: Kind
-    number: int
-    host: str  # empty where all share the machine's loopback
-    address: str
-    ports: Mapping[str, int]
-
-    def endpoint(self, port: str) -> str:
-        """Return where it listens, as host:port."""
-        return f"{self.address}:{self.ports[port]}"
-
-
-@dataclass(frozen=True, slots=True)
-class Plan:
+class Plan(Topology):
     """The whole cluster. It is stored in a file, so that a second start finds the same."""
 
     profile: Profile
-    identity: str
     hosts: Sequence[Host]
-    nodes: Sequence[Node]
+    is_secured: bool = False
+    """Whether the engines require TLS and logins, as in production."""
 
     @property
     def under_patroni(self) -> bool:
@@ -99,14 +53,6 @@ class Plan:
     def gateway(self) -> str:
         """Return this machine's address in the network of test hosts."""
         return f"{self.hosts[0].address.rpartition('.')[0]}.254" if self.hosts else LOOPBACK
-
-    def of(self, *kinds: Kind) -> list[Node]:
-        """Return the nodes of these kinds, in the order of the kinds."""
-        return [node for kind in kinds for node in self.nodes if node.kind is kind]
-
-    def endpoints(self, kind: Kind, port: str = "client") -> list[str]:
-        """Return where the nodes of a kind listen."""
-        return [node.endpoint(port) for node in self.of(kind)]
 
     def named(self, name: str) -> list[Node]:
         """Return the nodes that a name stands for: a node, all of a kind, all on a host, or "all". Raises
@@ -137,10 +83,11 @@ class Plan:
         if document.get("format") != FORMAT:
             raise ValueError(f"{path} is of another version of Veltrix")
         return cls(
-            Profile(document["profile"]),
             document["identity"],
-            [Host(**host) for host in document["hosts"]],
             [Node(**(node | {"kind": Kind(node["kind"])})) for node in document["nodes"]],
+            Profile(document["profile"]),
+            [Host(**host) for host in document["hosts"]],
+            document.get("is_secured", False),
         )
 
 
@@ -169,7 +116,7 @@ def make_plan(
             if profile is Profile.SMALL:
                 ports.pop("rest", None)  # one server needs no Patroni
             nodes.append(Node(f"{kind}-{number}", kind, number, place.name, place.address, ports))
-    return Plan(profile, identity or secrets.token_hex(3), places, nodes)
+    return Plan(identity or secrets.token_hex(3), nodes, profile, places, is_secured=profile is Profile.HA)
 
 
 def with_ports(plan: Plan, free: Callable[[int], Sequence[int]]) -> Plan:

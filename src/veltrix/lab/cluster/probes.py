@@ -5,16 +5,17 @@ from __future__ import annotations
 import http.client
 import json
 import logging
+import ssl
 import subprocess
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import Any, Final, NamedTuple
 
 from veltrix.lab.cluster.launch import Launcher
-from veltrix.lab.cluster.plan import Kind, Node, Plan
-from veltrix.lab.cluster.postgres import SUPERUSER
 from veltrix.observability.diagnosis import EXPLAINED
+from veltrix.ops.cluster_files.postgres import SUPERUSER
+from veltrix.ops.cluster_files.topology import Kind, Node
 
 TIMEOUT_S: Final = 1.0
 
@@ -47,11 +48,15 @@ def probe(launcher: Launcher, nodes: Sequence[Node]) -> dict[str, ProbeResult]:
 
 def _ask(launcher: Launcher, node: Node) -> ProbeResult:
     if node.kind is Kind.ETCD:
-        return _etcd(node)
+        return _etcd(node, launcher.tls_context())
     if node.kind is Kind.POSTGRES:
-        return _patroni(node) if launcher.plan.under_patroni else _postgres(launcher, node)
+        return (
+            _patroni(node, launcher.tls_context())
+            if launcher.plan.under_patroni
+            else _postgres(launcher, node)
+        )
     port = "http" if node.kind is Kind.REGISTRATION else "operations"
-    return _service(_http(node.address, node.ports[port], "GET", "/readyz", or_no=True))
+    return _service(_json(_get(node.endpoint(port), "/readyz", accepted=(200, 503))))
 
 
 def _service(said: Any) -> ProbeResult:
@@ -68,33 +73,46 @@ def _service(said: Any) -> ProbeResult:
     return ProbeResult(said.get("status") == "ready", role, why=". ".join(problems))
 
 
-def _http(host: str, port: int, method: str, path: str, *, or_no: bool = False) -> Any:
-    """Return the JSON of a 200 response (with `or_no` also of a 503), else None."""
-    connection = http.client.HTTPConnection(host, port, timeout=TIMEOUT_S)
+def connect(endpoint: str, tls: ssl.SSLContext | None, timeout_s: float) -> http.client.HTTPConnection:
+    if tls:
+        return http.client.HTTPSConnection(endpoint, timeout=timeout_s, context=tls)
+    return http.client.HTTPConnection(endpoint, timeout=timeout_s)
+
+
+def _get(
+    endpoint: str, path: str, tls: ssl.SSLContext | None = None, accepted: Sequence[int] = (200,)
+) -> bytes:
+    """Return the body of a response with an accepted status, else nothing."""
+    with (
+        suppress(OSError, http.client.HTTPException),
+        closing(connect(endpoint, tls, TIMEOUT_S)) as connection,
+    ):
+        connection.request("GET", path)
+        response = connection.getresponse()
+        if response.status in accepted:
+            return response.read()
+    return b""
+
+
+def _json(body: bytes) -> Any:
     try:
-        connection.request(method, path, body="{}" if method == "POST" else None)
-        answer = connection.getresponse()
-        text = answer.read()
-        return json.loads(text or "{}") if answer.status == 200 or (or_no and answer.status == 503) else None
-    except (OSError, ValueError, http.client.HTTPException):
+        return json.loads(body)
+    except ValueError:
         return None
-    finally:
-        connection.close()
 
 
-def _etcd(node: Node) -> ProbeResult:
+def _etcd(node: Node, tls: ssl.SSLContext | None) -> ProbeResult:
     """Ask an etcd member. It is healthy while it can reach a majority."""
-    where = (node.address, node.ports["client"])
-    healthy = _http(*where, "GET", "/health")
-    status = _http(*where, "POST", "/v3/maintenance/status") if healthy else None
-    if not isinstance(status, dict):
+    endpoint = node.endpoint("client")
+    metrics = _get(endpoint, "/health", tls) and _get(endpoint, "/metrics", tls)
+    if not metrics:
         return SILENT
-    leads = status.get("leader") == status.get("header", {}).get("member_id")
+    leads = b"etcd_server_is_leader 1" in metrics.splitlines()
     return ProbeResult(True, "leader" if leads else "follower", leads)
 
 
-def _patroni(node: Node) -> ProbeResult:
-    said = _http(node.address, node.ports["rest"], "GET", "/patroni")
+def _patroni(node: Node, tls: ssl.SSLContext | None) -> ProbeResult:
+    said = _json(_get(node.endpoint("rest"), "/patroni", tls))
     if not isinstance(said, dict) or said.get("state") != "running":
         return SILENT
     if said.get("role") in ("primary", "master"):
@@ -114,7 +132,7 @@ def _postgres(launcher: Launcher, node: Node) -> ProbeResult:
 
 def _kafka(launcher: Launcher, nodes: Sequence[Node]) -> dict[str, ProbeResult]:
     """Return the brokers in the cluster's metadata. The controller is the last one that was elected."""
-    partitions = _leaderships(launcher.plan)
+    partitions = _leaderships(launcher)
     controller = controller_of(launcher, nodes)
     seen = {}
     for node in nodes:
@@ -129,7 +147,15 @@ def _kafka(launcher: Launcher, nodes: Sequence[Node]) -> dict[str, ProbeResult]:
     return seen
 
 
-def _leaderships(plan: Plan) -> dict[int, int]:
+def kafka_client(launcher: Launcher) -> dict[str, Any]:
+    """Return librdkafka's settings for the operator."""
+    from veltrix.adapters.kafka.settings import client
+    from veltrix.app.engines import kafka_settings
+
+    return client(kafka_settings(launcher.config(), "veltrix-probe"))
+
+
+def _leaderships(launcher: Launcher) -> dict[int, int]:
     """Return how many partitions each living broker leads."""
     from confluent_kafka import KafkaException
     from confluent_kafka.admin import AdminClient
@@ -138,7 +164,7 @@ def _leaderships(plan: Plan) -> dict[int, int]:
     quiet.addHandler(logging.NullHandler())
     quiet.propagate = False
     settings: Mapping[str, Any] = {
-        "bootstrap.servers": ",".join(plan.endpoints(Kind.KAFKA)),
+        **kafka_client(launcher),
         "socket.timeout.ms": 1_000,
         "socket.connection.setup.timeout.ms": 1_000,
         "reconnect.backoff.max.ms": 200,
@@ -159,7 +185,7 @@ def controller_of(launcher: Launcher, nodes: Sequence[Node]) -> int | None:
     """Return the number of the active controller, from the latest election in these nodes' files."""
     latest = (-1, -1)
     for node in nodes:
-        path = launcher.kafka_node(node).directory / "data" / "__cluster_metadata-0" / "quorum-state"
+        path = launcher.directory / node.name / "data" / "__cluster_metadata-0" / "quorum-state"
         with suppress(OSError, ValueError, KeyError):
             state = json.loads(path.read_text(encoding="utf-8"))
             latest = max(latest, (int(state["leaderEpoch"]), int(state["leaderId"])))

@@ -6,17 +6,20 @@ import http.client
 import json
 import subprocess
 import time
+from base64 import b64encode
 from collections import Counter
 from collections.abc import Callable, Sequence
+from contextlib import closing
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Any, Final
+from typing import Final
 
 from veltrix.lab.cluster.local import ClusterError, LocalCluster
 from veltrix.lab.cluster.network import Direction
-from veltrix.lab.cluster.plan import Kind, Node
+from veltrix.lab.cluster.probes import connect, kafka_client
 from veltrix.lab.rehearsal.measures import OffsetWatcher
 from veltrix.lab.rehearsal.provider import Provider
+from veltrix.ops.cluster_files.topology import Kind, Node
 
 _MOVING_S: Final = 30.0
 
@@ -99,7 +102,7 @@ def partition_leaders(cluster: LocalCluster, partitions: Sequence[int]) -> list[
     from confluent_kafka import KafkaException
     from confluent_kafka.admin import AdminClient
 
-    admin = AdminClient({"bootstrap.servers": ",".join(cluster.plan.endpoints(Kind.KAFKA))})
+    admin = AdminClient(kafka_client(cluster.launcher))
     try:
         topic = admin.list_topics(topic="veltrix.commands", timeout=5).topics["veltrix.commands"]
     except (KafkaException, KeyError) as error:
@@ -230,35 +233,28 @@ def _move(context: FaultContext, kind: Kind, how: Callable[[FaultContext, Node, 
 
 
 def _move_etcd(context: FaultContext, leader: Node, wanted: Node) -> None:
-    member = str(_post(wanted, "client", "/v3/maintenance/status", {})["header"]["member_id"])
-    target = f"{int(member):x}"
-    etcdctl = context.cluster.tools.etcdctl()
-    subprocess.run(
-        [str(etcdctl), "--endpoints", leader.endpoint("client"), "move-leader", target],
-        env={"ETCDCTL_API": "3"},
-        capture_output=True,
-        check=False,
-    )
+    etcdctl = [*context.cluster.launcher.with_etcdctl(leader), "etcdctl"]
+    members = subprocess.run([*etcdctl, "member", "list"], capture_output=True, text=True, check=False).stdout
+    for line in members.splitlines():
+        member_id, _, name, *_ = line.split(", ")
+        if name == wanted.name:
+            subprocess.run([*etcdctl, "move-leader", member_id], capture_output=True, check=False)
 
 
 def _switch_over(context: FaultContext, leader: Node, wanted: Node) -> None:
     """Ask Patroni for a switchover. It waits until the candidate has all data."""
-    del context
-    _post(leader, "rest", "/switchover", {"leader": leader.name, "candidate": wanted.name})
-
-
-def _post(node: Node, port: str, path: str, body: dict[str, str]) -> dict[str, Any]:
-    connection = http.client.HTTPConnection(node.address, node.ports[port], timeout=20)
+    launcher = context.cluster.launcher
+    headers = {"Content-Type": "application/json"}
+    if launcher.credentials:
+        login = f"patroni:{launcher.credentials.password('patroni_api')}"
+        headers["Authorization"] = f"Basic {b64encode(login.encode()).decode()}"
+    body = json.dumps({"leader": leader.name, "candidate": wanted.name})
     try:
-        connection.request("POST", path, json.dumps(body), {"Content-Type": "application/json"})
-        text = connection.getresponse().read()
-        found = json.loads(text) if text.startswith(b"{") else {}
-    except (OSError, ValueError, http.client.HTTPException) as error:
-        raise ClusterError(f"{node.name} did not do {path}: {error}") from error
-    else:
-        return dict(found)
-    finally:
-        connection.close()
+        with closing(connect(leader.endpoint("rest"), launcher.tls_context(), 20)) as connection:
+            connection.request("POST", "/switchover", body, headers)
+            connection.getresponse().read()
+    except (OSError, http.client.HTTPException) as error:
+        raise ClusterError(f"{leader.name} did not switch over: {error}") from error
 
 
 _D, _I = Measure.DECIDING, Measure.INTAKE

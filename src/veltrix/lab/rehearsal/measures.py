@@ -13,9 +13,9 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Final
 
-from veltrix.lab.cluster.plan import Node
 from veltrix.lab.invariants.history import History
 from veltrix.lab.load.client import ClientError, HttpClient, Target
+from veltrix.ops.cluster_files.topology import Node
 
 STARVED_MIN_S: Final = 0.25
 LOOK_EVERY_S: Final = 0.25

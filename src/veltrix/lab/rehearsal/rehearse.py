@@ -23,7 +23,6 @@ from typing import Any, Final
 import httpx
 
 from veltrix.lab.cluster.local import ClusterError, LocalCluster
-from veltrix.lab.cluster.plan import Kind
 from veltrix.lab.load.client import ClientError
 from veltrix.lab.load.command import execute
 from veltrix.lab.load.options import LoadOptions, Mix
@@ -34,6 +33,7 @@ from veltrix.lab.rehearsal.measures import OffsetWatcher, acceptance_times, deci
 from veltrix.lab.rehearsal.provider import running_provider
 from veltrix.lab.rehearsal.report import CHECKS, MONEY, Result
 from veltrix.lab.rehearsal.shop import Shop
+from veltrix.ops.cluster_files.topology import Kind
 
 _STEPS_DOWN: Final = frozenset({"fenced", "partition_interrupted", "partition_lost", "lease_lost"})
 _TAKES: Final = "partition_taken"

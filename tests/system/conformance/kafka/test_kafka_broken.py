@@ -33,6 +33,8 @@ from veltrix.adapters.kafka import KafkaLog, KafkaSettings
 from veltrix.lab.cluster import kafka
 from veltrix.lab.cluster.tools import EngineMissing, Tools
 from veltrix.observability.metrics import Metrics
+from veltrix.ops.cluster_files.kafka import KafkaNode
+from veltrix.ops.cluster_files.kafka import properties as kafka_properties
 from veltrix.ports.client_statistics import ClientFigures
 from veltrix.ports.errors import OutcomeUnknown, PortError, Unavailable
 from veltrix.ports.log import Appended, Record
@@ -149,9 +151,9 @@ def module_broker(engine_tools: Tools) -> Iterator[Broker]:
     """One broker for this module, which they may leave dead."""
     with directory_for("kafka") as directory:
         ports = {name: free_port() for name in ("CLIENT", "TLS", "SASL", "CONTROLLER")}
-        node = kafka.KafkaNode(1, "127.0.0.1", ports["CLIENT"], ports["CONTROLLER"], directory)
+        node = KafkaNode(1, "127.0.0.1", ports["CLIENT"], ports["CONTROLLER"], directory)
         path = directory / "server.properties"
-        properties = _secured(kafka.properties(node, [node]), directory, ports)
+        properties = _secured(kafka_properties(node, [node]), directory, ports)
         path.write_text("\n".join(f"{name}={value}" for name, value in properties.items()) + "\n")
         try:
             made = kafka.format_command(engine_tools, path, "VeltrixBrokenTestsAAAA")

@@ -31,8 +31,9 @@ from tests.support.engines import PostgresServer, directory_for, free_port, runn
 from veltrix.adapters.postgres import Postgres, PostgresLedger
 from veltrix.adapters.postgres.connections import ANY_AGE, connect, find_primary
 from veltrix.adapters.postgres.roles import PROCESSING
-from veltrix.lab.cluster.postgres import PostgresNode, start_command
+from veltrix.lab.cluster.postgres import start_command
 from veltrix.lab.cluster.tools import Tools, unprivileged
+from veltrix.ops.cluster_files.postgres import PostgresNode
 from veltrix.ports.errors import Fenced, OutcomeUnknown, Unavailable
 from veltrix.ports.ledger import Changes, Term
 

@@ -11,8 +11,9 @@ import asyncpg
 from tests.support.conformance.postgres_faults import until
 from tests.support.engines import directory_for, free_port, running
 from veltrix.adapters.postgres import Postgres, PostgresSettings
-from veltrix.lab.cluster.postgres import SUPERUSER, PostgresNode, init_command, start_command
+from veltrix.lab.cluster.postgres import init_command, start_command
 from veltrix.lab.cluster.tools import Account, Tools, unprivileged
+from veltrix.ops.cluster_files.postgres import SUPERUSER, PostgresNode
 from veltrix.ports.errors import Unavailable
 
 

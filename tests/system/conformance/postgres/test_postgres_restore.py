@@ -17,8 +17,8 @@ from tests.support.engines import PostgresServer
 from veltrix.adapters.postgres import Postgres, PostgresLedger, PostgresSettings, create_roles, migrate
 from veltrix.adapters.postgres.roles import OWNER, PROCESSING, ROLES
 from veltrix.adapters.postgres.schema import examine_schema
-from veltrix.lab.cluster.postgres import SUPERUSER
 from veltrix.lab.cluster.tools import Tools
+from veltrix.ops.cluster_files.postgres import SUPERUSER
 from veltrix.ports.ledger import Term
 
 DATABASES = {"veltrix": False, "veltrix_vault": True}

@@ -17,6 +17,8 @@ from veltrix.adapters.kafka.topics import Admin, wanted_settings
 from veltrix.app.engines import kafka_settings
 from veltrix.lab.cluster import kafka
 from veltrix.lab.cluster.tools import EngineMissing
+from veltrix.ops.cluster_files.kafka import KafkaNode
+from veltrix.ops.cluster_files.kafka import properties as kafka_properties
 from veltrix.ops.preflight.kafka import judge_kafka
 
 LOOK_S = 10.0
@@ -117,8 +119,8 @@ async def test_one_copy_acknowledged_by_one_broker_is_found(kafka_broker):
 def careless_broker(engine_tools):
     """A broker that makes topics by itself, elects anyone, notices late, and listens everywhere in clear."""
     with directory_for("kafka") as directory:
-        node = kafka.KafkaNode(1, "127.0.0.1", free_port(), free_port(), directory)
-        careless = kafka.properties(node, [node]) | {
+        node = KafkaNode(1, "127.0.0.1", free_port(), free_port(), directory)
+        careless = kafka_properties(node, [node]) | {
             "listeners": f"CLIENT://0.0.0.0:{node.port},CONTROLLER://127.0.0.1:{node.controller_port}",
             "auto.create.topics.enable": "true",
             "unclean.leader.election.enable": "true",

@@ -1,0 +1,73 @@
+"""`veltrix cluster generate` and `grant`, which set up a cluster on three hosts."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from veltrix.cli.common.options import ConfigFile, Json, configured
+
+
+def generate(
+    hosts: Annotated[
+        list[str] | None,
+        typer.Argument(
+            metavar="[HOST]...",
+            help="The three names under which the hosts reach each other.  [default: as before]",
+        ),
+    ] = None,
+    directory: Annotated[
+        Path,
+        typer.Option(
+            "--directory",
+            "-d",
+            metavar="DIR",
+            help="Has settings.toml and backup.conf, and gets the results.",
+        ),
+    ] = Path("cluster"),
+    as_json: Json = False,
+) -> None:
+    """Write the files of three hosts: engines, certificates, passwords, units, load balancer and backup.
+
+    Can be repeated: keeps passwords and keys, and renews the certificates.
+    """
+    from veltrix.cli.common.output import console, print_json, warn
+    from veltrix.ops.cluster_files.hosts import write_archives
+    from veltrix.ops.cluster_files.inputs import PUBLIC_CERTIFICATE, read_inputs
+
+    inputs = read_inputs(directory, hosts or [])
+    archives = [str(path) for path in write_archives(directory, inputs)]
+    if inputs.public_certificate is None:
+        warn(f"Browsers will not trust the site until {directory / PUBLIC_CERTIFICATE} has its certificate.")
+    if as_json:
+        print_json({"archives": archives})
+        return
+    reminder = f"Keep a private copy of {directory}, apart from the backups, which are unreadable without it."
+    console().print(*archives, reminder, sep="\n", markup=False, soft_wrap=True)
+
+
+def grant(file: ConfigFile = None, as_json: Json = False) -> None:
+    """Create Kafka's ACLs for the users registration, processing, ticker and notification."""
+    import asyncio
+
+    from veltrix.app.cluster_extra import require_extra
+    from veltrix.cli.common.output import console, print_json
+
+    config = configured(file).config
+    if not config.clustered:
+        raise typer.BadParameter("no engines are configured", param_hint="--config")
+    require_extra()
+    from veltrix.adapters.kafka.acls import create_acls
+    from veltrix.adapters.system import SystemClock
+    from veltrix.app.engines import StartupWait, kafka_settings
+    from veltrix.ops.cluster_files.kafka import TOPIC_ACCESS
+
+    settings = kafka_settings(config, "veltrix-grant")
+    startup_wait = StartupWait(SystemClock(), config.operations.start_wait_s)
+    asyncio.run(startup_wait.get("Kafka", lambda: create_acls(settings, TOPIC_ACCESS)))
+    if as_json:
+        print_json({"granted": TOPIC_ACCESS})
+    else:
+        console().print(f"Kafka has ACLs for {', '.join(TOPIC_ACCESS)}.")

@@ -1,0 +1,135 @@
+"""The certificate authority and the passwords of a cluster."""
+
+from __future__ import annotations
+
+import ipaddress
+import os
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from tempfile import NamedTemporaryFile
+from typing import Final, NamedTuple
+
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.x509.oid import ExtendedKeyUsageOID
+
+from veltrix.adapters.master_key import derive
+
+OPERATOR: Final = "root"
+"""The operator's user in etcd and Kafka. etcd prescribes the name."""
+AUTHORITY_FILE: Final = "ca.pem"
+IDENTITY_FILE: Final = "tls.pem"
+CERTIFICATE_DAYS: Final = 2 * 365
+_AUTHORITY_DAYS: Final = 30 * 365
+_AUTHORITY_NAME: Final = x509.Name.from_rfc4514_string("CN=Cluster authority,O=Veltrix")
+_SIGNS_CERTIFICATES: Final = x509.KeyUsage(
+    digital_signature=False,
+    content_commitment=False,
+    key_encipherment=False,
+    data_encipherment=False,
+    key_agreement=False,
+    key_cert_sign=True,
+    crl_sign=True,
+    encipher_only=False,
+    decipher_only=False,
+)
+
+Files = dict[str, str | bytes]
+
+
+class Tls(NamedTuple):
+    """The paths of a process's TLS files. `identity` has its certificate and its private key."""
+
+    authority: str
+    identity: str
+
+    @classmethod
+    def within(cls, directory: Path) -> Tls:
+        return cls(str(directory / AUTHORITY_FILE), str(directory / IDENTITY_FILE))
+
+
+@dataclass(frozen=True, slots=True)
+class Credentials:
+    """A directory with the authority's key, and the seed of all passwords. No host gets either."""
+
+    directory: Path
+
+    def create(self) -> None:
+        """Create the authority and the seed, unless the directory exists: replacing the seed would make the
+        backups unreadable."""
+        if self.directory.exists():
+            return
+        key = ec.generate_private_key(ec.SECP256R1())
+        authority = (
+            _unsigned(_AUTHORITY_NAME, key, _AUTHORITY_DAYS)
+            .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
+            .add_extension(_SIGNS_CERTIFICATES, critical=True)
+        )
+        files = {AUTHORITY_FILE: _signed(authority, key), "ca.key": _pem(key), "seed": os.urandom(32)}
+        staging = self.directory.with_suffix(".new")
+        write_private(staging, files)
+        staging.rename(self.directory)
+
+    def password(self, purpose: str) -> str:
+        """Return the password for a purpose, which never changes and reveals no other password."""
+        return derive((self.directory / "seed").read_bytes(), purpose).hex()
+
+    def issue(self, user: str, hosts: Sequence[str] = ()) -> Files:
+        """Return the TLS files with a new certificate for a user. Only with `hosts` can a server use it."""
+        authority_key = serialization.load_pem_private_key((self.directory / "ca.key").read_bytes(), None)
+        assert isinstance(authority_key, ec.EllipticCurvePrivateKey)
+        key = ec.generate_private_key(ec.SECP256R1())
+        subject = x509.Name.from_rfc4514_string(f"CN={user},O=Veltrix" if user else "O=Veltrix")
+        issuer = x509.AuthorityKeyIdentifier.from_issuer_public_key(authority_key.public_key())
+        certificate = _unsigned(subject, key, CERTIFICATE_DAYS).add_extension(issuer, critical=False)
+        usages = [ExtendedKeyUsageOID.CLIENT_AUTH]
+        if hosts:
+            usages.append(ExtendedKeyUsageOID.SERVER_AUTH)
+            names = x509.SubjectAlternativeName(map(_general_name, hosts))
+            certificate = certificate.add_extension(names, critical=False)
+        certificate = certificate.add_extension(x509.ExtendedKeyUsage(usages), critical=False)
+        return {
+            AUTHORITY_FILE: (self.directory / AUTHORITY_FILE).read_bytes(),
+            IDENTITY_FILE: _signed(certificate, authority_key) + _pem(key),
+        }
+
+
+def write_private(directory: Path, files: Mapping[str, str | bytes]) -> None:
+    """Replace files atomically. Only their owner may read them."""
+    directory.mkdir(mode=0o700, exist_ok=True)
+    for name, content in files.items():
+        with NamedTemporaryFile(dir=directory, delete=False) as file:
+            file.write(content.encode() if isinstance(content, str) else content)
+        Path(file.name).replace(directory / name)
+
+
+def _unsigned(subject: x509.Name, key: ec.EllipticCurvePrivateKey, days: int) -> x509.CertificateBuilder:
+    now = datetime.now(UTC)
+    return x509.CertificateBuilder(
+        issuer_name=_AUTHORITY_NAME,
+        subject_name=subject,
+        public_key=key.public_key(),
+        serial_number=x509.random_serial_number(),
+        not_valid_before=now - timedelta(days=1),  # clocks differ
+        not_valid_after=now + timedelta(days=days),
+    ).add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
+
+
+def _signed(certificate: x509.CertificateBuilder, key: ec.EllipticCurvePrivateKey) -> bytes:
+    return certificate.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
+
+
+def _pem(key: ec.EllipticCurvePrivateKey) -> bytes:
+    return key.private_bytes(
+        serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
+    )
+
+
+def _general_name(host: str) -> x509.GeneralName:
+    try:
+        return x509.IPAddress(ipaddress.ip_address(host))
+    except ValueError:
+        return x509.DNSName(host)

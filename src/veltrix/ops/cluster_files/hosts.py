@@ -1,0 +1,140 @@
+"""Packs the files of each real host into an archive, which is unpacked in its root directory."""
+
+from __future__ import annotations
+
+import io
+import tarfile
+import time
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import Final, NamedTuple
+from urllib.parse import urlsplit
+
+from veltrix.adapters.master_key import create_master_key
+from veltrix.ops.cluster_files.credentials import IDENTITY_FILE, Credentials, Files, write_private
+from veltrix.ops.cluster_files.generator import OWNER, TEMPLATES, Generator, merged
+from veltrix.ops.cluster_files.inputs import HOSTS_FILE, PUBLIC_CERTIFICATE, Inputs
+from veltrix.ops.cluster_files.kafka import cluster_id
+from veltrix.ops.cluster_files.postgres import SUPERUSER
+from veltrix.ops.cluster_files.topology import PORT_NAMES, SERVICES, Kind, Node, Topology
+
+_CONFIG: Final = Path("/etc/veltrix")
+_BEHIND_HAPROXY: Final = {
+    "http": {"host": "127.0.0.1", "trusted_proxies": ["127.0.0.1/32"]},
+    "operations": {"host": "127.0.0.1"},
+}
+_PATRONI: Final = {
+    "watchdog": {"mode": "automatic"},
+    "log": {"deduplicate_heartbeat_logs": True},
+    "postgresql": {
+        "parameters": {
+            "unix_socket_directories": "/run/postgresql",
+            "archive_mode": "on",
+            "archive_command": "pgbackrest --stanza=veltrix archive-push %p",
+            "archive_timeout": "30s",
+        }
+    },
+}
+
+
+class _Folder(NamedTuple):
+    path: Path
+    files: Files
+    owner: str = "root"
+    mode: int = 0o600
+
+
+def write_archives(directory: Path, inputs: Inputs) -> list[Path]:
+    """Write HOST.tar for each host. A repeated run keeps all secrets, and renews the certificates."""
+    credentials = Credentials(directory / "secrets")
+    credentials.create()
+    master_key = create_master_key(credentials.directory / "master.key")
+    write_private(directory, {HOSTS_FILE: "\n".join([*inputs.hosts, ""])})
+    nodes = [
+        Node(f"{kind}-{number}", kind, number, host, host, PORT_NAMES[kind])
+        for kind in Kind
+        for number, host in enumerate(inputs.hosts, 1)
+    ]
+    generator = Generator(
+        Topology(credentials.password("identity")[:6], nodes),
+        credentials,
+        lambda node: _CONFIG / node.kind,
+        lambda node: Path(f"/var/lib/veltrix-{node.kind}"),
+        listen="0.0.0.0",  # noqa: S104 - a host's own name often resolves to its loopback address
+    )
+    archives = {
+        f"{host}.tar": _packed(
+            [
+                *_node_folders(generator, inputs, host, master_key),
+                *_system_folders(generator.topology, credentials, inputs, host),
+            ]
+        )
+        for host in inputs.hosts
+    }
+    write_private(directory, archives)
+    return [directory / name for name in archives]
+
+
+def _node_folders(generator: Generator, inputs: Inputs, host: str, master_key: bytes) -> Iterator[_Folder]:
+    """Yield the files of the engines, the services and the operator. Each has its own user."""
+    nodes = {node.kind: node for node in generator.topology.nodes if node.host == host}
+    yield _Folder(_CONFIG / Kind.ETCD, generator.etcd_files(nodes[Kind.ETCD]), "etcd")
+    yield _Folder(_CONFIG / Kind.KAFKA, generator.kafka_files(nodes[Kind.KAFKA]), "kafka")
+    patroni = generator.patroni_files(nodes[Kind.POSTGRES], Path("/opt/postgresql/bin"), _PATRONI)
+    yield _Folder(_CONFIG / Kind.POSTGRES, patroni, "postgres")
+    settings = merged(_BEHIND_HAPROXY, inputs.settings)
+    for service in SERVICES:
+        files = generator.service_files(nodes[service], settings)
+        if service in (Kind.REGISTRATION, Kind.NOTIFICATION):
+            files["master.key"] = master_key
+        yield _Folder(_CONFIG / service, files, f"veltrix-{service}")
+    files = generator.operator_files(_CONFIG, OWNER, settings)
+    files["superuser.toml"] = generator.configuration(_CONFIG, SUPERUSER, settings)
+    yield _Folder(_CONFIG, files | {"master.key": master_key})
+
+
+def _system_folders(
+    topology: Topology, credentials: Credentials, inputs: Inputs, host: str
+) -> Iterator[_Folder]:
+    """Yield the files of systemd, HAProxy and pgBackRest."""
+    url = urlsplit(inputs.settings["http"]["public_url"])
+    variables = {
+        "host": host,
+        "hosts": inputs.hosts,
+        "url": url,
+        "services": SERVICES,
+        "backup": inputs.backup,
+        "backup_password": credentials.password("backup"),
+        "kafka_cluster_id": cluster_id(topology.identity),
+    }
+
+    def rendered(folder: str) -> Files:
+        names = TEMPLATES.list_templates(filter_func=lambda name: name.startswith(f"{folder}/"))
+        return {
+            name.removeprefix(f"{folder}/").removesuffix(".j2"): TEMPLATES.get_template(name).render(
+                variables
+            )
+            for name in names
+        }
+
+    yield _Folder(Path("/etc"), rendered("etc"), mode=0o644)
+    yield _Folder(Path("/etc"), rendered("backup"), "postgres")
+    yield _Folder(Path("/usr/local/sbin"), rendered("sbin"), mode=0o755)
+    public = inputs.public_certificate or credentials.issue("public", [url.hostname])[IDENTITY_FILE]
+    yield _Folder(_CONFIG / "haproxy", credentials.issue("haproxy", [host]) | {PUBLIC_CERTIFICATE: public})
+
+
+def _packed(folders: Iterable[_Folder]) -> bytes:
+    """Return a tar archive. It lists no directories, so unpacking it changes none that exist."""
+    buffer = io.BytesIO()
+    with tarfile.open(fileobj=buffer, mode="w") as archive:
+        for folder in folders:
+            for name, content in folder.files.items():
+                data = content.encode() if isinstance(content, str) else content
+                entry = tarfile.TarInfo(str(folder.path.relative_to("/") / name))
+                entry.size = len(data)
+                entry.mtime = int(time.time())
+                entry.mode = folder.mode
+                entry.uname = folder.owner
+                archive.addfile(entry, io.BytesIO(data))
+    return buffer.getvalue()

@@ -1,0 +1,107 @@
+"""Reads and checks what the operator gives to `veltrix cluster generate`."""
+
+from __future__ import annotations
+
+import configparser
+import re
+import ssl
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from veltrix.config import ConfigError, Problem
+from veltrix.config.loading import read_sections
+from veltrix.ops.cluster_files.generator import Settings
+
+HOST_COUNT: Final = 3
+HOSTS_FILE: Final = "hosts"
+PUBLIC_CERTIFICATE: Final = "public.pem"
+_HOST_NAME: Final = re.compile(r"[a-z0-9][a-z0-9-]{0,62}(\.[a-z0-9][a-z0-9-]{0,62})*")
+_GENERATED: Final = {
+    "http": ("port",),
+    "operations": ("port",),
+    "data": ("directory",),
+    "secrets": ("master_key_file",),
+    "etcd": ("prefix",),
+    "postgres": ("user", "password", "password_file", "database", "vault_database"),
+}
+"""Settings that differ between the services, or that other generated files depend on."""
+_GUIDE: Final = "see docs/operators/cluster.md#generate-the-files"
+
+
+@dataclass(frozen=True, slots=True)
+class Inputs:
+    """`settings` are those of Veltrix, and `backup` has the options of pgBackRest."""
+
+    hosts: Sequence[str]
+    settings: Settings
+    backup: Mapping[str, str]
+    public_certificate: bytes | None
+
+
+def read_inputs(directory: Path, hosts: Sequence[str]) -> Inputs:
+    """Read the cluster's directory. Raises `ConfigError`."""
+    return Inputs(
+        _hosts(directory, [host.lower() for host in hosts]),
+        _settings(directory / "settings.toml"),
+        _backup(directory / "backup.conf"),
+        _certificate(directory / PUBLIC_CERTIFICATE),
+    )
+
+
+def _hosts(directory: Path, hosts: list[str]) -> list[str]:
+    """Return the hosts in the order of the first run, which gave the engines their numbers."""
+    if (file := directory / HOSTS_FILE).exists():
+        known = file.read_text(encoding="utf-8").split()
+        if hosts and set(hosts) != set(known):
+            remedy = "give a new machine the name of the one that it replaces, or use another --directory"
+            raise _invalid("HOST", f"differs from this cluster's hosts, {', '.join(known)}", remedy)
+        if not (directory / "secrets" / "master.key").exists():
+            raise _invalid(directory / "secrets", "is missing or incomplete", "restore it from your copy")
+        return known
+    if not len(hosts) == len(set(hosts)) == HOST_COUNT:
+        raise _invalid("HOST", "must be three different hosts")
+    for host in hosts:
+        if not _HOST_NAME.fullmatch(host):
+            raise _invalid(f"HOST {host!r}", "is no host name or IPv4 address", "write it without a port")
+    return hosts
+
+
+def _settings(file: Path) -> Settings:
+    if not file.exists():
+        raise _invalid(file, "does not exist")
+    settings = read_sections(file)
+    if not settings.get("http", {}).get("public_url", "").startswith("https://"):
+        raise _invalid(file, "needs an http.public_url with https://")
+    for section, names in _GENERATED.items():
+        for name in names:
+            if name in settings.get(section, {}):
+                raise _invalid(file, f"sets {section}.{name}, which is generated", "remove that setting")
+    return settings
+
+
+def _backup(file: Path) -> dict[str, str]:
+    parser = configparser.ConfigParser(interpolation=None)
+    try:
+        parser.read(file, encoding="utf-8-sig")
+        parser.get("global", "repo1-path")
+    except (configparser.Error, UnicodeDecodeError):  # their messages may quote a password
+        raise _invalid(
+            file, "needs the section [global] with repo1-path, and one line for each option"
+        ) from None
+    return dict(parser["global"])
+
+
+def _certificate(file: Path) -> bytes | None:
+    if not file.exists():
+        return None
+    try:
+        ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(file, password="")
+    except ssl.SSLError:
+        raise _invalid(file, "needs a certificate chain and its unencrypted key, in PEM format") from None
+    return file.read_bytes()
+
+
+def _invalid(subject: object, message: str, remedy: str = _GUIDE) -> ConfigError:
+    return ConfigError([Problem(str(subject), "", "", message, remedy)])

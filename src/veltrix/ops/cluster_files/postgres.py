@@ -1,0 +1,157 @@
+"""Settings of PostgreSQL, and of Patroni, which elects the primary."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Final
+
+from veltrix.ops.cluster_files.credentials import Credentials, Tls
+
+SUPERUSER: Final = "postgres"
+REPLICATION: Final = "replicator"
+SCOPE: Final = "veltrix"
+# How soon a server that is cut off from another notices: the system's own two hours would hold up a failover.
+_SILENCE: Final = {
+    "tcp_keepalives_idle": "3",
+    "tcp_keepalives_interval": "1",
+    "tcp_keepalives_count": "3",
+    "tcp_user_timeout": "5s",
+    "wal_sender_timeout": "5s",
+    "wal_receiver_timeout": "5s",
+    "wal_retrieve_retry_interval": "500ms",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class PostgresNode:
+    """A node: where it listens and where its data is."""
+
+    name: str
+    host: str
+    port: int
+    directory: Path
+    rest_port: int = 0  # Patroni's
+
+    @property
+    def address(self) -> str:
+        """Return where clients connect."""
+        return f"{self.host}:{self.port}"
+
+    @property
+    def data(self) -> Path:
+        """Return the data directory."""
+        return self.directory / "data"
+
+
+def parameters() -> dict[str, str]:
+    """Return the settings of a server that shares its machine."""
+    return {
+        "unix_socket_directories": "",
+        "max_connections": "300",  # twelve processes with two pools of eight, and the operator's commands
+        "shared_buffers": "128MB",
+        "max_wal_size": "1GB",
+        "jit": "off",  # a compiler costs more than it saves on short statements
+        "timezone": "GMT",
+        "log_timezone": "GMT",
+        "lc_messages": "C",
+        "log_line_prefix": "%m [%p] %a %u ",
+    }
+
+
+def patroni_settings(node: PostgresNode, programs: Path, etcd: Sequence[str], listen: str) -> dict[str, Any]:
+    """Return the configuration of a node's Patroni agent."""
+    rest = f"{node.host}:{node.rest_port}"
+    return {
+        "scope": SCOPE,
+        "name": node.name,
+        "restapi": {"listen": f"{listen}:{node.rest_port}", "connect_address": rest},
+        "etcd3": {"hosts": list(etcd)},
+        "log": {"level": "INFO"},
+        "bootstrap": {
+            "dcs": shared_settings(),
+            "initdb": [{"encoding": "UTF8"}, {"locale": "C"}, "data-checksums"],
+        },
+        "postgresql": {
+            "listen": f"{listen}:{node.port}",
+            "connect_address": node.address,
+            "data_dir": str(node.data),
+            "bin_dir": str(programs),
+            "pgpass": str(node.directory / "pgpass"),
+            "authentication": {
+                "superuser": {"username": SUPERUSER, "password": SUPERUSER},
+                "replication": {"username": REPLICATION, "password": REPLICATION},
+            },
+            "parameters": {"unix_socket_directories": ""},
+            # A primary that was cut off may hold commits that nobody was told of: it starts as a copy again.
+            "remove_data_directory_on_rewind_failure": True,
+            "remove_data_directory_on_diverged_timelines": True,
+        },
+        "watchdog": {"mode": "off"},
+    }
+
+
+def shared_settings() -> dict[str, Any]:
+    """Return the settings that all nodes share through etcd."""
+    return {
+        "ttl": 20,
+        "loop_wait": 1,  # how long a new primary waits to see its first synchronous standby
+        "retry_timeout": 5,
+        "primary_start_timeout": 0,
+        "maximum_lag_on_failover": 1_048_576,
+        "synchronous_mode": "quorum",
+        "synchronous_mode_strict": True,
+        "synchronous_node_count": 1,
+        "failsafe_mode": True,
+        "postgresql": {
+            "use_pg_rewind": True,
+            "use_slots": True,
+            "parameters": {
+                **parameters(),
+                **_SILENCE,
+                "synchronous_commit": "on",
+                "wal_level": "replica",
+                "hot_standby": "on",
+                "wal_log_hints": "on",
+                "max_wal_senders": "10",
+                "max_replication_slots": "10",
+                "wal_keep_size": "256MB",
+            },
+        },
+    }
+
+
+def security(tls: Tls, credentials: Credentials) -> dict[str, Any]:
+    """Return Patroni's settings that require TLS and passwords, of its own API and of PostgreSQL."""
+    certificate = {"certfile": tls.identity, "keyfile": tls.identity}
+    verified = {"sslmode": "verify-full", "sslrootcert": tls.authority}
+    return {
+        "restapi": {
+            **certificate,
+            "cafile": tls.authority,
+            "verify_client": "required",
+            "authentication": {"username": "patroni", "password": credentials.password("patroni_api")},
+        },
+        "ctl": {**certificate, "cacert": tls.authority},
+        "etcd3": {
+            "protocol": "https",
+            "cacert": tls.authority,
+            "cert": tls.identity,
+            "key": tls.identity,
+            "username": "patroni",
+            "password": credentials.password("patroni_etcd"),
+        },
+        "postgresql": {
+            "authentication": {
+                "superuser": {"password": credentials.password(SUPERUSER), **verified},
+                "replication": {"password": credentials.password(REPLICATION), **verified},
+            },
+            "pg_hba": [
+                f"local all {SUPERUSER} peer",
+                "hostssl all all all scram-sha-256",
+                f"hostssl replication {REPLICATION} all scram-sha-256",
+            ],
+            "parameters": {"ssl": "on", "ssl_cert_file": tls.identity, "ssl_key_file": tls.identity},
+        },
+    }

@@ -1,0 +1,72 @@
+"""The processes of a cluster, and where they listen."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Final
+
+
+class Kind(StrEnum):
+    """The kind of a process."""
+
+    ETCD = "etcd"
+    KAFKA = "kafka"
+    POSTGRES = "postgres"
+    PROCESSING = "processing"
+    TICKER = "ticker"
+    NOTIFICATION = "notification"
+    REGISTRATION = "registration"
+
+    @property
+    def is_engine(self) -> bool:
+        """Whether it is an engine and not part of Veltrix."""
+        return self in ENGINES
+
+
+ENGINES: Final = (Kind.ETCD, Kind.KAFKA, Kind.POSTGRES)
+# From the back to the front: whoever is asked first finds somebody to ask.
+SERVICES: Final = (Kind.PROCESSING, Kind.TICKER, Kind.NOTIFICATION, Kind.REGISTRATION)
+# Each node's ports by name, with the number that it has on a host of its own.
+PORT_NAMES: Final[Mapping[Kind, Mapping[str, int]]] = {
+    Kind.ETCD: {"client": 2379, "peer": 2380},
+    Kind.KAFKA: {"client": 9092, "controller": 9093},
+    Kind.POSTGRES: {"client": 5432, "rest": 8008},
+    Kind.PROCESSING: {"operations": 9101},
+    Kind.TICKER: {"operations": 9102},
+    Kind.NOTIFICATION: {"operations": 9103},
+    Kind.REGISTRATION: {"http": 8080},
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Node:
+    """A process of the cluster, or an agent with the server that it runs."""
+
+    name: str
+    kind: Kind
+    number: int
+    host: str  # empty where all share the machine's loopback
+    address: str
+    ports: Mapping[str, int]
+
+    def endpoint(self, port: str) -> str:
+        """Return where it listens, as host:port."""
+        return f"{self.address}:{self.ports[port]}"
+
+
+@dataclass(frozen=True, slots=True)
+class Topology:
+    """All nodes of a cluster. `identity` keeps its engines from joining those of another cluster."""
+
+    identity: str
+    nodes: Sequence[Node]
+
+    def of(self, *kinds: Kind) -> list[Node]:
+        """Return the nodes of these kinds, in the order of the kinds."""
+        return [node for kind in kinds for node in self.nodes if node.kind is kind]
+
+    def endpoints(self, kind: Kind, port: str = "client") -> list[str]:
+        """Return where the nodes of a kind listen."""
+        return [node.endpoint(port) for node in self.of(kind)]

@@ -1,0 +1,117 @@
+"""The archives of `veltrix cluster generate`."""
+
+import shutil
+import tarfile
+import tomllib
+
+import pytest
+
+from tests.support.cluster.guide import write_inputs
+from tests.support.cluster.machines import NAMES
+from veltrix.config import ConfigError, load
+from veltrix.ops.cluster_files.hosts import write_archives
+from veltrix.ops.cluster_files.inputs import read_inputs
+from veltrix.ops.cluster_files.topology import SERVICES
+from veltrix.ops.findings import Level
+from veltrix.ops.preflight.configuration import judge_configuration
+
+URL = '[http]\npublic_url = "https://example.org"\n'
+
+
+@pytest.fixture
+def directory(tmp_path):
+    return write_inputs(tmp_path / "cluster")
+
+
+def generate(directory, hosts=NAMES):
+    """The first host's files by path: who may read each, and its content."""
+    with tarfile.open(write_archives(directory, read_inputs(directory, hosts))[0]) as archive:
+        return {
+            f"/{entry.name}": (
+                "everybody" if entry.mode & 0o077 else entry.uname,
+                archive.extractfile(entry).read(),
+            )
+            for entry in archive
+        }
+
+
+def test_each_secret_is_readable_only_where_it_is_needed(directory):
+    """A service has no other role's password, and no host has the authority's key or the seed."""
+    files = generate(directory)
+
+    def readers(secret):
+        return {reader for reader, content in files.values() if secret in content}
+
+    passwords = tomllib.loads(files["/etc/veltrix/passwords.toml"][1].decode())
+    assert {role: readers(password.encode()) - {"root"} for role, password in passwords.items()} == {
+        "veltrix_owner": set(),
+        "veltrix_audit": set(),
+        "veltrix_registration": {"veltrix-registration"},
+        "veltrix_processing": {"veltrix-processing", "veltrix-ticker"},
+        "veltrix_notification": {"veltrix-notification"},
+    }
+    secrets = {path.name: path.read_bytes() for path in (directory / "secrets").iterdir()}
+    assert readers(secrets["master.key"]) == {"root", "veltrix-registration", "veltrix-notification"}
+    assert readers(secrets["ca.key"]) == readers(secrets["seed"]) == set()
+    assert readers(b"repo1-cipher-pass") == {"postgres"}
+    assert "everybody" not in readers(b"PRIVATE KEY")
+    assert [path for path in directory.rglob("*") if path.stat().st_mode & 0o077] == []
+
+
+@pytest.mark.parametrize("hosts", [[], NAMES[::-1]])
+def test_second_run_changes_only_certificates(directory, hosts):
+    """Passwords, keys and the engines' numbers stay, also if the hosts come in another order."""
+    first, second = generate(directory), generate(directory, hosts)
+    assert {path.rpartition("/")[2] for path in first if first[path] != second[path]} == {
+        "tls.pem",
+        "public.pem",
+    }
+
+
+def test_generated_settings_are_fit_for_production(directory, tmp_path):
+    """Each service gets the operator's settings unchanged, whatever characters they have."""
+    settings = directory / "settings.toml"
+    settings.write_text(settings.read_text().replace("the mail account's password", r"ü🎫\"\\"))
+    files = generate(directory)
+    for name in ("ca.pem", "tls.pem"):
+        (tmp_path / name).touch()
+    for service in SERVICES:
+        text = files[f"/etc/veltrix/{service}/veltrix.toml"][1].decode()
+        assert tomllib.loads(text)["smtp"]["password"] == 'ü🎫"\\'
+        (tmp_path / "veltrix.toml").write_text(text.replace(f"/etc/veltrix/{service}", str(tmp_path)))
+        findings = judge_configuration(load(tmp_path / "veltrix.toml", environ={}).config)
+        assert [finding for finding in findings if finding.level is Level.DANGER] == []
+
+
+@pytest.mark.parametrize(
+    ("hosts", "files", "problem"),
+    [
+        (["a", "b"], {}, "three different hosts"),
+        (["a", "b", "B"], {}, "three different hosts"),
+        (["a", "b", "c:22"], {}, "no host name"),
+        (["a", "b", "../c"], {}, "no host name"),
+        (NAMES, {"settings.toml": ""}, "http.public_url"),
+        (NAMES, {"settings.toml": f"{URL}port = 80"}, "http.port, which is generated"),
+        (NAMES, {"settings.toml": f"{URL}[smtp]\nport = 0"}, "smtp.port"),
+        (NAMES, {"backup.conf": "repo1-path=/backups"}, r"\[global\]"),
+        (NAMES, {"public.pem": "text"}, "certificate chain"),
+    ],
+)
+def test_bad_input_is_explained_and_nothing_is_written(directory, hosts, files, problem):
+    """The error names what is wrong."""
+    for name, text in files.items():
+        (directory / name).write_text(text)
+    before = set(directory.iterdir())
+    with pytest.raises(ConfigError, match=problem):
+        generate(directory, hosts)
+    assert set(directory.iterdir()) == before
+
+
+def test_existing_cluster_gets_neither_other_hosts_nor_new_secrets(directory):
+    """Such files would not work with the running hosts and the backups."""
+    generate(directory)
+    with pytest.raises(ConfigError, match="differs from this cluster's hosts"):
+        generate(directory, [*NAMES[:2], "d.internal"])
+    shutil.rmtree(directory / "secrets")
+    with pytest.raises(ConfigError, match="restore it from your copy"):
+        generate(directory)

@@ -1,0 +1,185 @@
+"""An operator who follows docs/operators/cluster.md, and the providers of mail, storage and payments."""
+
+import asyncio
+import json
+import os
+import shutil
+import ssl
+import subprocess
+import sys
+from collections import deque
+from contextlib import AsyncExitStack, asynccontextmanager, closing, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+import httpx
+from aiosmtpd.smtp import SMTP, AuthResult
+
+from tests.support.cluster.machines import PROVIDERS, Machines
+from tests.support.docs import pages
+from tests.support.docs.server.debian import install
+from tests.support.docs.server.machine import build_wheel
+from tests.support.engines import free_port, listens, running
+from tests.support.paths import ROOT
+from tests.support.replica.storage import program
+from veltrix.lab.rehearsal.provider import Provider, running_provider
+from veltrix.ops.cluster_files.credentials import Credentials, Tls, write_private
+
+GUIDE = pages.DOCS / "operators/cluster.md"
+PUBLIC_NAME = "tickets.example.org"
+PUBLIC_URL = f"https://{PUBLIC_NAME}"
+SMALL_JVM = '[Service]\nEnvironment="JAVA_OPTIONS=-Xmx384m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC"\n'
+"""Three brokers that compile with all optimizations on shared cores miss their heartbeats."""
+
+
+def blocks(heading, language="sh"):
+    section = pages.section(pages.read(GUIDE), heading)
+    return [block.text for block in pages.blocks(section) if block.info == (language,)]
+
+
+def write_inputs(directory):
+    """Create the cluster's directory with the guide's examples."""
+    (settings,), (backup,) = blocks("Generate the files", "toml"), blocks("Generate the files", "ini")
+    write_private(directory, {"settings.toml": settings, "backup.conf": backup})
+    return directory
+
+
+def install_programs(image, tools):
+    """Run the guide's installation. Apache's archive is made of the same jars, from `make engines`."""
+    home = image / "root"
+    build_wheel(ROOT, home)
+    release = next((tools.own / "kafka").glob("kafka_*.jar")).stem
+    shutil.copytree(tools.own / "kafka", home / release / "libs")
+    subprocess.run(["tar", "-czf", f"{release}.tgz", release], cwd=home, check=True)
+    install(image, "".join(blocks("Install the programs")))
+    drop_ins = image / "etc/systemd/system/veltrix-kafka.service.d"
+    drop_ins.mkdir()
+    (drop_ins / "shared-cores.conf").write_text(SMALL_JVM)
+
+
+class AddressRecords(httpx.AsyncHTTPTransport):
+    """Connects to the machines in turn, as a name with three address records does."""
+
+    def __init__(self, machines, tls):
+        super().__init__(verify=ssl.create_default_context(cafile=tls.authority))
+        self.addresses = deque(host.address for host in machines.hosts.values())
+
+    async def handle_async_request(self, request):
+        self.addresses.rotate()
+        request.url = request.url.copy_with(host=self.addresses[0])
+        request.extensions |= {"sni_hostname": PUBLIC_NAME, "timeout": {"connect": 3, "read": 30}}
+        response = await super().handle_async_request(request)
+        if response.status_code in (502, 504):
+            await response.aclose()
+            raise httpx.ReadError("the load balancer lost its connection")
+        return response
+
+
+class Mailbox:
+    def __init__(self):
+        self.recipients = set()
+
+    async def handle_DATA(self, server, session, envelope):  # noqa: N802 - aiosmtpd looks for this name
+        self.recipients.update(envelope.rcpt_tos)
+        return "250 OK"
+
+
+@dataclass
+class Site:
+    machines: Machines
+    client: httpx.AsyncClient
+    provider: Provider
+    mailbox: Mailbox
+
+    async def follow(self, *headings):
+        """Run the commands below these headings, as they are printed."""
+        return await self.shell("".join(block for heading in headings for block in blocks(heading)))
+
+    async def shell(self, commands):
+        """Run commands on the operator's computer, and return their output. All must succeed."""
+        path = f"{self.machines.ssh.parent}:{Path(sys.executable).parent}:{os.defpath}"
+        result = await asyncio.to_thread(
+            subprocess.run,
+            ["bash", "-ec", blocks("Name the machines")[0] + commands],
+            cwd=self.machines.directory,
+            env={"PATH": path},
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+        )
+        assert result.returncode == 0, "\n".join([commands, result.stdout, result.stderr, *self._journals()])
+        return result.stdout
+
+    def _journals(self):
+        return [
+            self.machines.run(name, "journalctl -n 15 -u 'veltrix@*' -u veltrix-postgres").stdout
+            for name in self.machines.containers
+        ]
+
+
+@asynccontextmanager
+async def a_site(directory, image):
+    """Everything that the guide asks for, with the machines still off."""
+    public_authority = Credentials(directory / "authority")
+    public_authority.create()
+    write_private(directory, public_authority.issue("providers", [PUBLIC_NAME, *PROVIDERS]))
+    tls = Tls.within(directory)
+    shutil.copyfile(tls.authority, image / "etc/ssl/certs/ca-certificates.crt")
+    async with AsyncExitStack() as stack:
+        machines = stack.enter_context(Machines(directory, image))
+        stack.enter_context(_s3(directory / "s3", machines.gateway, tls))
+        mailbox = Mailbox()
+        await stack.enter_async_context(_mail_server(mailbox, machines.gateway, tls))
+        client = await stack.enter_async_context(
+            httpx.AsyncClient(transport=AddressRecords(machines, tls), trust_env=False)
+        )
+        webhook_url = f"{PUBLIC_URL}/payment-notices/stripe/acme"
+        provider = await stack.enter_async_context(running_provider(machines.gateway, client, webhook_url))
+        inputs = write_inputs(directory / "cluster")
+        shutil.copyfile(tls.identity, inputs / "public.pem")
+        with (inputs / "settings.toml").open("a") as settings:
+            settings.write(f'[payments]\nstripe_url = "{provider.url}"\n')
+        yield Site(machines, client, provider, mailbox)
+
+
+@asynccontextmanager
+async def _mail_server(mailbox, address, tls):
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(tls.identity)
+    options = {"tls_context": context, "authenticator": lambda *_: AuthResult(success=True)}
+    sessions = []
+
+    def new_session():
+        sessions.append(SMTP(mailbox, hostname="mail.example.org", **options))
+        return sessions[-1]
+
+    with closing(await asyncio.get_running_loop().create_server(new_session, address, 587)):
+        try:
+            yield
+        finally:
+            for session in sessions:  # a destroyed machine closes nothing
+                if session.transport:
+                    session.transport.abort()
+            await asyncio.sleep(0)
+
+
+@contextmanager
+def _s3(directory, address, tls):
+    """SeaweedFS with the guide's bucket and login."""
+    login = {"accessKey": "tickets", "secretKey": "the-secret-key"}
+    identity = {"name": "tickets", "credentials": [login], "actions": ["Read", "Write", "List"]}
+    write_private(directory, {"s3.json": json.dumps({"identities": [identity]})})
+    services = ("master", "volume", "filer", "s3")
+    ports = {f"{service}.port{kind}": free_port() for service in services for kind in ("", ".grpc")}
+    command = [
+        *(program("weed"), "-logtostderr", "server", "-s3", "-ip=127.0.0.1", "-ip.bind=127.0.0.1"),
+        *(f"-dir={directory}", f"-s3.config={directory}/s3.json", "-s3.port.iceberg=0", "-master.peers=none"),
+        *("-master.telemetry=false", "-volume.max=100", "-volume.minFreeSpace=0", f"-s3.ip.bind={address}"),
+        *("-s3.port.https=443", f"-s3.cert.file={tls.identity}", f"-s3.key.file={tls.identity}"),
+        *(f"-{name}={port}" for name, port in ports.items()),
+    ]
+    with running(command, directory / "log") as server:
+        server.wait_until(lambda: listens(address, 443), "SeaweedFS")
+        first_file = f"http://127.0.0.1:{ports['filer.port']}/buckets/backups/first"
+        httpx.put(first_file, content=b"creates the bucket", trust_env=False, timeout=60).raise_for_status()
+        yield

@@ -1,0 +1,142 @@
+"""Three machines with Debian and systemd, each in its own network namespace.
+
+A machine's disk is an overlay on one installed image. Machines reach each other and this computer, and have
+no other route.
+"""
+
+import shutil
+import signal
+import subprocess
+import time
+from contextlib import suppress
+from pathlib import Path
+
+from veltrix.lab.cluster.network import Network, free_subnet
+from veltrix.lab.cluster.plan import Profile, make_plan
+from veltrix.lab.cluster.processes import find, process_tree
+
+NAMES = ("a.internal", "b.internal", "c.internal")
+PROVIDERS = ("mail.example.org", "s3.example.org")
+SSH = """#!/bin/sh
+init=$(cat "{directory}/${{1#root@}}/pid"); shift
+exec nsenter --all --root --wd --target "$init" env -i HOME=/root LANG=C.UTF-8 \\
+    PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin bash -c "$*"
+"""
+BOOT_S = 300
+
+
+class Machines:
+    """`directory/bin/ssh root@NAME COMMAND` runs a command on a machine."""
+
+    def __init__(self, directory, image):
+        self.directory = directory
+        self.image = image
+        self.network = Network(make_plan(Profile.HA, len(NAMES), free_subnet()))
+        self.hosts = dict(zip(NAMES, self.network.plan.hosts, strict=True))
+        self.gateway = self.network.plan.gateway
+        self.containers = {}
+        self.ssh = directory / "bin" / "ssh"
+        self.ssh.parent.mkdir()
+        self.ssh.write_text(SSH.format(directory=directory))
+        self.ssh.chmod(0o755)
+
+    def __enter__(self):
+        self.network.up()
+        return self
+
+    def __exit__(self, *_):
+        self.destroy(*self.containers)
+        self.network.down()
+
+    def boot(self, *names):
+        """Start machines with nothing but the image on their disks."""
+        for name in names:
+            root = self._new_disk(name)
+            self.network.heal(self.hosts[name].name)
+            options = ["--resolv-conf=off", "--register=no", "--keep-unit", "--console=pipe", "--boot"]
+            machine = f"--machine={name[0]}-{self.network.plan.identity}"
+            nspawn = ["systemd-nspawn", "--quiet", f"--directory={root}", machine, *options]
+            enter = "".join(
+                f"mkdir '{group}'; echo $$ > '{group}/cgroup.procs'; " for group in self._cgroups(name)
+            )
+            command = [
+                "sh",
+                "-ec",
+                f'{enter}exec "$@"',
+                "sh",
+                *self.network.inside(self.hosts[name].name, nspawn),
+            ]
+            with (root.parent / "console").open("w") as console:
+                self.containers[name] = subprocess.Popen(
+                    command, stdin=subprocess.DEVNULL, stdout=console, stderr=console
+                )
+        for name in names:
+            self._wait_for_boot(name)
+
+    def destroy(self, *names):
+        """Pull the machines' plugs, and delete their disks."""
+        for name in names:
+            self.network.cut(self.hosts[name].name)
+        for name in names:
+            container = self.containers.pop(name)
+            if init := _init_of(container):
+                init.send(signal.SIGKILL)
+            container.wait(BOOT_S)
+            subprocess.run(["umount", self.directory / name / "root"], check=True)
+            shutil.rmtree(self.directory / name)
+            for group in self._cgroups(name):
+                for path in sorted(group.glob("**/"), reverse=True):
+                    path.rmdir()
+
+    def run(self, name, command):
+        return subprocess.run([self.ssh, name, command], capture_output=True, text=True, check=False)
+
+    def _new_disk(self, name):
+        root, upper, work = (self.directory / name / part for part in ("root", "upper", "work"))
+        for path in (root, upper, work):
+            path.mkdir(parents=True)
+            path.chmod(0o755)
+        layers = f"lowerdir={self.image},upperdir={upper},workdir={work}"
+        subprocess.run(["mount", "-t", "overlay", "-o", layers, "overlay", root], check=True)
+        # Debian's installer maps a machine's own name to 127.0.1.1.
+        addresses = {peer: host.address for peer, host in self.hosts.items()} | {name: "127.0.1.1"}
+        addresses |= dict.fromkeys(PROVIDERS, self.gateway)
+        addresses |= dict.fromkeys(("localhost", "tickets.example.org"), "127.0.0.1")
+        (root / "etc/hosts").write_text("".join(f"{address} {host}\n" for host, address in addresses.items()))
+        (root / "etc/hostname").write_text(f"{name}\n")
+        (root / "etc/resolv.conf").write_text("")
+        return root
+
+    def _cgroups(self, name):
+        """A machine's own control groups. In shared ones, each systemd would stop the others' units."""
+        top = Path("/sys/fs/cgroup")
+        mounts = {
+            "name=systemd": top / "systemd",
+            "": top if (top / "cgroup.procs").exists() else top / "unified",
+        }
+        memberships = [line.split(":", 2) for line in Path("/proc/self/cgroup").read_text().splitlines()]
+        return [
+            mounts[controller] / path.lstrip("/") / f"veltrix-{self.network.plan.identity}-{name}"
+            for _, controller, path in memberships
+            if controller in mounts and mounts[controller].exists()
+        ]
+
+    def _wait_for_boot(self, name):
+        deadline_s = time.monotonic() + BOOT_S
+        while self.containers[name].poll() is None and time.monotonic() < deadline_s:
+            if init := _init_of(self.containers[name]):
+                (self.directory / name / "pid").write_text(str(init.pid))
+                if self.run(name, "systemctl is-active multi-user.target").returncode == 0:
+                    return
+            time.sleep(1)
+        raise AssertionError(f"{name} did not boot:\n{(self.directory / name / 'console').read_text()}")
+
+
+def _init_of(container):
+    """The systemd of a container, once it runs."""
+    nspawn = find(container.pid)
+    for process in process_tree(nspawn) if nspawn else ():
+        with suppress(OSError):
+            if Path(f"/proc/{process.pid}/comm").read_text() == "systemd\n":
+                return process
+    return None

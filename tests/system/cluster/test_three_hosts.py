@@ -1,0 +1,220 @@
+"""docs/operators/cluster.md, as it is printed, on three machines with Debian and systemd."""
+
+import asyncio
+import json
+import time
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from itertools import count
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+
+from tests.support.cluster.guide import PUBLIC_URL, a_site, install_programs
+from tests.support.cluster.machines import NAMES
+from tests.support.docs.server.debian import debian
+from veltrix.lab.rehearsal.provider import API_KEY, SIGNING_SECRET
+from veltrix.lab.rehearsal.shop import PRICE_MINOR, Shop
+
+PATIENCE_S = 300
+PROMISED_LOSS_S = 60
+ARRIVAL_S = 2
+LEADING_BROKERS = """on_one /opt/veltrix/bin/python <<END
+from confluent_kafka import ElectionType
+from confluent_kafka.admin import AdminClient
+from veltrix.adapters.kafka.settings import client
+from veltrix.app.engines import kafka_settings
+from veltrix.config import load
+
+admin = AdminClient(client(kafka_settings(load().config, "test")))
+admin.elect_leaders(ElectionType.PREFERRED).result()
+print(*{partition.leader for partition in admin.list_topics().topics["veltrix.commands"].partitions.values()})
+END"""
+
+
+@dataclass
+class Order:
+    email: str
+    link: str
+    paid_s: float
+
+
+class Sale:
+    """An event, and the paid orders that must be readable."""
+
+    def __init__(self, site, shop, event):
+        self.site, self.shop, self.event = site, shop, event
+        self.numbers = count()
+        self.orders = []
+        self.erased = []
+
+    async def buy(self):
+        email = f"buyer{next(self.numbers)}@example.org"
+        (link,) = await self.shop.order([self.event], email)
+        await self.site.provider.pay(await self.shop.open_checkout(link))
+        await self.shop.until_all("confirmed", [link])
+        self.orders.append(Order(email, link, time.monotonic()))
+
+    @asynccontextmanager
+    async def while_people_buy(self, at_once=2):
+        has_ended = asyncio.Event()
+
+        async def buy_in_turn():
+            while not has_ended.is_set():
+                await self.buy()
+                await asyncio.sleep(ARRIVAL_S)
+
+        async with asyncio.TaskGroup() as buyers:
+            for _ in range(at_once):
+                buyers.create_task(buy_in_turn())
+            await self.continues()
+            yield
+            await self.continues()
+            has_ended.set()
+
+    async def continues(self):
+        enough = len(self.orders) + 3
+        await self.until(lambda: len(self.orders) >= enough, "nobody could buy")
+
+    async def until(self, condition, failure):
+        await self.shop.until(lambda: asyncio.to_thread(condition), failure)
+
+    async def read(self, order):
+        return await self.shop.decided("GET", f"/v1/registrations/{order.link}", public=True)
+
+    async def is_complete(self, order):
+        response = await self.read(order)
+        if order.email not in response.text:
+            return False
+        registration = response.json().get("registration", response.json())
+        return (registration["status"], registration["payment"]["paid_minor"]) == ("confirmed", PRICE_MINOR)
+
+    async def assert_works(self):
+        """No order is lost and no erasure undone. A sale with its mail, an erasure and the audit succeed."""
+        assert [order for order in self.orders if not await self.is_complete(order)] == []
+        assert [order for order in self.erased if order.email in (await self.read(order)).text] == []
+        await self.buy()
+        newest = self.orders[-1]
+        for page in ("/e/acme/concert", f"/r/{newest.link}"):
+            assert (await self.shop.decided("GET", page, public=True)).status_code == 200
+        await self.until(lambda: newest.email in self.site.mailbox.recipients, "no ticket was mailed")
+        await self.erase(self.orders.pop(0))
+        assert "VERDICT PASS" in await self.site.shell("on_one veltrix audit")
+
+    async def erase(self, order):
+        async def is_unreadable():
+            return order.email not in (await self.read(order)).text
+
+        await self.shop.call("POST", f"/v1/events/{self.event}/erasures", {"email": order.email})
+        await self.shop.until(is_unreadable, "the buyer was not erased")
+        self.erased.append(order)
+
+
+async def set_up(site):
+    await asyncio.to_thread(site.machines.boot, *NAMES)
+    output = await site.follow("Generate the files", "Start the engines", "Start the services")
+    assert "fit for production" in output
+
+
+async def open_sale(site):
+    key = json.loads(
+        await site.shell(
+            "on_one veltrix key create --organizer acme --scope read --scope write --scope admin --json"
+        )
+    )["key"]
+    shop = Shop(site.client, [PUBLIC_URL], key, PATIENCE_S)
+    await shop.connect_stripe(API_KEY, SIGNING_SECRET)
+    return Sale(site, shop, await shop.open_event(10_000, slug="concert"))
+
+
+async def assert_backup_is_encrypted(site):
+    (stanza,) = json.loads(await site.shell("on_one runuser -u postgres -- pgbackrest info --output=json"))
+    assert (stanza["cipher"], stanza["status"]["message"]) == ("aes-256-cbc", "ok")
+
+
+async def replace_the_primarys_machine(site, sale):
+    async def new_broker_leads():
+        return "3" in (await site.shell(LEADING_BROKERS)).split()
+
+    members = json.loads(await site.shell("on_one veltrix-host patronictl list --format json"))
+    if members[2]["Role"] != "Leader":
+        await site.shell("on_one veltrix-host patronictl switchover --candidate postgres-3 --force")
+        await site.shell("on_one veltrix-host check")
+    async with sale.while_people_buy():
+        await asyncio.to_thread(site.machines.destroy, "c.internal")
+        await sale.continues()
+        await asyncio.to_thread(site.machines.boot, "c.internal")
+        await site.follow("Replace a machine")
+        await sale.shop.until(new_broker_leads, "the new broker leads no partition")
+    await sale.until(
+        lambda: {order.email for order in sale.orders} <= site.mailbox.recipients, "mails are missing"
+    )
+    assert sum(checkout.balance_minor for checkout in site.provider.checkouts.values()) == PRICE_MINOR * len(
+        sale.orders
+    )
+
+
+async def renew_certificates(site, sale):
+    """While the other machines restart, the one that was replaced is needed for each majority."""
+    async with sale.while_people_buy(at_once=1):
+        output = await site.follow("Generate the files", "Change settings or renew certificates")
+    assert output.count("fit for production") == len(NAMES)
+
+
+async def lose_data(site, engine):
+    unit = f"veltrix-{engine}"
+    await site.shell(f"on_all systemctl kill --signal STOP {unit}")
+    await site.shell(
+        f"on_all 'rm -r /var/lib/{unit}/data; systemctl kill --signal KILL {unit}; systemctl stop {unit}'"
+    )
+
+
+async def lose_everything(site, sale):
+    """Return how long before the loss the first lost order was paid."""
+    async with sale.while_people_buy(at_once=1):
+        await asyncio.sleep(1.5 * PROMISED_LOSS_S)
+    loss_s = time.monotonic()
+    await asyncio.to_thread(site.machines.destroy, *NAMES)
+    await asyncio.to_thread(site.machines.boot, *NAMES)
+    await site.follow("Generate the files", "Recover from the loss of everything", "Start the services")
+    lost = [order for order in sale.orders if not await sale.is_complete(order)]
+    sale.orders = [order for order in sale.orders if order not in lost]
+    return max((loss_s - order.paid_s for order in lost), default=0)
+
+
+@pytest.fixture
+def directory():
+    """On disk, because `tmp_path` may be in memory."""
+    with TemporaryDirectory(prefix="veltrix-test-hosts-", dir="/var/tmp") as path:
+        yield Path(path)
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(5400)
+async def test_cluster_from_the_guide_survives_each_loss(directory, engine_tools, record_property):
+    """Losing a machine or an engine's data costs no order, and losing everything costs at most a minute."""
+    with debian(directory / "debian") as image:
+        install_programs(image, engine_tools)
+        async with a_site(directory, image) as site:
+            await set_up(site)
+            await assert_backup_is_encrypted(site)
+            sale = await open_sale(site)
+
+            await replace_the_primarys_machine(site, sale)
+            await renew_certificates(site, sale)
+            await sale.assert_works()
+
+            for engine, remedy in (
+                ("etcd", ["Replace etcd"]),
+                ("postgres", ["Restore PostgreSQL", "Start the services"]),
+                ("kafka", ["Replace Kafka", "Start the services"]),
+            ):
+                await lose_data(site, engine)
+                await site.follow(*remedy)
+                await sale.assert_works()
+
+            lost_s = await lose_everything(site, sale)
+            record_property("lost", f"the last {lost_s:.0f} s; {len(sale.orders)} paid orders remain")
+            assert lost_s <= PROMISED_LOSS_S
+            await sale.assert_works()
