@@ -3,13 +3,14 @@ place."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from veltrix.domain import limits
-from veltrix.domain.event import EventStatus
+from veltrix.domain.event import Category, EventStatus
 from veltrix.domain.money.pricing import all_steps, steps_with_room
 from veltrix.domain.seating import counted_pools
+from veltrix.domain.slots.timetable import event_slots
 from veltrix.ports.queries import EventView
 from veltrix.series.records import Series
 
@@ -25,10 +26,20 @@ class Occupancy(NamedTuple):
 def occupancy_of(view: EventView) -> Occupancy:
     """Count an event's ticket seats, without add-ons. Pools that only limit a part of the seats are not
     counted again."""
-    ticket_pools = [category.pools for category in view.event.spec.categories if category.addon_to is None]
-    pool_keys = set(counted_pools(ticket_pools))
+    tickets = [category for category in view.event.spec.categories if category.addon_to is None]
+    pool_keys = set(counted_pools([ticket.pools for ticket in tickets]))
     pools = [pool for pool in view.pools if pool.key in pool_keys]
-    return Occupancy(*(sum(getattr(pool, name) for pool in pools) for name in Occupancy._fields))
+    capacity, taken, free = (sum(getattr(pool, name) for pool in pools) for name in Occupancy._fields)
+    return Occupancy(capacity, taken, _limited_by_entry_times(view, tickets, free))
+
+
+def _limited_by_entry_times(view: EventView, tickets: Sequence[Category], free: int) -> int:
+    """At most the places left in the entry times of these ticket types, unless one type needs none."""
+    keys = {ticket.key for ticket in tickets}
+    if keys.difference(*(row.categories for row in view.event.spec.slot_rows)):
+        return free
+    slots = (slot for slot in event_slots(view.event.spec) if keys.intersection(slot.row.categories))
+    return min(free, sum(map(view.free_in, slots)))
 
 
 def categories_at(view: EventView, tickets: Iterable[str]) -> tuple[str, ...]:
@@ -39,7 +50,8 @@ def categories_at(view: EventView, tickets: Iterable[str]) -> tuple[str, ...]:
 def free_seats_for(view: EventView, ticket: str) -> int:
     """The number of free seats in the price step of a ticket that has most; 0 for an unknown ticket."""
     free, steps = {pool.key: pool.free for pool in view.pools}, all_steps(view.event.spec, ticket)
-    return max((min(free.get(key, 0) for key in step.pools) for step in steps), default=0)
+    most = max((min(free.get(key, 0) for key in step.pools) for step in steps), default=0)
+    return _limited_by_entry_times(view, steps, most)
 
 
 def is_underbooked(series: Series, view: EventView, now_ms: int) -> bool:

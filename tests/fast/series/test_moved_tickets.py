@@ -7,6 +7,8 @@ import pytest
 
 from tests.support.clock import wall_clock
 from tests.support.house import a_house, person
+from tests.support.payments.shop import begun
+from tests.support.series.bookings import book, booking
 from tests.support.series.date_changes import registration
 from tests.support.series.passes import act
 from tests.support.series.priced_series import (
@@ -19,6 +21,7 @@ from tests.support.series.priced_series import (
     ticket_type,
 )
 from tests.support.series.processes import IN_REQUEST, Process, simulate
+from tests.support.site.order_page import words_on
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.series.rebooking.job import RebookingJob
 
@@ -270,3 +273,52 @@ def test_a_crash_at_any_step_leaves_exactly_one_valid_ticket(rules, seed):
         pytest.fail("the request never ends")
 
     assert simulate(scenario, seed, rules) >= {("confirmed", "held"), ("cancelled", "held")}
+
+
+def test_an_online_booking_with_two_orders_on_one_date_is_refunded_in_full():
+    """The buyer moves one date twice and returns a ticket, and staff move another date onto the same one."""
+
+    async def scenario(platform):
+        house, provider = platform.house, platform.provider
+        accepted(
+            await house.organizer.put(
+                "/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"}
+            )
+        )
+        discount = {"min_tickets": 3, "percent": 10, "all_tickets": True}
+        _, events = await priced_series(
+            house, payment={"online": {"minutes": 30}}, quantity_discounts=[discount]
+        )
+        dates = [{"event": event, "seats": [{"category": "std"}] * 3} for event in events[:3]]
+        booked = accepted(await book(house, booking([], dates=dates, payment="online")))
+        first, second, third = (date["link"] for date in booked["dates"])
+        assert provider.pay((await begun(house, first))["id"])
+        await platform.wait_hours(1)
+        assert await platform.statuses(events[1]) == ["confirmed"]
+        moved = await move(house, await move(house, second, events[3]), events[4])
+        await refunds_of_returning(house, moved, [0])
+        accepted(await as_staff(house, third, "other-dates", event=events[4]))
+        await asyncio.sleep(120)
+        assert [page.refunded_minor for page in provider.pages.values()] == [3 * 3600 - 2 * 4000]
+        assert await platform.taken(events) == [3, 0, 0, 0, 5, 0]
+        accepted(await house.public.post(f"/v1/registrations/{first}/dates/cancel"))
+        await asyncio.sleep(120)
+        assert [page.refunded_minor for page in provider.pages.values()] == [9 * 3600]
+        assert await platform.taken(events) == [0] * 6
+
+    simulate(scenario)
+
+
+async def test_returning_all_dates_does_not_promise_the_refund_terms_of_one():
+    """The first date refunds only half, and the page is that of the second."""
+    async with a_house() as house:
+        _, events = await priced_series(house)
+        await change_event(house, events[0], refund_steps=[{"hours": 24, "percent": 50}])
+        link = accepted(await book(house, booking(events[:2], payment="transfer")))["dates"][1]["link"]
+        accepted(await as_staff(house, link, "dates/payments", amount_minor=8000))
+        this_date, all_dates = words_on((await house.public.get(f"/r/{link}/cancel")).text).split(
+            "All dates"
+        )[:2]
+        assert "Full refund until" in this_date
+        assert "You get €60 back" in all_dates
+        assert "Full refund until" not in all_dates

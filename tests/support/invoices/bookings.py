@@ -29,10 +29,10 @@ async def a_course(house, provider, **more):
     return [each["link"] for each in made["dates"]]
 
 
-async def at_the_door(house):
+async def at_the_door(house, **changes):
     """Three dates with an invoice that asks for their price: the ids of events and registrations."""
     await house.organizer.put("/v1/invoice-details", json=SELLER)
-    events = await open_dates(house, [3, 3, 3], **PRICED)
+    events = await open_dates(house, [3, 3, 3], **PRICED | changes)
     made = (await book(house, booking(events, payment="at_door", invoice=COMPANY))).json()
     found = [await house.public.get(f"/v1/registrations/{each['link']}") for each in made["dates"]]
     ids = [each.json()["registration"]["id"] for each in found]

@@ -5,11 +5,13 @@ from dataclasses import replace
 from io import BytesIO
 
 from tests.support.invoices.attachments import files_of, found
-from tests.support.invoices.bookings import at_the_door
-from tests.support.invoices.business import a_business, invoiced, registered, words
+from tests.support.invoices.bookings import at_the_door, invoices
+from tests.support.invoices.business import COMPANY, a_business, invoiced, registered, words
 from tests.support.notification.mails import notice_data, opened
 from tests.support.notification.stage import SENDER, SIGNER, TEXTS
 from tests.support.payments.shop import a_shop
+from tests.support.series.date_changes import link_of
+from tests.support.series.priced_series import accepted, change_event
 from veltrix.adapters.isolation import Processes
 from veltrix.domain import limits
 from veltrix.domain.mail.kinds import NoticeKind
@@ -124,3 +126,26 @@ async def test_the_mail_with_an_invoice_for_several_dates_is_about_all():
     for said in (mail.text, mail.seen):
         assert "for €75.00 covers: " in said
         assert [each for each in ("€25.00", "10:00", "Standard") if each in said] == []
+
+
+async def test_the_mail_with_a_corrected_booking_invoice_does_not_show_the_refund_of_one_date():
+    """Of €75, €65 is refunded. The new invoice has only the first date's fee; that date refunds €15."""
+    async with a_shop() as (house, _, _event):
+        events, (first, *_) = await at_the_door(
+            house, returning=True, refund_steps=[{"hours": 0, "percent": 60}]
+        )
+        await house.organizer.post(f"/v1/registrations/{first}/dates/payments", json={"amount_minor": 7500})
+        for event_id in events[1:]:
+            await change_event(house, event_id, refund_steps=[{"hours": 0, "percent": 100}])
+        link = await link_of(house, first)
+        accepted(await house.public.post(f"/v1/registrations/{link}/dates/cancel"))
+        accepted(await house.organizer.post(f"/v1/registrations/{first}/invoices", json={"buyer": COMPANY}))
+        assert (await invoices(house, first))[-1] == (False, 1000)
+        registration = await house.ledger.registration(first)
+        event = (await house.ledger.event(events[0])).event
+        files = await files_of(house, Broken())
+        attached = await found(files, "ntc_1", event, registration, registration.invoices[-2:], "en")
+        await files.close()
+    data = notice_data(NoticeKind.INVOICE, about=registration, of=event)
+    mail = opened(Renderer(SENDER, SIGNER, TEXTS).mail(data, attached).content)
+    assert [amount for amount in ("€15", "€25") if amount in mail.text] == []

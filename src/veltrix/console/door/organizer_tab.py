@@ -16,9 +16,10 @@ from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_
 from veltrix.console.common.ticket_types import is_over
 from veltrix.console.door.devices import Devices
 from veltrix.console.door.helper_page import HelperPages
-from veltrix.console.door.scans import RESULTS
+from veltrix.console.door.scans import RESULTS, scan_result
 from veltrix.domain import limits
 from veltrix.domain.event import EventSpec
+from veltrix.domain.outcomes import Refusal
 from veltrix.domain.slots.timetable import Slot, find_slot
 from veltrix.door.access import DoorLinkOut, DoorsOut
 from veltrix.door.sale_schemas import DoorSummaryOut
@@ -81,7 +82,8 @@ class DoorPages:
         try:
             seat = await visitor.api.call(CheckedIn, "POST", f"/v1/events/{event.id}/check-ins", scan)
         except Problem as problem:
-            faults = {"ticket": " ".join(visitor.faults(problem).values())}
+            reason = Problem(Refusal.UNKNOWN_SEAT) if scan_result(problem) == "cancelled" else problem
+            faults = {"ticket": " ".join(visitor.faults(reason).values())}
             if earlier := problem.members.get("checked_in"):
                 when = visitor.fmt.ago(earlier.time, event.time_zone, with_time=True)
                 faults["ticket"] = visitor.text["door"]["used"].format(time=when)
@@ -93,7 +95,7 @@ class DoorPages:
                 )
                 faults["ticket"] = visitor.text["door"]["wrong_day"].format(days=", ".join(days))
             return _render(
-                visitor, "check_ticket.html", event, problem, seat=None, fields=fields, faults=faults
+                visitor, "check_ticket.html", event, reason, seat=None, fields=fields, faults=faults
             )
         spec = (await self._event_cache.latest(event.id)).event.spec
         slots = _slots_at_door(spec, seat, fields.get("list", ""))

@@ -141,10 +141,7 @@ class Scanner:
         """The result for a refusal."""
         if problem.status >= 500 or problem.status == _TRY_LATER:
             return Result(scan, AGAIN)
-        result = Result(scan, RESULTS.get(problem.code, "unknown"))
-        if problem.code == Refusal.NOT_CONFIRMED:
-            status = str(problem.members.get("explanation", "")).rpartition(" ")[2]
-            result.result = _NOT_CONFIRMED.get(status, "cancelled")
+        result = Result(scan, scan_result(problem))
         other = problem.members.get("other_event")
         if other is not None:
             result.result, result.event = "other_event", other.title
@@ -196,3 +193,11 @@ def ticket_of(answer: CheckedIn) -> dict[str, Any]:
         "due_minor": max(0, payment.due_minor) if payment else 0,
         "currency": payment.currency if payment else "EUR",
     }
+
+
+def scan_result(problem: Problem) -> str:
+    """The name of the reason for which a ticket was refused."""
+    if problem.code == Refusal.NOT_CONFIRMED:
+        status = str(problem.members.get("explanation", "")).rpartition(" ")[2]
+        return _NOT_CONFIRMED.get(status, "cancelled")
+    return RESULTS.get(problem.code, "unknown")

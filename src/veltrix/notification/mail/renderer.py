@@ -443,12 +443,13 @@ def _pays_later_online(data: NoticeData, balance: Balance) -> bool:
 
 
 def _is_for_dates(registration: Registration, files: Sequence[Attachment]) -> bool:
-    """Whether the last of these invoices has other dates than that of the registration, or its order has."""
+    """Whether one of these invoices has other dates than that of the registration, or its order has."""
     if registration.account and registration.account.rebooked:
         return True
-    last = max((each.number for each in files), default=0)
+    attached = {file.number for file in files}
     return any(
-        each.number == last and other_lines(each, registration) for each in registration.invoices or ()
+        invoice.number in attached and other_lines(invoice, registration)
+        for invoice in registration.invoices or ()
     )
 
 

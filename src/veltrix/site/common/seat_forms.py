@@ -28,6 +28,11 @@ class SeatForm(NamedTuple):
     slot_groups: Sequence[SlotGroup] = ()
     timed: Sequence[str] = ()
     """The categories of the add-ons whose slots are chosen."""
+    is_beyond_code: bool = False
+    """The other tickets of the order use up the access code."""
+
+    def price_of(self, addon: CategoryView) -> str:
+        return (self.is_beyond_code and addon.before) or addon.price
 
     @property
     def chosen(self) -> tuple[str, ...]:
@@ -46,7 +51,8 @@ def seat_form(
     category: str,
     page_view: EventPageView,
     *,
-    offers_addons: bool = False,
+    offers_addons: bool,
+    is_beyond_code: bool,
 ) -> SeatForm:
     """The fields of one ticket of this category."""
     ticket = next((candidate for candidate in page_view.orderable if candidate.key == category), None)
@@ -65,4 +71,5 @@ def seat_form(
         asks=bool(ticket.choice or offered or page_view.names or is_companion)
         or any(question.is_asked((category, *chosen)) for question in page_view.seat_questions),
         later=bool(values.get(f"s{index}.later")),
+        is_beyond_code=is_beyond_code,
     )

@@ -337,14 +337,27 @@ class Checkout:
 
     @cached_property
     def seats(self) -> list[SeatForm]:
+        covered = {line.ticket for line in self.quote.lines if line.uses_code}
+        is_used_up = self.applied is not None and len(covered) == self.applied.left
         seats = [
-            seat_form(self.values, index, step, self.page, offers_addons=self.offers_addons)
+            seat_form(
+                self.values,
+                index,
+                step,
+                self.page,
+                offers_addons=self.offers_addons,
+                is_beyond_code=is_used_up and index not in covered,
+            )
             for index, step in enumerate(self.steps)
         ]
         return list(starmap(self._with_slots, enumerate(seats))) if self.page.timed_addons else seats
 
     def _with_slots(self, index: int, seat: SeatForm) -> SeatForm:
-        addons = [addon for addon in self.page.timed_addons if addon.fits(seat.category)]
+        addons = [
+            addon._replace(price=seat.price_of(addon))
+            for addon in self.page.timed_addons
+            if addon.fits(seat.category)
+        ]
         chosen, groups = addon_slots(self.values, index, self._spec), []
         if self.values.get("redraw") != "total":  # the script takes only the summary from that page
             picker = SlotPicker(self.view, self._fmt)

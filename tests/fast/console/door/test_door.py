@@ -304,3 +304,15 @@ async def test_a_link_of_an_unnamed_key_shows_no_id():
             shown = await owner.open(path)
             assert "Back door" in shown
             assert link["made_by"] not in shown
+
+
+async def test_a_typed_code_of_a_cancelled_order_is_reported_as_cancelled():
+    """Staff are not told that a payment would make the ticket valid."""
+    async with a_console() as (house, _, browser):
+        event = await house.open_event()
+        order = (await house.register(event)).json()["registration"]
+        assert (await house.organizer.post(f"/v1/registrations/{order['id']}/cancel", json={})).is_success
+        helper = await browser(Role.DOOR)
+        await helper.open(f"/console/events/{event}/door")
+        text = await helper.send({"ticket": order["seats"][0]["ticket"]})
+        assert ("was cancelled" in text, "once it is paid" in text) == (True, False)

@@ -16,7 +16,8 @@ from tests.support.series.priced_series import (
     priced_series,
     ticket_type,
 )
-from tests.support.slots import MUSEUM
+from tests.support.site.order_page import words_on
+from tests.support.slots import MUSEUM, item
 from tests.support.spots import THEATRE
 from veltrix.domain.limits import NEWEST_RULES
 
@@ -190,3 +191,35 @@ async def test_a_visit_asks_the_questions_of_its_ticket_type():
         ticket = accepted(await book(house, link, events[1]))["link"]
         shown = accepted(await house.public.get(f"/v1/registrations/{ticket}"))
         assert shown["missing_answers"] == [{"question": "level", "seat": 1}]
+
+
+async def test_a_pass_books_a_price_step_that_was_taken_off_sale():
+    """Buyers are refused that step."""
+    async with a_house() as house:
+        _, sale, events = await pass_sale(house, **EARLY_BIRD)
+        link = await paid_order(house, sale, "Ada", 1, PASS)
+        early, regular = EARLY_BIRD["categories"]
+        await change_event(
+            house, events[1], categories=[early | {"closes_at": "2020-01-01T00:00:00Z"}, regular]
+        )
+        assert (await house.ledger.event(events[1])).event.spec.category("early").withdrawn
+        assert "category_not_on_sale" in (await house.register(events[1], person("Bo", 1, "early"))).text
+        order = await visit(house, link, events[1])
+        assert (order["status"], order["seats"][0]["category"]) == ("confirmed", "early")
+
+
+@pytest.mark.parametrize("has_untimed_ticket", [False, True])
+async def test_entry_times_limit_the_places_left_on_a_date(has_untimed_ticket):
+    """Each date has 50 seats and three entry times for one person. A full date is not offered."""
+    async with a_house() as house:
+        categories = [ticket_type("std", 4000), *[ticket_type("flex", 5000)] * has_untimed_ticket]
+        series, sale, events = await pass_sale(
+            house, categories=categories, programme=[item("entry", "19:00", "std")]
+        )
+        link, other = [await paid_order(house, sale, name, 1, PASS) for name in ("Ada", "Bo")]
+        for number in 1, 2, 3:
+            await visit(house, other, events[1], slot=f"entry/{number}")
+        page = (await house.public.get(f"/r/{link}")).text
+        assert (words_on(page).count("19:00 3 left"), events[1] in page) == (5, False)
+        dates = accepted(await house.public.get(f"/v1/organizers/acme/series/{series}/dates"))["items"]
+        assert [date["free"] for date in dates[:2]] == ([50, 47] if has_untimed_ticket else [3, 0])

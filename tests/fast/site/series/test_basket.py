@@ -1,5 +1,6 @@
 """The checkout offers and charges the same for several dates as for each date alone."""
 
+import re
 from random import Random
 
 import pytest
@@ -245,3 +246,21 @@ async def test_nonsense_in_any_field_causes_no_server_error(nonsense):
         for number, name in enumerate([*Outline(page).hidden, "d.unknown", "ticket", "registered"]):
             fields = {"key": f"{Outline(page).hidden['key']}{number}", "again": "yes", name: nonsense}
             assert (await submit(house, path, page, fields)).status_code < 500, name
+
+
+@pytest.mark.parametrize(("uses", "prices"), [(1, ["1.50", "4.50", "3", "9"]), (2, ["1.50", "4.50"] * 2)])
+async def test_extras_show_the_full_price_for_tickets_beyond_the_uses_of_a_code(uses, prices):
+    """Each of two tickets is offered a mat and a massage, on one date and on several."""
+    async with a_house() as house:
+        massage = slot_row("massage", "massage")
+        massage["slots"]["count"] = 1
+        path, events = await three_dates(
+            house,
+            pools=YOGA["pools"],
+            categories=[STANDARD, MAT, MASSAGE],
+            programme=[massage],
+            access_codes=[MEMBER | {"uses": uses}],
+        )
+        for checkout in path, f"/e/{events[0]}":
+            page = await details_page(house, checkout, {"n.std": 2, "n.mat": 1, "code": "MEMBER"})
+            assert re.findall(r"€([0-9.]+)", words_on(page).partition("Ticket 1 of 2")[2])[:4] == prices
