@@ -46,6 +46,7 @@ class _Folder(NamedTuple):
 
 def write_archives(directory: Path, inputs: Inputs) -> list[Path]:
     """Write HOST.tar for each host. A repeated run keeps all secrets, and renews the certificates."""
+    directory.chmod(0o700)  # the operator's own files have secrets too
     credentials = Credentials(directory / "secrets")
     credentials.create()
     master_key = create_master_key(credentials.directory / "master.key")

@@ -37,6 +37,7 @@ def generate(directory, hosts=NAMES):
 
 def test_each_secret_is_readable_only_where_it_is_needed(directory):
     """A service has no other role's password, and no host has the authority's key or the seed."""
+    directory.chmod(0o755)
     files = generate(directory)
 
     def readers(secret):
@@ -55,7 +56,7 @@ def test_each_secret_is_readable_only_where_it_is_needed(directory):
     assert readers(secrets["ca.key"]) == readers(secrets["seed"]) == set()
     assert readers(b"repo1-cipher-pass") == {"postgres"}
     assert "everybody" not in readers(b"PRIVATE KEY")
-    assert [path for path in directory.rglob("*") if path.stat().st_mode & 0o077] == []
+    assert [path for path in (directory, *directory.rglob("*")) if path.stat().st_mode & 0o077] == []
 
 
 @pytest.mark.parametrize("hosts", [[], NAMES[::-1]])
