@@ -160,11 +160,12 @@ async def replace_processes(cluster, shop, processes, environment):
     return successors
 
 
-async def undo_migrations(cluster, released):
-    """The manual's command lets the release prepare the cluster again, as its Helm chart does."""
-    (statement,) = re.findall(r'psql veltrix -c "(.+)"', MANUAL)
-    async with cluster.connect() as database:
-        await database.execute(statement)
+async def prepare_with_release(cluster, release, released):
+    """Run the release's `prepare`, as its Helm chart does. Old releases need the manual's command."""
+    if release in ("0.7.0", "0.8.0"):
+        (statement,) = re.findall(r'psql veltrix -c "(.+)"', MANUAL)
+        async with cluster.connect() as database:
+            await database.execute(statement)
     code, _, err = await cluster.run(
         "cluster", "prepare", VELTRIX_POSTGRES_USER=cluster.superuser, **released
     )
@@ -228,7 +229,7 @@ def stripe():
 
 
 @pytest.mark.alike
-@pytest.mark.parametrize(("release", "pinned"), [("0.8.0", 11), ("0.7.0", 10)])
+@pytest.mark.parametrize(("release", "pinned"), [("0.9.0", 12), ("0.8.0", 11), ("0.7.0", 10)])
 @pytest.mark.timeout(900)
 async def test_people_pay_during_an_upgrade_and_a_rollback(
     tmp_path, release, pinned, stripe, kafka_broker, postgres_server, etcd_server
@@ -273,7 +274,9 @@ async def test_people_pay_during_an_upgrade_and_a_rollback(
                 await shop.fail_a_refund()
                 for environment in (current, released, current):
                     await (
-                        cluster.prepare() if environment is current else undo_migrations(cluster, released)
+                        cluster.prepare()
+                        if environment is current
+                        else prepare_with_release(cluster, release, released)
                     )
                     processes = await replace_processes(cluster, shop, processes, environment)
                 assert (
