@@ -38,7 +38,8 @@ class PlaceNames:
             if name in keys or len(keys) == 1:
                 place[field] = name if name in keys else min(keys)
             else:
-                warnings.append(ReaderFault(f"/{field}", f"unknown_{field}", {"given": name[:SHOWN_CHARS]}))
+                fault = "unknown_spot" if field == "spot" else "unknown_slot"
+                warnings.append(ReaderFault(f"/{field}", fault, {"given": name[:SHOWN_CHARS]}))
         return place
 
 
