@@ -193,6 +193,7 @@ EXCEPTIONS: tuple[tuple[str, tuple[Way, ...], tuple[Difference, ...]], ...] = (
         (
             Rule.PREPAID,
             Policy.TYPE_SALE_PERIOD,
+            Policy.WITHDRAWN_TYPE,
             Policy.HIDDEN_TYPE,
             Policy.REQUIRED_CODE,
             Policy.REQUIRED_ANSWER,

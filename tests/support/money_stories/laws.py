@@ -365,8 +365,9 @@ def places_have_one_ticket(player: Player) -> Violations:
 
 
 def codes_keep_their_limit(player: Player) -> Violations:
-    """Wherever the tickets have been transferred or rebooked to."""
-    tickets = [ticket for entry in player.snapshot.registrations for ticket in entry.tickets]
+    """Transferred and rebooked tickets count. A cancelled date still lists its tickets, but they are void."""
+    orders = [order for order in player.snapshot.registrations if not order.event.cancelled]
+    tickets = [ticket for order in orders for ticket in order.tickets]
     if (count := sum(ticket["price"]["amount_minor"] == LIMITED_PRICE for ticket in tickets)) > LIMITED_USES:
         yield Violation(Law.CODES, "a code is used too often", f"{count} tickets")
 
