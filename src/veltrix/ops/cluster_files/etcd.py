@@ -5,9 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Final
 
 from veltrix.ops.cluster_files.credentials import Tls
 from veltrix.ops.cluster_files.topology import Kind
+
+TOKEN_KEY_FILE: Final = "token.key"  # noqa: S105 - the name of a file
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,4 +63,9 @@ def flags(
                 f"{side}client-cert-auth": "true",
             }
         settings["peer-cert-allowed-cn"] = Kind.ETCD
+        # A default token names a Raft index, for which etcd waits. After etcd was replaced, Patroni's old
+        # token would block each of its requests.
+        settings["auth-token"] = (
+            f"jwt,sign-method=HS256,priv-key={Path(tls.identity).with_name(TOKEN_KEY_FILE)}"
+        )
     return settings

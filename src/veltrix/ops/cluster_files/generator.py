@@ -88,7 +88,10 @@ class Generator:
             members[node.number - 1], members, self.topology.identity, self.tls(node), self.listen
         )
         variables = {f"ETCD_{name.upper().replace('-', '_')}": value for name, value in flags.items()}
-        return {"etcd.env": assignments(variables), **self._certificate(node.kind, node.address)}
+        files = {"etcd.env": assignments(variables), **self._certificate(node.kind, node.address)}
+        if self.credentials:
+            files[etcd.TOKEN_KEY_FILE] = self.credentials.password("etcd_tokens")
+        return files
 
     def postgres_node(self, node: Node) -> postgres.PostgresNode:
         return postgres.PostgresNode(
