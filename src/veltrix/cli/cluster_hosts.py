@@ -29,8 +29,9 @@ def generate(
     ] = Path("cluster"),
     as_json: Json = False,
 ) -> None:
-    """Write the files of three hosts: engines, certificates, passwords, units, load balancer and backup.
+    """Write all files for a cluster on three hosts.
 
+    The files cover engines, certificates, passwords, units, the load balancer and the backup.
     Can be repeated: keeps passwords and keys, and renews the certificates.
     """
     from veltrix.cli.common.output import console, print_json, warn
@@ -49,7 +50,7 @@ def generate(
 
 
 def grant(file: ConfigFile = None, as_json: Json = False) -> None:
-    """Create Kafka's ACLs for the users registration, processing, ticker and notification."""
+    """Create Kafka's ACLs for the users of the four services."""
     import asyncio
 
     from veltrix.app.cluster_extra import require_extra

@@ -88,7 +88,7 @@ class _Countdown:
 
         for owner, name in (
             *((LogCopy, "begin"), (LogCopy, "append"), (LogCopy, "end")),
-            *((move, "adopt_log"), (Transaction, "__aexit__")),
+            *((move, "record_log"), (Transaction, "__aexit__")),
         ):
             self.before(owner, name)
 

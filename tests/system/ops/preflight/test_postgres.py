@@ -154,8 +154,8 @@ async def test_pools_of_all_processes_are_added_up(settings):
         "less 3 reserved, against 320 (20 processes × 2 databases × postgres.pool_max 8)"
         in (about(found, "pools")[0])
     )
-    many = configured(postgres_pool_max="250").config
-    assert "against 250 (1 processes × 1 databases" in about(judge_pools(many, servers, (), None), "pools")[0]
+    many = configured(postgres_pool_max="300").config
+    assert "against 300 (1 processes × 1 databases" in about(judge_pools(many, servers, (), None), "pools")[0]
 
 
 async def test_processes_are_counted_by_their_sessions(settings):
