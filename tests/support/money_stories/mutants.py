@@ -216,7 +216,7 @@ MUTANTS = (
     MoneyMutant(
         "a rebooking frees its code",
         Law.CODES,
-        1309,
+        1338,
         Patch("veltrix.domain.codes", "if seat.rebooked]", "if False]"),
     ),
 )
