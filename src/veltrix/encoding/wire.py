@@ -35,19 +35,7 @@ from veltrix.domain.commands import (
     RecordPayment,
     Register,
 )
-from veltrix.domain.event import (
-    AccessCode,
-    BankTransfer,
-    Category,
-    Change,
-    DayRefund,
-    DrawProgress,
-    Event,
-    EventSpec,
-    PaymentTerms,
-    Question,
-)
-from veltrix.domain.events.programme import ProgrammeItem
+from veltrix.domain.event import Change, DrawProgress, Event, EventSpec
 from veltrix.domain.facts import Fact, FactKind, NumberedFact, Skipped
 from veltrix.domain.identifiers import COMMAND
 from veltrix.domain.journal import Charge, Entry
@@ -146,24 +134,19 @@ _version_decoder = msgspec.json.Decoder(_Version)
 _head_decoder = msgspec.json.Decoder(_Head)
 
 
-def added_defaults(*types: type) -> re.Pattern[bytes]:
-    """A pattern for the JSON of those fields of these types that are marked `ADDED_LATER` and have their
-    default. Removing them keeps the bytes of earlier releases.
-
-    No string value can match, because quotation marks in it are escaped.
-    """
-    patterns = [
-        re.escape(f',"{field.name}":'.encode() + _encoder.encode(field.default))
-        for type_ in types
-        for field in dataclasses.fields(type_)
-        if field.metadata.get("added_later")
-    ]
-    return re.compile(b"(?:" + b"|".join(patterns) + b")(?=[,}])")
-
-
-_added_defaults = added_defaults(
-    EventSpec, Event, ProgrammeItem, Category, Question, AccessCode, PaymentTerms, BankTransfer, DayRefund
-)
+def without_added_defaults(value: Any) -> Any:
+    """The value for the encoder, without the `ADDED_LATER` fields that have their default. Leaving them out
+    keeps the bytes of earlier releases."""
+    if isinstance(value, tuple):
+        return [without_added_defaults(item) for item in value]
+    if not dataclasses.is_dataclass(value):
+        return value
+    return {
+        field.name: without_added_defaults(item)
+        for field in dataclasses.fields(value)
+        if (item := getattr(value, field.name)) is not msgspec.UNSET
+        and not (field.metadata.get("added_later") and item == field.default)
+    }
 
 
 def _command_decoder(kind: str, command: type[Command]) -> msgspec.json.Decoder[Any]:
@@ -271,7 +254,7 @@ _event_state_decoder = msgspec.json.Decoder(_EventState)
 def encode_command(envelope: Envelope) -> bytes:
     """Encode a command for the log."""
     body = envelope.body
-    encoded = _encoder.encode(
+    return _encoder.encode(
         _CommandOut(
             COMMAND_VERSION,
             KIND_OF[type(body)],
@@ -282,12 +265,11 @@ def encode_command(envelope: Envelope) -> bytes:
             envelope.stamp_ms,
             envelope.fingerprint,
             envelope.holder,
-            body,
+            without_added_defaults(body) if isinstance(body, _WITH_SPEC) else body,
             msgspec.UNSET if envelope.version is None else envelope.version,
             msgspec.UNSET if envelope.seat is None else envelope.seat,
         )
     )
-    return _added_defaults.sub(b"", encoded) if isinstance(body, _WITH_SPEC) else encoded
 
 
 def decode_command(value: bytes) -> Envelope:
@@ -415,7 +397,7 @@ def encode_fact(numbered: NumberedFact, registered: str | bytes = b"") -> bytes:
     fact = numbered.fact
     registration = fact.registration
     registration_json: Any = msgspec.Raw(registered) if registered else registration
-    encoded = _encoder.encode(
+    return _encoder.encode(
         _CloudEvent(
             specversion="1.0",
             id=f"{numbered.partition}-{numbered.seq}",
@@ -432,7 +414,7 @@ def encode_fact(numbered: NumberedFact, registered: str | bytes = b"") -> bytes:
                 fact.organizer,
                 fact.event,
                 registration_json,
-                fact.event_after,
+                fact.event_after and without_added_defaults(fact.event_after),
                 fact.seat,
                 fact.person,
                 fact.previous,
@@ -447,7 +429,6 @@ def encode_fact(numbered: NumberedFact, registered: str | bytes = b"") -> bytes:
             ),
         )
     )
-    return encoded if fact.event_after is None else _added_defaults.sub(b"", encoded)
 
 
 def decode_fact(value: bytes) -> NumberedFact:
@@ -502,7 +483,7 @@ def _parse_instant(text: str) -> int:
 
 def encode_spec(spec: EventSpec) -> bytes:
     """Encode an event's specification as JSON."""
-    return _added_defaults.sub(b"", _encoder.encode(spec))
+    return _encoder.encode(without_added_defaults(spec))
 
 
 def decode_spec(value: bytes | str) -> EventSpec:

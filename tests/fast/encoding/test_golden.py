@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections import Counter
-from dataclasses import dataclass, field, fields, is_dataclass
+from dataclasses import dataclass, field
 
 import msgspec
 import pytest
@@ -12,11 +11,16 @@ import pytest
 from tests.support.goldens import Goldens
 from tests.support.paths import GOLDEN
 from tests.support.wire.examples import ENVELOPES, FACTS
-from veltrix.domain import event
 from veltrix.domain.commands import KINDS
 from veltrix.domain.events.settings import ADDED_LATER
 from veltrix.domain.facts import FactKind
-from veltrix.encoding.wire import added_defaults, decode_command, decode_fact, encode_command, encode_fact
+from veltrix.encoding.wire import (
+    decode_command,
+    decode_fact,
+    encode_command,
+    encode_fact,
+    without_added_defaults,
+)
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -59,21 +63,22 @@ class Spec:
 )
 def test_a_later_field_is_left_out_while_it_has_its_default(spec: Spec, written: bytes):
     """A value without the field keeps its bytes, whichever of several later fields are set."""
-    assert added_defaults(Spec).sub(b"", msgspec.json.encode(spec)) == written
+    assert msgspec.json.encode(without_added_defaults(spec)) == written
 
 
-def test_later_fields_have_names_of_their_own():
-    """Only later fields are left out, not one of the same name elsewhere in an event that has another default
-    or was always there. The `days` of a bank transfer are a number, so they never look like no days."""
-    types = [each for each in vars(event).values() if is_dataclass(each)]
-    kinds = {
-        (each.name, each.metadata.get("added_later"), repr(each.default)) for t in types for each in fields(t)
-    }
-    assert next(each.type for each in fields(event.BankTransfer) if each.name == "days") == "int"
-    names = Counter(name for name, _, _ in kinds) - Counter(["days"])
-    later = [each.name for type_ in types for each in fields(type_) if each.metadata.get("added_later")]
-    assert [name for name in later if names[name] > 1] == []
-    assert "reminders" in later
+@dataclass
+class Tour:
+    """A value that always had fields with the names of `Spec`'s later ones."""
+
+    stops: tuple[Spec, ...]
+    venue: str | None = None
+    seats: int = 1
+
+
+def test_a_field_with_the_same_name_in_another_type_is_written():
+    """Defaults are left out by type, not by the name of the field."""
+    written = msgspec.json.encode(without_added_defaults(Tour((Spec("a"),))))
+    assert written == b'{"stops":[{"slug":"a"}],"venue":null,"seats":1}'
 
 
 @pytest.mark.parametrize("kind", KINDS)
